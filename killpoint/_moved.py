@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import sys
 from collections.abc import Mapping, Sequence
+from functools import partial
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
 from types import ModuleType
 from typing import Any
 
-__all__ = ["MOVED", "install"]
+__all__ = ["MOVED", "UNLISTED", "install"]
 
 MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "checking.advice": ("checking.hints", {
@@ -459,11 +460,99 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
 An old name maps to a name in the new module, to `module:name`, or to the value of a constant that is no longer used.
 """
 
+UNLISTED: Mapping[str, Mapping[str, object]] = {
+    "checking.advice": {"LOOKING": "BASE_STEPS", "EACH": "STEPS_PER_OPERATION"},
+    "checking.catalog": {"COUNTING": frozenset({"dec", "decr", "decrement", "inc", "incr", "increment", "read"})},
+    "checking.earliest": {"LOOKS": "MAX_RECHECKED"},
+    "checking.tested": {"OBEYING": "BLIND_WRITES", "CHANGING": "UPDATES"},
+    "cli.reading": {"PATIENCE": "BAR_DELAY"},
+    "explore.census": {"PATIENCE": "FAILOVER_TIMEOUT"},
+    "explore.drills.judge": {"TOLD": "STATE_KEYS"},
+    "explore.drills.signs": {"WHO": "HOST_SELECTORS"},
+    "explore.episodes": {
+        "LATE": ("pause", "delay", "hold", "reorder", "slow-cpu", "slow-disk", "throttle"), "CUT": ("partition", "flap", "swizzle"),
+        "CRASH": ("kill", "power-loss", "disk-loss", "disk-swap", "out-of-memory", "rolling-restart"),
+    },
+    "explore.generate": {
+        "SLEEPING": 8, "EPISODIC": 0.25, "EPISODIC_BLIND": 0.5, "SUCCESSIVE": 0.45, "SINGLE_SUCCESSION": 3, "RELAPSING": 12,
+        "RELAPSE_ROUNDS": 16, "RIVALLING": 5, "CONTENDING": 0.7, "BRIDGING": 10, "BURSTING": 8, "Rounds": "_retired:Rounds",
+    },
+    "explore.shrink": {
+        "PATIENCE": "explore.shrink.shrinker:RESAMPLES_PER_ACTION", "VARIANTS": "explore.shrink.shrinker:VARIANTS",
+        "ANCHORS": "explore.shrink.shrinker:ANCHORS", "LULLS": "explore.shrink.shrinker:LULLS",
+        "SEVERAL": "explore.shrink.shrinker:SEVERAL", "LONG": "explore.shrink.shrinker:LONG", "PROBES": "explore.shrink.shrinker:PROBES",
+        "PARTS": "explore.shrink.shrinker:PARTS", "FAR_APART": "explore.shrink.shrinker:FAR_APART",
+        "TROUBLED": "explore.shrink.shrinker:TROUBLED", "ENDINGS": "explore.shrink.shrinker:ENDINGS",
+        "SLICE": "explore.shrink.shrinker:SLICE", "AT_FIRST": "explore.shrink.shrinker:AT_FIRST", "FEW": "explore.shrink.shrinker:FEW",
+        "HANDFUL": "explore.shrink.shrinker:HANDFUL", "STAGNATION": "explore.shrink.shrinker:STAGNATION",
+        "MOMENTS": "explore.shrink.shrinker:MOMENTS",
+    },
+    "explore.sketch": {"LIVELY": "REORDERING_NOISE"},
+    "explore.successions": {"ABSENCES": ("pause", "partition")},
+    "model.civictrust.command.checkpoint": {"BATCH": "model.civictrust.command.cluster:BATCH"},
+    "model.civictrust.invariants": {"PASSING": "TEMPORARY_MODES"},
+    "model.raft.leading": {"PATIENCE": "GIVE_UP_TIMEOUTS"},
+    "properties.consistency.interleavings": {"REMEMBERED": "MAX_CACHED"},
+    "properties.consistency.regular": {
+        "SEARCHED": "SEARCH_BUDGET", "Wrong": "RegisterViolation", "Group": "WriteGroup", "Earliest": "MinTracker",
+    },
+    "properties.consistency.sequential": {"GLANCE": "LINEARIZABILITY_BUDGET", "EXPLAINING": "EXPLANATION_BUDGET"},
+    "properties.consistency.sessions": {"BROKEN": "ALWAYS_INVALID"},
+    "properties.consistency.staleness": {"SAME": "TOLERANCE"},
+    "properties.independent": {"TELLING": "RESULT_REQUIRED"},
+    "properties.isolation.circles": {"TOLD": "MAX_CYCLE_SHOWN"},
+    "properties.isolation.cycles": {"Layered": "ProductGraph", "Search": "CycleSearch", "ROUND": "CYCLE_RULES", "PATHS": "PATH_RULES"},
+    "properties.isolation.forced": {"Reason": "Inference"},
+    "properties.isolation.lists": {"Log": "ListKey"},
+    "properties.isolation.polygraph": {"TRUST": "HINT_BUDGET", "Put": "AddedEdge"},
+    "properties.isolation.property": {"FEW": "FULL_ANALYSIS_LIMIT", "MOST": "MAX_WRITERS_SHOWN"},
+    "properties.isolation.refutations": {
+        "DEEPEST": "MAX_DEPTH", "Reason": "EdgeCause", "Pair": "Constraint", "Argument": "ProofSearch", "Known": "Closure",
+        "Words": "ProofFormatter",
+    },
+    "properties.isolation.registers": {"Log": "RegisterKey"},
+    "properties.isolation.schedules": {"PATIENCE": "EVENTS_PER_TRANSACTION", "LEAST": "MIN_BUDGET"},
+    "properties.isolation.serial": {"DEEPEST": "MAX_DEPTH", "PATIENCE": "UNDOS_PER_TRANSACTION"},
+    "properties.isolation.sights": {"MOST": "MAX_TRANSACTIONS", "DEEPEST": "MAX_DEPTH"},
+    "properties.isolation.strong": {"SHRINKING": "SHRINK_BUDGET", "SIGHTS": "PARTIAL_ORDERS", "LOOKS": "ROWS_NEEDED"},
+    "properties.isolation.weak": {"Words": "EdgeFormatter"},
+    "properties.linearizability": {
+        "FIRST_TURN": "properties.linearizability.checker:FIRST_TURN", "LONGEST_TURN": "properties.linearizability.checker:LONGEST_TURN",
+        "FIRST_LOOK": "properties.linearizability.checker:FIRST_LOOK", "LONGEST_LOOK": "properties.linearizability.checker:LONGEST_LOOK",
+    },
+    "properties.monitors.chains": {"TOLD": "MAX_NAMED"},
+    "properties.prefixes": {"Standing": "CompactState"},
+    "properties.readers.fields": {
+        "TELLING": "METADATA", "LASTING": "DURATION", "NUMBERS": "ID_FIELDS", "ABOUT": "OBJECTS", "MATTERING": "SIGNIFICANT",
+        "NOTHING": "EMPTY",
+    },
+    "properties.readers.jepsen": {"STRANGE": "MAX_MISSES"},
+    "properties.readers.spans": {"others_in": "_fields_without_role", "unpacked": "_flatten"},
+    "properties.readers.tables": {"NOTHING": "MISSING_WORDS"},
+    "properties.search": {"Hope": "Lookahead"},
+    "properties.specification": {"made": "call_from_tuple"},
+    "properties.workloads.compose": {"BADNESS": "SEVERITY"},
+    "properties.workloads.stats": {"TOLD": "LISTED"},
+    "real.machine": {"GOING": "EXIT_TIMEOUT"},
+    "real.run": {"LOOK": "POLL_INTERVAL"},
+    "real.service.host": {"SIGN_OF_LIFE": "HEARTBEAT"},
+    "real.service.life": {"PATIENCE": "BIND_TIMEOUT"},
+    "real.transport": {"PATIENCE": "BIND_TIMEOUT"},
+    "real.world": {"SAY_AGAIN": "FLUSH_INTERVAL"},
+    "sim.sqlite.vfs": {"sync_directory": "sim.sqlite.files:_sync_directory"},
+}
+"""More old names, mapped as in `MOVED`.  They were in no `__all__`, so `import *` must not add them to a program's namespace."""
+
 _PREFIX = f"{__package__}."
 
 
+def _entry(old: str) -> tuple[str, Mapping[str, object]]:
+    return MOVED.get(old, (old, {}))
+
+
 def _look_up(old: str, name: str) -> Any:
-    new, names = MOVED[old]
+    new, listed = _entry(old)
+    names = {**UNLISTED.get(old, {}), **listed}
     target = names.get(name, name)
     if not isinstance(target, str):
         return target
@@ -473,7 +562,7 @@ def _look_up(old: str, name: str) -> Any:
         if hasattr(found, attribute):
             return getattr(found, attribute)
     elif name == "__all__" and new != old:
-        return list(dict.fromkeys([*getattr(import_module(_PREFIX + new), "__all__", ()), *names]))
+        return list(dict.fromkeys([*getattr(import_module(_PREFIX + new), "__all__", ()), *listed]))
     raise AttributeError(f"module {_PREFIX + old!r} has no attribute {name!r}")
 
 
@@ -485,20 +574,24 @@ class _Forwarder(Loader):
 
     def exec_module(self, module: ModuleType) -> None:
         old = module.__name__.removeprefix(_PREFIX)
-        vars(module)["__getattr__"] = lambda name: _look_up(old, name)
+        forward = vars(module)["__getattr__"] = partial(_look_up, old)
         if self._real is not None and module.__spec__ is not None:
             module.__loader__ = module.__spec__.loader = self._real
             self._real.exec_module(module)
+            own = vars(module)["__getattr__"]
+            if own is not forward:  # a package that imports lazily has replaced it
+                names = {*_entry(old)[1], *UNLISTED.get(old, ())}
+                vars(module)["__getattr__"] = lambda name: forward(name) if name in names else own(name)
             if hasattr(module, "__all__"):  # for `import *`
-                vars(module)["__all__"] = list(dict.fromkeys([*module.__all__, *MOVED[old][1]]))
+                vars(module)["__all__"] = list(dict.fromkeys([*module.__all__, *_entry(old)[1]]))
 
 
 class _Finder(MetaPathFinder):
     def find_spec(self, fullname: str, path: Sequence[str] | None, target: ModuleType | None = None) -> ModuleSpec | None:
         old = fullname.removeprefix(_PREFIX)
-        if old == fullname or old not in MOVED:
+        if old == fullname or (old not in MOVED and old not in UNLISTED):
             return None
-        if MOVED[old][0] != old:
+        if _entry(old)[0] != old:
             return ModuleSpec(fullname, _Forwarder(None), is_package=any(other.startswith(f"{old}.") for other in MOVED))
         for finder in sys.meta_path:
             spec = None if isinstance(finder, _Finder) else finder.find_spec(fullname, path, target)

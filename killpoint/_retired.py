@@ -4,9 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
+from typing import TypeAlias
 
 import outcome
 
+from .explore.nemeses.double_crash import DoubleCrash
+from .explore.nemeses.fault_pairs import FaultPairs
+from .explore.nemeses.leader_churn import LeaderChurn
+from .explore.nemeses.leader_pause import LeaderPause
+from .explore.nemeses.pause_race import PauseRace
 from .properties._support.batch_monitor import BatchProperty, add_scenario_advice
 from .properties.readers.errors import ReadError
 from .properties.readers.field_names import TIMES, UnknownFields, normalize_field_name
@@ -14,7 +20,9 @@ from .properties.readers.jepsen import add_operation_map
 from .properties.readers.records import NANOSECONDS, Recording
 from .properties.specification import UnknownFunctionError
 
-__all__ = ["advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
+__all__ = ["Rounds", "advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
+
+Rounds: TypeAlias = FaultPairs | PauseRace | DoubleCrash | LeaderPause | LeaderChurn
 
 
 class _InlineThreads:

@@ -1,4 +1,4 @@
-"""Every module path and every name in an `__all__` of a released version still imports.
+"""Every module path of a released version still imports, with the names in its `__all__` and the public names that it defined.
 
 `released_names.txt` has one line per module.  Add to it at each release, and never remove from it.
 """
@@ -25,6 +25,14 @@ def test_an_old_path_gives_the_same_class_by_name_by_star_and_by_pickle():
     exec("from killpoint.explore.sleepers import *", namespace)
     assert namespace["Sleepers"] is import_module("killpoint.explore.sleepers").Sleepers is LeaderPause
     assert pickle.loads(b"ckillpoint.explore.sleepers\nSleepers\n.") is LeaderPause
+
+
+def test_a_name_that_was_in_no_all_imports_by_name_but_not_by_star():
+    for module, name in [("killpoint.explore.shrink", "PATIENCE"), ("killpoint.explore.census", "PATIENCE")]:
+        namespace = {}
+        exec(f"from {module} import *", namespace)
+        assert name not in namespace
+        assert getattr(import_module(module), name) > 0
 
 
 def test_an_old_path_works_as_the_first_import_and_raises_no_warning():
