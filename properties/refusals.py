@@ -26,8 +26,8 @@ ATTEMPTS = frozenset({"acquire", "cas", "release", "renew"})
 
 RETURNS = {
     "changed": "whether it changed anything, or how many rows: false or 0 if it was refused",
-    "old": "the value before it: refused if that is not what it expected",
-    "new": "the value after it: refused if that is not what it was to become",
+    "old": "the value before the call: refused if it is not the expected value",
+    "new": "the value after the call: refused if it is not the new value",
     "nothing": "something else, such as a version, which does not say that it was refused",
 }
 """The conventions for the result of a cas, each with its description for users."""

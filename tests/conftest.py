@@ -1,4 +1,4 @@
-"""What makes the suite fast: processes that begin quickly, and workers that share the tests well."""
+"""Keep the suite fast, by sharing compiled modules between processes and balancing the tests among workers."""
 
 from __future__ import annotations
 
@@ -17,9 +17,9 @@ if TYPE_CHECKING:
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Give the processes of a session one place for what they compile, where Python is told to write none beside the modules.
+    """Give all processes of a session one bytecode cache if Python may not write bytecode beside the modules.
 
-    Containers like to tell it so, and hundreds of processes would each compile all of Killpoint, which takes as long as what they do.
+    Containers often forbid that.  Hundreds of processes would then each compile Killpoint, which takes as long as their work.
     """
     if sys.dont_write_bytecode and sys.pycache_prefix is None:
         folder = tempfile.TemporaryDirectory(prefix="killpoint-compiled-")
@@ -29,7 +29,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 
 def _buried() -> Iterator[None]:
-    """Bury the worlds that are made meanwhile, before anything else in this process collects them."""
+    """Tear down the worlds that the block creates, before the garbage collector finalizes them at an arbitrary time."""
     module = sys.modules.get("killpoint.sim.world")
     if module is None:
         yield
@@ -60,13 +60,13 @@ def hypothesis_has_run() -> None:
 
 @pytest.fixture(scope="module", autouse=True)
 def worlds_of_a_module_are_buried() -> Iterator[None]:
-    """Those that its fixtures have made."""
+    """Tear down the worlds that a module's fixtures created."""
     yield from _buried()
 
 
 @pytest.fixture(autouse=True)
 def worlds_of_a_test_are_buried() -> Iterator[None]:
-    """Those that nobody has closed: collected while another test drives a world, they would run their clean-up code there."""
+    """Tear down a test's open worlds.  Otherwise their cleanup code could run while another test drives a world."""
     yield from _buried()
 
 
@@ -81,8 +81,8 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
 
 @pytest.hookimpl(optionalhook=True)
 def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> WorkStealingScheduling | None:
-    """Workers keep to neighbouring tests, which share what was made or compiled for them, and take over what is left of another's."""
-    if config.getoption("dist") != "load":  # somebody wants it otherwise
+    """Use work stealing.  Each worker then runs neighbouring tests, which share fixtures and compiled code."""
+    if config.getoption("dist") != "load":  # the user chose another mode
         return None
     from xdist.scheduler import WorkStealingScheduling
 

@@ -1,8 +1,8 @@
-"""How much chance a random test is given: little by default, so that the suite is quick, and much with `NIGHTLY=1` in the environment."""
+"""Scale the random tests: few cases by default, so that the suite is quick, and many with `NIGHTLY=1` in the environment."""
 
 import os
 
 
 def effort(usual: int, nightly: int) -> int:
-    """Histories, schedules or inputs that a test tries."""
+    """Return the number of histories, schedules or inputs that a test should try."""
     return nightly if os.environ.get("NIGHTLY") else usual

@@ -1,4 +1,4 @@
-"""The issuance cluster under everything that the world can do to it: what `pytest -k invariants` runs."""
+"""CivicTrust under all the faults of its scenario.  `pytest -k invariants` runs this test."""
 
 from __future__ import annotations
 

@@ -103,7 +103,7 @@ def _within_limits(model: str, options: Namespace) -> Verdict:
     except Interrupted as stop:
         return Verdict(model, Status.UNKNOWN, str(stop))
     except MemoryError:
-        return Verdict(model, Status.UNKNOWN, "not decided, as there is no more memory")
+        return Verdict(model, Status.UNKNOWN, "not decided, because the check ran out of memory")
     if options.html is not None:
         from ..visualize import Picture  # noqa: PLC0415  # slow to import and rarely needed
 

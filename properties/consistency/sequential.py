@@ -183,7 +183,7 @@ class SequentiallyConsistent:
         refused = [(one, why or "could come next, but leads no further") for one, why in rows[:SHOWN]]
         lines += format_noted_operations(*((one, "") for one in placed), *refused)
         if len(rows) > SHOWN:
-            lines.append(f"(and {len(rows) - SHOWN} processes more, none of which can go on)")
+            lines.append(f"(and {len(rows) - SHOWN} more processes, none of which can continue)")
         # The decisive operation goes last.
         operations = [*placed, *(one for one, _why in reversed(rows[:SHOWN]))]
         why = "no order of the operations explains every result and respects each process"

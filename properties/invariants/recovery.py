@@ -251,10 +251,10 @@ class _ProgressMonitor:
         functions = self._property.functions
         if not self._count:
             what = "nothing" if functions is None else f"no {' or '.join(sorted(functions))}"
-            return Verdict(self._property.name, Status.VALID, f"{what} was invoked after the calm")
+            return Verdict(self._property.name, Status.VALID, f"{what} was invoked in the recovery phase")
         which = "" if functions is None else f" ({', '.join(sorted(functions))})"
         refused = f", except {self._refused} that failed, which may_fail allows" if self._refused else ""
-        reason = f"all {self._count} operations{which} invoked after the calm succeeded{refused}"
+        reason = f"all {self._count} operations{which} invoked in the recovery phase succeeded{refused}"
         return Verdict(self._property.name, Status.VALID, reason)
 
     def _open(self) -> Iterator[Invoke]:

@@ -157,7 +157,7 @@ class Visibility:
             clock = [*map(max, *known)] if len(known) > 1 else known[0].copy() if known else nothing.copy()
             for key, writer, seen in reads[node] if node < len(reads) else ():
                 before_it = nothing if writer == INITIAL_WRITER else clocks[seen]
-                assert before_it is not None, "who wrote what was read comes before the reader"
+                assert before_it is not None, "a writer precedes its readers"
                 for chain, positions, writes in rows.get(key, ()):
                     bound, old = clock[chain], before_it[chain]
                     if bound > old:

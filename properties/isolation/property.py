@@ -144,7 +144,7 @@ class Isolation:
         if found != [decisive.kind]:
             lines.append(f"Found in all: {', '.join(found)}.")
         out = weakest(analysis.ruled_out)
-        lines.append(f"Ruled out: {', '.join(out)}{', and all that is stronger' if len(out) < len(analysis.ruled_out) else ''}.")
+        lines.append(f"Ruled out: {', '.join(out)}{', and every stronger level' if len(out) < len(analysis.ruled_out) else ''}.")
         lines.append(f"Still standing: {', '.join(analysis.standing) or 'nothing'}.")
         if analysis.undecided:
             lines.append(f"Not decided: {', '.join(analysis.undecided)}.")

@@ -214,7 +214,7 @@ class VisibilitySearch:
                 if edge not in self._needs and not before[edge[1]] >> edge[0] & 1:
                     self._add_edge(edge, None)
         closure = self._closure()
-        assert closure is not None, "a guess goes with what is known"
+        assert closure is not None, "a guess never contradicts the known edges"
         found = None
         for reader, key, writer, _updates in self._reads:
             wrong = closure[0][reader] & self._writers.get(key, 0) & ~(1 << reader)

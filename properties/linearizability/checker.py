@@ -163,7 +163,7 @@ def analyse(
         stop.heard = True
         why = str(stop)
     except MemoryError:
-        why = "not decided, as there is no more memory"
+        why = "not decided, because the check ran out of memory"
     except (TypeError, RecursionError) as error:
         raise (find_unusable_value(operations) or error) from None
     if progress.refuted is not None:

@@ -181,7 +181,7 @@ class Recording:
             slot = open_slot
             invoked = columns.functions[slot]
             if invoked != function:
-                raise ValueError(f"process {word(process)} ends {a(function)}, but what it invoked is {a(invoked)}")
+                raise ValueError(f"process {word(process)} ends {a(function)}, but it invoked {a(invoked)}")
             columns.kinds.append(ending)
             asked = columns.arguments[slot]
             if ending == OK or has_partial_result(value, asked) or (value is not None and ending == INFO and is_missing(function, asked)):

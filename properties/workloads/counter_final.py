@@ -65,7 +65,7 @@ class CounterFinal(Workload):
                 raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
             if not low <= value <= high or (high - low <= WIDEST and not possible >> (value - low) & 1):
                 findings.note("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
-        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')} of what was added")
+        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')} of the correct sum")
 
     def _amount(self, operation: Operation) -> int:
         amount = as_integer(Counter().amount(operation.function, operation.argument))
@@ -76,4 +76,4 @@ class CounterFinal(Workload):
 
 def _describe_wrong_sum(read: Operation, low: int, high: int) -> str:
     sums = f"{low}" if low == high else f"some sum from {low} to {high}, because some changes have unknown outcomes"
-    return f"{describe_completion(read)} returned {render(read.result)} after the last change, and what was added makes {sums}"
+    return f"{describe_completion(read)} returned {render(read.result)} after the last change, but the additions sum to {sums}"

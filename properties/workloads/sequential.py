@@ -45,7 +45,7 @@ class SequentialInserts(Workload):
             return findings.verdict()
         if not reads:
             return self._unknown("nothing was ever read")
-        return self._valid(f"{count_noun(len(reads), 'read')}, each of which found what was inserted before anything that it found")
+        return self._valid(f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier")
 
     def _found(self, read: Operation) -> tuple[Value, ...]:
         result = read.result

@@ -286,7 +286,7 @@ def _zero_states(states: _States) -> Iterator[tuple[bytes, str]]:
 
 
 def _upper_bound(pending: Pending) -> int:
-    """Return a number that is at least that of the states, or `COUNTLESS`."""
+    """Return an upper bound on the number of states, or `COUNTLESS`."""
     counts = {inode: content_bound(pending, inode) for inode in pending.files}
     choices = list(islice(_journal_choices(pending), _SUMMED + 1))
     if len(choices) <= _SUMMED:

@@ -101,7 +101,7 @@ def _overwrites(pending: Pending, inode: Inode, places: Sequence[int], kept: set
 
 
 def content_bound(pending: Pending, inode: Inode) -> int:
-    """Return a number that is at least that of a file's distinct contents, or `COUNTLESS`."""
+    """Return an upper bound on the number of a file's distinct contents, or `COUNTLESS`."""
     if not pending.ext4:
         return min(sum(stage.count() for stage in _stages(pending, inode)), COUNTLESS)
     units = [pending.units[place] for place in pending.files[inode]]

@@ -44,7 +44,7 @@ class Mapping:
         self.offset = offset
         self.writable = writable
         self.memory = weakref.ref(memory)
-        # Python goes on refusing the program's stores into a read-only map, but `refresh` has to write there.
+        # Python still rejects the program's writes to a read-only map, but `refresh` has to write there.
         if not writable and _protect(_address(memory), len(memory), _READ_AND_WRITE):
             raise MemoryError("mprotect failed for the memory of a simulated mmap")
         self.refresh(offset, offset + len(memory))

@@ -146,7 +146,7 @@ class Pending:
         return {place for place in places if coins[place // 8 % 32] >> place % 8 & 1}
 
     def complete(self, kept: set[int], places: Sequence[int]) -> set[int]:
-        """Add to `kept` those of `places` that its units take along, and return it."""
+        """Add to `kept` each unit of `places` that must survive if the kept units do.  Return `kept`."""
         written: set[Node] = set()
         appended: set[Node] = set()
         flushed: set[Node] = set()

@@ -18,7 +18,7 @@ from killpoint.properties.graph import graph_of, write_graphml
     [
         (faults.Kill(target="n1", duration=0.25), 0.75),
         (faults.Partition(target="n1", duration=0.5), 1.0),
-        (faults.Pause(target="n1"), 1.5),  # the calm phase begins a second after the last action
+        (faults.Pause(target="n1"), 1.5),  # the recovery phase begins a second after the last action
         (faults.Pause(target="n1", duration=60), 1.5),
         (faults.ClockJump(target="n1", seconds=1.0), 0.5),
         (faults.RollingRestart(gap=0.25, downtime=0.125), 1.125),

@@ -18,7 +18,7 @@ REGISTER = "replicated_register.py:ReplicatedRegister"
 
 
 class Ended(NamedTuple):
-    """How a command ended."""
+    """The exit code and the output of a command."""
 
     code: int
     out: str
@@ -26,7 +26,7 @@ class Ended(NamedTuple):
 
     @property
     def document(self) -> dict[str, object]:
-        """The one JSON document on standard output."""
+        """Return the only JSON document on standard output."""
         found = json.loads(self.out)
         assert isinstance(found, dict)
         return found
@@ -36,13 +36,13 @@ Killpoint = Callable[..., Ended]
 
 
 def copy_scenarios(folder: Path) -> None:
-    """Put the scenarios of the search's tests into a folder, as a user would have his own."""
+    """Copy the scenarios of the exploration tests into a folder, as if they were a user's."""
     for name in ("replicated_register.py", "explore_scenarios.py"):
         (folder / name).write_text((SCENARIOS / name).read_text())
 
 
 def in_process(capsys: pytest.CaptureFixture[str]) -> Killpoint:
-    """The command line as a function."""
+    """Return a function that runs the command line in this process."""
 
     def killpoint(*arguments: object) -> Ended:
         capsys.readouterr()
@@ -55,7 +55,7 @@ def in_process(capsys: pytest.CaptureFixture[str]) -> Killpoint:
 
 @contextmanager
 def interrupted_after(calls: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[None]:
-    """Somebody presses Ctrl-C when a command asks for the `calls`-th time whether to stop."""
+    """Simulate Ctrl-C when a command checks for an interrupt for the `calls`-th time."""
     asked = 0
     real = Interruptible.__call__
 

@@ -1,4 +1,4 @@
-"""A folder with scenarios in it, and the command line."""
+"""Fixtures that provide a folder of scenarios and run the command line."""
 
 from __future__ import annotations
 

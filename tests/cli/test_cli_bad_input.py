@@ -1,4 +1,4 @@
-"""Bad input: exit code 3, one sentence with the place, nothing on standard output, nothing written."""
+"""Bad input gives exit code 3 and a one-sentence error with its location.  Nothing is printed on standard output or written."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ LISTS = ("check", "replicated_register.py", "--model", "list-append", "--consist
 
 @pytest.fixture(autouse=True)
 def nothing_is_written(folder: Path) -> Iterator[None]:
-    """Whatever is complained of, no file appears beside those that a test has made."""
+    """Assert that a command that rejects its input creates no file."""
     yield
     allowed = {"replicated_register.py", "explore_scenarios.py", "__pycache__", "bad.json", "bad.edn", "folder", "broken.py"}
     assert {path.name for path in folder.iterdir()} <= allowed

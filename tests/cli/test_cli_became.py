@@ -16,7 +16,7 @@ FORGETFUL = "explore_scenarios.py:Forgetful"
 
 
 def told(killpoint: Killpoint, scenario: str, *actions: Action, budget: str = "unlimited") -> list[str]:
-    """The schedule as `killpoint replay` prints it, with single blanks."""
+    """Return the schedule as `killpoint replay` prints it, with whitespace collapsed."""
     codec.write(Path("told.json"), Schedule(scenario, seed=1, actions=actions, budget=budget))
     lines = killpoint("replay", "told.json").out.splitlines()
     first = lines.index("Schedule (noise 0; seed 1):") + 1

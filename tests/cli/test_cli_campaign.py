@@ -1,4 +1,4 @@
-"""`killpoint explore --results` and `killpoint campaign`: everything is run, kept in a file, and gone on with."""
+"""`killpoint explore --results` and `killpoint campaign` run every schedule, store the results in a file, and resume from it."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ def test_an_interrupted_campaign_goes_on_with_what_is_missing(killpoint: Killpoi
 
     def add_and_press(self: Results, seed: int, batch: Batch) -> None:
         if not self.seeds():
-            signal.raise_signal(signal.SIGINT)  # Ctrl-C as soon as there is something to lose; the second would abort
+            signal.raise_signal(signal.SIGINT)  # Ctrl-C at the first unsaved batch; a second Ctrl-C would abort
         add(self, seed, batch)
 
     with monkeypatch.context() as patch:
@@ -119,7 +119,7 @@ def test_a_newer_file_is_refused(killpoint: Killpoint, folder: Path) -> None:
 
 @pytest.fixture
 def cluster(folder: Path):
-    """A scheduler on loopback with two workers: its address, and the workers' processes."""
+    """Start a scheduler and two workers on loopback.  Provide its address and the workers' processes."""
     pytest.importorskip("distributed")
     local = ("--host", "127.0.0.1", "--no-dashboard")
     dask = (executable, "-m", "dask")
@@ -136,7 +136,7 @@ def cluster(folder: Path):
         process.kill()
         process.wait()
         process.stderr.close()
-    gc.collect()  # a client leaves circles, whose finalizers are better run here than in the middle of some other test
+    gc.collect()  # run the finalizers of the client's reference cycles here, not in another test
 
 
 def test_a_cluster_runs_the_same_and_a_killed_worker_loses_nothing(killpoint: Killpoint, cluster, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -144,7 +144,7 @@ def test_a_cluster_runs_the_same_and_a_killed_worker_loses_nothing(killpoint: Ki
     added = Results.add
 
     def add(self: Results, seed: int, batch) -> None:
-        workers[0].kill()  # at the first result, when it has begun with others
+        workers[0].kill()  # at the first result, while the worker has other batches
         added(self, seed, batch)
 
     arguments = ("explore", REGISTER, "--seed", 3, "--examples", 60, "--json")

@@ -115,7 +115,7 @@ made = Needs(3)
 
 @pytest.fixture(autouse=True)
 def files(folder: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.delitem(sys.modules, "own", raising=False)  # other tests of this process have one, too
+    monkeypatch.delitem(sys.modules, "own", raising=False)  # other tests in this process import a module of that name
     Path("h.edn").write_text(HISTORY)
     Path("own.py").write_text(OWN)
 
@@ -223,7 +223,7 @@ def test_invalid_limits_are_refused(killpoint: Killpoint, wrong: list[str]) -> N
 
 
 def in_a_process_of_its_own(*arguments: str, given: str | None = None) -> tuple[int, str, str]:
-    """The command line, where no thread of another test keeps it from making a child; `given` comes through standard input."""
+    """Run a command in a new process, where no other test's thread prevents a fork.  `given` is its standard input."""
     code = "import killpoint.cli.check as check; check.GRACE = 0.5; from killpoint.cli import main; raise SystemExit(main())"
     command = [sys.executable, "-c", code, *arguments]
     ended = subprocess.run(command, input=given, capture_output=True, text=True, timeout=60, check=False)
@@ -233,7 +233,7 @@ def in_a_process_of_its_own(*arguments: str, given: str | None = None) -> tuple[
 @pytest.mark.slow
 @pytest.mark.parametrize("name", ["Counts", "Bare"])
 def test_a_check_that_ignores_signals_is_killed(name: str) -> None:
-    """A call into C that never looks up, and a bare `except:` in a loop."""
+    """The checks are a C call that never handles signals, and a bare `except:` in a loop."""
     Path("own.py").write_text(OWN.replace("class Stubborn", "class Bare").replace("except Exception:", "except:"))
     code, out, _err = in_a_process_of_its_own("check", "h.edn", "--model", f"own.py:{name}", "--timeout", "0.3")
     assert code == 2
@@ -253,7 +253,7 @@ def test_a_child_that_exits_early_gives_no_verdict(death: str, how: str) -> None
 
 
 def test_in_another_thread_the_deadline_is_polled() -> None:
-    """No signal can be had there."""
+    """Only the main thread can handle signals."""
     lines = [f"{{:process {p}, :type :{kind}, :f :add, :value 1}}" for kind in ("invoke", "ok") for p in range(30)]
     lines[30:30] = [f"{{:process {90 + p}, :type :{kind}, :f :read, :value {99 + p}}}" for kind in ("invoke", "ok") for p in range(3)]
     Path("h.edn").write_text("\n".join(lines) + "\n")
@@ -335,17 +335,17 @@ def test_handling_one_limit_is_not_interrupted_by_another(wider: float, limit: f
 
 
 def test_an_existing_alarm_still_fires_on_time() -> None:
-    """As that of a test runner, which gives a test a minute."""
+    """A test runner may have set an alarm as its timeout."""
     heard: list[int] = []
     before = signal.signal(signal.SIGALRM, lambda number, _frame: heard.append(number))
     try:
         signal.setitimer(signal.ITIMER_REAL, 1000.0)
         with Limits(1000.0):
-            signal.raise_signal(signal.SIGALRM)  # a look at clock and memory
+            signal.raise_signal(signal.SIGALRM)  # triggers a check of the time and memory limits
         assert heard == []
         assert 900.0 < signal.getitimer(signal.ITIMER_REAL)[0] <= 1000.0
         signal.setitimer(signal.ITIMER_REAL, 1e-6)
-        while not heard:  # before it is taken over, or after
+        while not heard:  # the alarm may fire before or after `Limits` takes it over
             with Limits(1000.0):
                 signal.raise_signal(signal.SIGALRM)
         assert signal.getitimer(signal.ITIMER_REAL)[0] == 0.0

@@ -1,4 +1,4 @@
-"""`killpoint convert`, and what `killpoint check` does with long, packed and interrupted files."""
+"""Test `killpoint convert`, and `killpoint check` on long, compressed and interrupted files."""
 
 from __future__ import annotations
 

@@ -320,7 +320,7 @@ def test_a_saved_variant_replays_from_another_folder(killpoint: Killpoint, monke
     assert (document["mutant"], document["comparison"], document["identical"]) == ("other-bytes", "same failure", True)
 
 
-# -- schedules whose faults no longer strike ----------------------------------------------------------
+# -- schedules whose faults are no longer injected ----------------------------------------------------
 
 
 def save_failure(*actions: Call | Inject) -> Path:

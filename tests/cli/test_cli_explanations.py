@@ -15,7 +15,7 @@ PAGE = (Path(__file__).parents[2] / "docs" / "reference" / "consistency.md").rea
 
 
 def block(language: str) -> str:
-    """The first fenced block of a language."""
+    """Return the first fenced block in a language."""
     found = re.search(rf"^```{language}\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
     assert found is not None
     return found[1]

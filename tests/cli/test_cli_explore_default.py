@@ -22,7 +22,7 @@ ONE_SERVER = "explore_scenarios.py:OneServer"
 
 @pytest.fixture
 def minute(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A short one."""
+    """Shorten the default search from a minute to half a second."""
     monkeypatch.setattr(explore, "MINUTE", 0.5)
 
 
@@ -66,11 +66,11 @@ STALE = Schedule(
         *(Call(0.3 + place / 100, "c2", "read") for place in range(12)),
     ),
 )
-"""Some read asks a replica that has not heard of the write, though that was acknowledged."""
+"""A read reaches a replica that has not received an acknowledged write."""
 
 
 def saved(name: str = "ReplicatedRegister-1.json", **changes: object) -> Path:
-    """The schedule as it is saved when it has failed."""
+    """Return the schedule with its failure, as a failing run saves it."""
     path = Path(".killpoint") / name
     codec.write(path, STALE.replace(**changes))
     return path

@@ -94,7 +94,7 @@ def test_a_history_is_drawn(killpoint: Killpoint) -> None:
 def test_a_picture_that_cannot_be_written_is_bad_usage(killpoint: Killpoint, out: str, why: str, monkeypatch: pytest.MonkeyPatch) -> None:
     Path("h.edn").write_text(LINEARIZABLE)
     Path("full").mkdir()
-    if out == "full/h.html":  # root may write anywhere, so a full disk has to do
+    if out == "full/h.html":  # root ignores permissions, so use a full disk
 
         def no_space(_file: int) -> None:
             raise OSError(28, "No space left on device")
@@ -164,7 +164,7 @@ def test_transactions_are_checked_at_an_isolation_level(killpoint: Killpoint) ->
         "    rw  T0 read y = None, so T0 came before T1, which appended 1",
         "    rw  T1 read x = None, so T1 came before T0, which appended 1",
         "    So the order would be T0, T1 and then T0 again, which is impossible.",
-        "    Ruled out: repeatable-read, and all that is stronger.",
+        "    Ruled out: repeatable-read, and every stronger level.",
         "    Still standing: strong-snapshot-isolation.",
     ]
     ended = killpoint("check", "h.edn", "--model", "list-append", "--isolation", "snapshot-isolation")
@@ -221,7 +221,7 @@ FLAGS = """\
     ],
 )
 def test_weaker_consistency_models_can_be_selected(killpoint: Killpoint, consistency: str, code: int, name: str) -> None:
-    """Both raise their flags, and neither sees the other's: each read is of one version back, and 0.1 s or 0.5 s old."""
+    """Each process sets its flag and misses the other's.  Both reads are one version behind, by 0.1 s and 0.5 s."""
     Path("h.edn").write_text(FLAGS)
     ended = killpoint("check", "h.edn", "--model", "register", "--consistency", consistency)
     assert (ended.code, ended.out.split(" holds")[0].split(" fails")[0]) == (code, name)
@@ -304,7 +304,7 @@ def test_determinism_of_an_honest_scenario_is_exit_code_0(killpoint: Killpoint) 
 
 @pytest.mark.slow
 def test_a_leak_is_exit_code_1_with_the_first_event_and_the_attribute(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
-    remembered = cache(check_determinism)  # a dozen processes tell the same story in words and as a document
+    remembered = cache(check_determinism)  # the text and the JSON share one check, which starts a dozen processes
     monkeypatch.setattr(determinism, "check_determinism", lambda scenario, *, schedules, **_: remembered(scenario, schedules=schedules))
     planted = Path(__file__).resolve().parents[1] / "explore" / "planted" / "module_counter.py"
     ended = killpoint("determinism", f"{planted}:ModuleCounter", "--seeds", 6)

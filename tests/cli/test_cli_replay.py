@@ -129,7 +129,7 @@ def test_a_time_copied_from_the_listing_includes_its_event(killpoint: Killpoint)
     for event in rounded:
         shown = next(words[1] for words in listing if words and words[0] == str(event.index))
         assert shown == f"{event.time:.6f}"
-        # The run's last moment is the end of it, which has all its digits.
+        # The time of the last event selects the end of the run, which is not rounded.
         assert run.at(f"{shown} s").time == (event.time if event is run.trace[-1] else float(shown))
         assert str(run.timeline(shown)).splitlines()
         told = killpoint("replay", "lost.json", "--until", f"{shown}s", "--all").out

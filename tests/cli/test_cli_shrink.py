@@ -1,4 +1,4 @@
-"""`killpoint shrink`: a failing schedule gets smaller, whoever saved it."""
+"""`killpoint shrink` makes any saved failing schedule smaller."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Small scenarios that the tests of the search explore."""
+"""Small scenarios for the tests of exploration."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from killpoint.properties import Linearizable, Register
 
 
 async def store(host: Host) -> None:
-    """One server, so every answer is right.  A write with a ticket is carried out once, however often it is delivered."""
+    """Serve a register from one host.  A write with a ticket is applied once, however often it is delivered."""
     value, done = None, set()
     while True:
         message = await host.receive()
@@ -29,7 +29,7 @@ async def store(host: Host) -> None:
 
 
 class OneServer(Scenario):
-    """A register on one server, which forgets it when it dies; nothing kills it here."""
+    """A register in the memory of one server, which is never killed."""
 
     hosts: ClassVar = {"n1": store}
     faults = faults.pauses()
@@ -61,13 +61,13 @@ class Deaf(OneServer):
 
 
 class Forgetful(OneServer):
-    """The same server, which is killed: what was written is gone."""
+    """The same server under kills, which lose its value."""
 
     faults = faults.kills()
 
 
 class Rough(OneServer):
-    """Arguments of all sorts, all kinds of faults, a setting and kill points."""
+    """A scenario with many types of argument, many kinds of fault, a setting and kill points."""
 
     faults = faults.kills() | faults.power_losses() | faults.pauses() | faults.partitions() | faults.key_compromise()
     roles: ClassVar = ("leader",)
@@ -82,7 +82,7 @@ class Rough(OneServer):
 
 
 async def mute(host: Host) -> None:
-    """Listens, and never answers."""
+    """Receive messages and never reply."""
     while True:
         await host.receive()
 
@@ -103,7 +103,7 @@ _told: list[int] = []
 
 
 class Leaky(Scenario):
-    """A server whose answers depend on how often this process was asked before: fails only in a process that has run before."""
+    """A server whose replies depend on a global counter, so it fails only after an earlier run in the same process."""
 
     hosts: ClassVar = {"n1": store}
     properties: ClassVar = [Linearizable(Register())]

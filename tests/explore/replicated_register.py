@@ -1,4 +1,4 @@
-"""A replicated register with a planted bug, as a user would write it: the first replica acknowledges before the others know."""
+"""A replicated register with a planted bug, as a user would write it.  The first replica acknowledges before it replicates."""
 
 from typing import ClassVar
 

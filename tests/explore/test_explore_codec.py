@@ -31,7 +31,7 @@ ODD = (None, True, -1, 0, 1e308, 2**80, -0.5, "", "n1", "x" * 300, "\u0000\ud800
 
 
 def documents() -> list[str]:
-    """Schedules of several scenarios, with everything that a schedule can hold."""
+    """Return schedules of several scenarios, which together use every feature of the format."""
     failure = Failure("Linearizable(Register)", "stale", 'a "reason" with \u2028 in it', "00ff")
     schedules = [generate(kind, 5, number) for kind in (Rough, ReplicatedRegister, CivicTrust) for number in range(8)]
     schedules = [schedule.replace(actions=schedule.actions[:6], overrides=OVERRIDES) for schedule in schedules]
@@ -61,7 +61,7 @@ def test_fields_that_are_left_out_have_their_defaults() -> None:
 
 
 def _broken_bytes(random: Random, text: str) -> bytes:
-    """Cut, flip, double, or splice."""
+    """Truncate, flip, duplicate or splice bytes."""
     raw = bytearray(text.encode())
     match random.randrange(4):
         case 0:
@@ -79,7 +79,7 @@ def _broken_bytes(random: Random, text: str) -> bytes:
 
 
 def _broken_value(random: Random, text: str) -> bytes:
-    """Valid JSON, with one to three values that do not belong where they stand."""
+    """Return valid JSON with one to three misplaced values."""
     document = json.loads(text)
     for _ in range(random.randint(1, 3)):
         place = document

@@ -35,7 +35,7 @@ STALE = Schedule(
         Call(0.3, "c3", "read"),
     ),
 )
-"""A read of another replica than the first returns nothing, though the write was acknowledged."""
+"""A read from a backup replica returns None after an acknowledged write."""
 
 
 @pytest.fixture(autouse=True)
@@ -64,7 +64,7 @@ def failure(kind: type[ScenarioMachine], options: ExploreOptions) -> PropertyFai
 
 
 def stale_read() -> Record:
-    """The seed decides which replicas the clients ask.  The reference is the one that a test of this folder notes."""
+    """Return a failing run, by trying seeds until a client asks a stale replica.  It has the reference that a machine would save."""
     schedule = STALE.replace(scenario=reference_to(ReplicatedRegister))
     runs = (run(schedule.replace(seed=seed), ReplicatedRegister) for seed in range(20))
     return next(record for record in runs if record.failure is not None)

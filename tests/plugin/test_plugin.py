@@ -1,4 +1,4 @@
-"""The pytest plugin, in projects of its own."""
+"""Test the pytest plugin in temporary projects."""
 
 from __future__ import annotations
 
@@ -52,14 +52,17 @@ class Refusing(Scenario):
 
 @pytest.fixture(scope="module", autouse=True)
 def everything_is_imported() -> None:
-    """After a run inside this process pytester forgets what was imported during it; a second import would make second copies of
-    classes, of Hypothesis's too.  So all that a test of a machine imports is imported before."""
+    """Import every module that a machine's test needs, before pytester runs in this process.
+
+    pytester unloads the modules that a run imported.  Importing them again would create second copies of their classes, including
+    Hypothesis's.
+    """
     with use(ExploreOptions(examples=2)):
         machine(Refusing).TestCase("runTest").runTest()
 
 
-SHORT_SHRINKING = "import killpoint.explore.shrink\n\nkillpoint.explore.shrink.BUDGET = 60\n"
-"""In whatever process: these tests are about what is told of a failure, not about how small it gets."""
+SHORT_SHRINKING = "import killpoint.explore.shrink.shrinker\n\nkillpoint.explore.shrink.shrinker.BUDGET = 60\n"
+"""A conftest.py that limits shrinking in subprocesses too.  These tests check the report of a failure, not its size."""
 
 
 PRINTING = """
@@ -72,7 +75,7 @@ def pytest_runtest_logreport(report):
 
 @pytest.fixture
 def project(pytester: pytest.Pytester, monkeypatch: pytest.MonkeyPatch) -> pytest.Pytester:
-    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 60)  # and as it was, when the test is over
+    monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 60)  # also restores the budget after the test
     pytester.makeconftest(SHORT_SHRINKING)
     pytester.makepyfile(replicated_register=REGISTER.read_text(), test_example=EXAMPLE)
     pytester.makeini("[pytest]\naddopts = --strict-markers -p no:cacheprovider\nfilterwarnings = error\n")
@@ -129,7 +132,7 @@ def never_replayed(result: pytest.RunResult) -> list[str]:
 
 
 def saved(project: pytest.Pytester, place: str, scenario: str = "replicated_register.py:ReplicatedRegister") -> None:
-    """An empty schedule, which passes."""
+    """Save an empty schedule, which passes."""
     codec.write(project.path / place, Schedule(scenario, seed=1))
 
 
@@ -267,7 +270,7 @@ def test_a_system_that_does_nothing_fails_its_test(project: pytest.Pytester) -> 
 
 
 class Misjudging:
-    """A property, and its monitor, that cannot judge."""
+    """A property that is its own monitor, and returns no verdict."""
 
     name = "Misjudging"
 
@@ -275,10 +278,10 @@ class Misjudging:
         return self
 
     def feed(self, event: object) -> None:
-        """Nothing is wrong."""
+        """Report no violation."""
 
     def finish(self) -> None:
-        """Nothing is said, which is wrong."""
+        """Return None instead of a verdict, which is an error."""
 
 
 class Misjudged(Refusing):

@@ -15,7 +15,7 @@ from project_files import ROOT, syntax_tree
 
 @pytest.fixture(scope="session")
 def distribution(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """A folder with the source distribution, and the wheel that was built from it (not from the source tree)."""
+    """Build the source distribution, build the wheel from it, and return their folder."""
     folder = tmp_path_factory.mktemp("distribution")
     # The build backend must be installed already: tests run without a network.
     command = [sys.executable, "-m", "build", "--no-isolation", "--outdir", str(folder), str(ROOT)]
@@ -26,7 +26,7 @@ def distribution(tmp_path_factory: pytest.TempPathFactory) -> Path:
 
 @pytest.fixture(scope="session")
 def installed(distribution: Path, tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The interpreter of a fresh environment with the wheel in it; the packages that it depends on are borrowed from this one."""
+    """Install the wheel in a new environment, and return its interpreter.  Dependencies are borrowed from this environment."""
     home = tmp_path_factory.mktemp("installed")
     venv.create(home, with_pip=False, symlinks=True)
     python = home / "bin" / "python"
@@ -36,7 +36,7 @@ def installed(distribution: Path, tmp_path_factory: pytest.TempPathFactory) -> P
     paths = sysconfig.get_paths()
     borrowed = dict.fromkeys([paths["purelib"], paths["platlib"], *(path for path in sys.path if path.endswith("site-packages"))])
     (packages,) = home.glob("lib/python*/site-packages")
-    # Looked at after the environment's own packages, so ours is the wheel's.
+    # These paths come after the new environment's packages, so Killpoint is imported from the wheel.
     (packages / "borrowed.pth").write_text("".join(f"{path}\n" for path in borrowed), encoding="utf-8")
     return python
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
 LINKED = ("explore", "model", "properties", "real", "report", "sim")
-"""The folders that stand at the top and are reached as `killpoint.<folder>`."""
+"""The top-level folders that are imported as `killpoint.<folder>`."""
 
 _NOT_OURS = {"build", "dist", "__pycache__"}
 _HIDDEN_BUT_OURS = {".ci", ".gitignore"}
@@ -17,9 +17,9 @@ _BINARY = {".png", ".pyc"}
 
 
 def project_files() -> list[Path]:
-    """Every text file of the project, sorted; links are not followed.
+    """Return the project's text files in sorted order, without following links.
 
-    The folders are walked and git is not asked, so that a file is looked at before it is committed.
+    This walks the folders instead of asking git, so that uncommitted files are checked too.
     """
     return sorted(path for path in _walk(ROOT) if path.suffix not in _BINARY)
 
@@ -36,19 +36,19 @@ def _walk(folder: Path) -> Iterator[Path]:
 
 
 def named(path: Path) -> str:
-    """A file as people call it: `sim/disk/__init__.py`."""
+    """Return a file's path from the project's root, such as `sim/disk/__init__.py`."""
     return path.relative_to(ROOT).as_posix()
 
 
 def modules(*folders: str) -> dict[str, ast.Module]:
-    """The syntax trees of the Python files in some folders, by name; links are not followed."""
+    """Return the syntax trees of the Python files in these folders, by name.  Links are not followed."""
     paths = sorted(path for folder in folders for path in _walk(ROOT / folder) if path.suffix == ".py")
     return {named(path): syntax_tree(path) for path in paths}
 
 
 @cache
 def syntax_tree(path: Path) -> ast.Module:
-    """The syntax tree of a file.  All of them are a million objects, which every collection of garbage walks over: forget them in time."""
+    """Parse a file.  All trees together are a million objects that slow down every garbage collection, so clear the cache after use."""
     return ast.parse(path.read_text(encoding="utf-8"), named(path))
 
 
@@ -58,7 +58,7 @@ def imports(name: str, tree: ast.Module) -> list[str]:
     Killpoint's modules are named from the top folders, such as `sim.host`.
     """
     package = Path(name).parent.parts
-    # The face stands in killpoint/, beside the links: its own name is no part of the names it imports.
+    # Modules in killpoint/ are siblings of the linked folders, so drop that prefix from their imports.
     package = package[1:] if package[:1] == ("killpoint",) else package
     found = []
     for node in ast.walk(tree):
@@ -74,7 +74,7 @@ def imports(name: str, tree: ast.Module) -> list[str]:
 
 
 def absolute_imports(tree: ast.Module) -> list[tuple[int, str]]:
-    """(line, module) for every import by an absolute name."""
+    """Return (line, module) for every absolute import."""
     found = []
     for node in ast.walk(tree):
         if isinstance(node, ast.Import):
@@ -90,5 +90,5 @@ def _is_module(parts: tuple[str, ...]) -> bool:
 
 
 def is_in(target: str, *packages: str) -> bool:
-    """Whether a dotted name is one of these packages, or in one."""
+    """Return True if a dotted name is one of these packages or inside one."""
     return any(target == package or target.startswith(f"{package}.") for package in packages)

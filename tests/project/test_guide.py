@@ -31,7 +31,7 @@ GUIDE = "\n".join((ROOT / "docs" / f"{page}.md").read_text(encoding="utf-8") for
 
 
 def blocks(language: str) -> list[str]:
-    """The fenced blocks of a language."""
+    """Return the fenced blocks in a language."""
     return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.DOTALL | re.MULTILINE)
 
 
@@ -41,18 +41,18 @@ HISTORY, SCHEDULE = sorted(blocks("json"), key=lambda block: "killpoint.schedule
 
 @pytest.fixture
 def corrected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> type[Scenario]:
-    """The example with the fix, and with the planted bug of the last section."""
+    """Return the example with the fix applied, and with the planted bug of the last section."""
     assert EXAMPLE.count(BUG) == 1
     assert BUG.count("\n") == FIX.count("\n") == 1
     return pasted(tmp_path, monkeypatch, EXAMPLE.replace(BUG, FIX) + PLANTED)
 
 
 def pasted(folder: Path, monkeypatch: pytest.MonkeyPatch, text: str) -> type[Scenario]:
-    """The scenario in a file of this text, found as the command line finds it; forgotten after the test."""
+    """Write this text to a file and load its scenario as the command line does.  The module is unloaded after the test."""
     path = folder / "guide_store.py"
     path.write_text(text, encoding="utf-8")
     monkeypatch.syspath_prepend(str(folder))
-    monkeypatch.setitem(sys.modules, path.stem, sys)  # so that what stands there is taken away again
+    monkeypatch.setitem(sys.modules, path.stem, sys)  # so that monkeypatch removes the module afterwards
     return find_scenario(f"{path}:Store")
 
 
@@ -124,14 +124,14 @@ def test_every_bug_of_the_track_record_can_still_be_planted_in_the_guides_exampl
 
 
 def jobs(folder: Path, monkeypatch: pytest.MonkeyPatch, *changes: tuple[str, str]) -> type[Scenario]:
-    """The scenario of the queue, in files named as the guide says, with something replaced; forgotten after the test."""
+    """Write the guide's queue example with these replacements, and load its scenario.  The modules are unloaded after the test."""
     for old, _ in changes:
         assert (GROWS + FIFO + JOBS).count(old) == 1
     for text in (GROWS, FIFO, JOBS):
         name = text.partition("\n")[0].removeprefix("# ")
         changed = reduce(lambda before, change: before.replace(*change), changes, text)
         (folder / name).write_text(changed, encoding="utf-8")
-        monkeypatch.setitem(sys.modules, Path(name).stem, sys)  # so that what stands there is taken away again
+        monkeypatch.setitem(sys.modules, Path(name).stem, sys)  # so that monkeypatch removes the module afterwards
         monkeypatch.delitem(sys.modules, Path(name).stem)
     monkeypatch.syspath_prepend(str(folder))
     return find_scenario(f"{folder / 'jobs.py'}:Jobs")

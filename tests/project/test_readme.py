@@ -20,12 +20,12 @@ PAGES = [path for path in project_files() if path.suffix == ".md"]
 
 
 def blocks(language: str, text: str) -> list[str]:
-    """The fenced blocks of a language."""
+    """Return the fenced blocks in a language."""
     return re.findall(rf"^```{language}\n(.*?)^```$", text, re.DOTALL | re.MULTILINE)
 
 
 def example() -> str:
-    """The scenario that the README shows."""
+    """Return the scenario that the README shows."""
     return next(block for block in blocks("python", README) if "class " in block and "Scenario" in block)
 
 
@@ -71,13 +71,13 @@ class Paste:
 
 
 def reason(output: str) -> list[str]:
-    """Why a property failed: the lines from its name to the schedule."""
+    """Return the reason of a failure: the lines from the property's name to the schedule."""
     told = output[output.index("Linearizable(Register) fails: ") :].splitlines()
     return list(takewhile(lambda line: "; noise 0:" not in line, told))
 
 
 def actions(output: str) -> list[str]:
-    """The lines of the schedule."""
+    """Return the lines of the schedule."""
     return re.findall(r"^    \d+\.\d+ s  .*$", output.partition("; noise 0:")[2].partition("Replay:")[0], re.MULTILINE)
 
 

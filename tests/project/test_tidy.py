@@ -1,4 +1,4 @@
-"""The rules of the house, as far as a machine can read them.  ARCHITECTURE.md gives the reasons."""
+"""Check the project's conventions that a program can check.  ARCHITECTURE.md gives the reasons."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ import killpoint
 from killpoint.explore.catalog import find_scenario, scenario_names
 from killpoint.sim.fault import Fault
 
-# -- the arrows ---------------------------------------------------------------------------------------
+# -- import directions --------------------------------------------------------------------------------
 
 SHELLS = {
     "model/civictrust/administration.py",
@@ -56,24 +56,24 @@ SHELLS = {
 """Modules of the systems that touch time, tasks, disk or network.  All others are cores, which can be run without a world."""
 
 SHARED = ("model.raft", "model.transparency", "model.wal")
-"""What several systems are built from."""
+"""The packages that several systems share."""
 
 
 def is_for_operators(name: str) -> bool:
-    """Whether a module belongs to a system's command line or its drills.  These start real processes, and nothing of a run imports them."""
+    """Return True for a module of a system's command line or drills.  These start real processes, and no run imports them."""
     parts = name.split("/")
     return parts[0] == "model" and len(parts) > 3 and parts[2] in ("command", "drills")
 
 
 def arrows(*folders: str) -> Iterator[tuple[str, str]]:
-    """(module, what it imports) for all modules of some folders."""
+    """Return the (module, imported name) pairs of all modules in these folders."""
     for name, tree in modules(*folders).items():
         for target in imports(name, tree):
             yield name, target
 
 
 def ours(target: str) -> bool:
-    """Whether an imported name is one of our own modules, face included."""
+    """Return True if an imported name is a module of Killpoint."""
     return is_in(target, *LINKED) or is_in(target, *FACE)
 
 
@@ -97,7 +97,7 @@ def test_properties_import_nothing_of_ours_and_little_else() -> None:
 
 
 def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
-    # The one checker that the world itself brings: an unexpected crash is a failing verdict in every scenario.
+    # The simulator imports one checker, because an unexpected crash fails every scenario.
     vocabulary = {"properties.history", "properties.verdict", "properties._support.atomic_write", "properties._support.interruption"}
     vocabulary |= {"properties._support.plugins"}
     for name, target in arrows("sim"):
@@ -107,10 +107,10 @@ def test_the_world_sees_the_vocabulary_of_properties_and_no_checkers() -> None:
 
 
 def test_systems_see_properties_and_the_host_protocol() -> None:
-    # `sqlite` is what a program that is simulated opens its databases with.
+    # Simulated programs open their databases with `sqlite`.
     for name, target in arrows("model"):
         if name.endswith("/states.py") and target == "explore.states":
-            continue  # what a space of states is, as scenario.py has it from the world
+            continue  # states.py needs the state space's base class, as scenario.py needs `Scenario`
         if ours(target) and not is_in(target, "model", "properties", "sim.host", "sqlite") and not is_for_operators(name):
             assert is_in(target, "sim"), f"{name} imports {target}"
             assert name.endswith("/scenario.py"), f"{name} imports {target}: only scenario.py ties a system to the world"
@@ -119,7 +119,7 @@ def test_systems_see_properties_and_the_host_protocol() -> None:
 def test_cores_do_no_io() -> None:
     touch = ("trio", "anyio", "asyncio", "socket", "sim", *(shell.removesuffix(".py").replace("/", ".") for shell in SHELLS))
     for name, target in arrows("model"):
-        # A package's __init__ lists what the package offers, core and shell; scenarios and their planted bugs are no cores.
+        # A package's __init__ exports both its core and its shell.  Scenarios and their planted bugs are not cores.
         if name not in SHELLS and not name.endswith(("/__init__.py", "/scenario.py", "/mutants.py")) and not is_for_operators(name):
             assert not is_in(target, *touch), f"{name} imports {target}: a core is sans-I/O"
 
@@ -145,7 +145,7 @@ def test_the_search_knows_no_system() -> None:
 
 
 def test_real_processes_are_the_simulators_sibling() -> None:
-    # A process finds its scenario as every process of ours does; crashes of programs are judged as in the simulator.
+    # Real processes load their scenario like other workers, and their crashes are checked as in the simulator.
     shared = {"explore.catalog", "explore.determinism.confirm", "properties.invariants.safety", "properties.history", "properties.verdict"}
     for name, target in arrows("real"):
         if ours(target) and not is_in(target, "real", "sim"):
@@ -225,16 +225,16 @@ def test_modules_open_with_their_reasons() -> None:
 
 OUTSIDE = {
     "datetime": "the wall clock",
-    "random": "a stream that everybody shares (a Random of one's own, seeded, is fine)",
+    "random": "a shared global stream (a private, seeded Random is fine)",
     "secrets": "entropy",
     "threading": "an order that the operating system chooses",
     "time": "the wall clock",
     "uuid": "entropy",
 }
 ALLOWED = {
-    ("sim/runtime/watchdog.py", "threading"): "looks from outside at a host that never yields",
+    ("sim/runtime/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
-        (f"sim/interpose/{name}.py", module): "gives hosts their own, and nobody else"
+        (f"sim/interpose/{name}.py", module): "replaces the module's functions inside hosts only"
         for name, modules in (
             ("times", ("datetime", "time")),
             ("randomness", ("random", "uuid")),
@@ -259,16 +259,16 @@ ALLOWED = {
     ("model/statehouse/engine.py", "uuid"): "ids of transactions, from the host's entropy",
     ("model/statehouse/storage.py", "threading"): "a lock, which is the host's own in a simulation",
     ("model/shardex/scenario.py", "time"): "when a client sent a request, on the hosts' own clocks",
-    ("model/shardex/recovery.py", "time"): "how long recovery took is told to people, on the host's own clock",
+    ("model/shardex/recovery.py", "time"): "reports the duration of recovery, by the host's own clock",
     ("explore/determinism/compare.py", "threading"): "listens to two processes at once",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
     (
         "explore/campaign/check_timeout.py",
         "time",
-    ): "a judgement that takes a minute is left undecided, and says that this depends on the machine",
-    ("explore/campaign/executors.py", "threading"): "looks after processes, each of which has its own simulations",
+    ): "a check that times out is unknown, and its verdict says that this depends on the machine",
+    ("explore/campaign/executors.py", "threading"): "manages worker processes, each with its own simulations",
     ("properties/readers/field_roles.py", "datetime"): "reads the times that a file has",
-    ("explore/finding.py", "time"): "how long shrinking took is told to people and is part of no result",
+    ("explore/finding.py", "time"): "reports the duration of shrinking, which is not part of any result",
     ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",
     ("explore/explain/observer.py", "threading"): "identifies the thread that drives the world, to read its stack",
 }
@@ -289,7 +289,7 @@ def test_no_clock_and_no_entropy_enters_a_result() -> None:
             if isinstance(node, ast.Attribute):
                 allowed = name == "sim/interpose/randomness.py"
                 assert allowed or node.attr not in ("urandom", "getrandom"), f"{name}:{node.lineno} reads the system's entropy"
-    assert used == set(ALLOWED), "an exception that nobody needs any more"
+    assert used == set(ALLOWED), "ALLOWED has an unused entry"
 
 
 def test_generators_are_always_seeded() -> None:
@@ -300,7 +300,7 @@ def test_generators_are_always_seeded() -> None:
 
 
 def taken_in_order(tree: ast.Module) -> Iterator[ast.expr]:
-    """Every expression whose elements are taken one after the other."""
+    """Yield every expression that is iterated in order."""
     for node in ast.walk(tree):
         if isinstance(node, ast.For | ast.comprehension):
             yield node.iter
@@ -311,12 +311,12 @@ def taken_in_order(tree: ast.Module) -> Iterator[ast.expr]:
 
 
 def called(node: ast.expr) -> str:
-    """The name of the function that an expression calls, if it calls one by its name."""
+    """Return the name of the function that an expression calls, if it calls a plain name."""
     return node.func.id if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) else ""
 
 
 def is_set(source: ast.expr) -> bool:
-    """Whether an expression certainly makes a set."""
+    """Return True if an expression certainly evaluates to a set."""
     return isinstance(source, ast.Set | ast.SetComp) or called(source) in ("set", "frozenset")
 
 
@@ -333,9 +333,9 @@ def test_taking_in_the_order_of_a_set_is_seen() -> None:
     )
 
 
-# -- what is written in files -------------------------------------------------------------------------
+# -- file contents ------------------------------------------------------------------------------------
 
-# In pieces, so that this file does not hold what it forbids.
+# The patterns are split, so that this file does not match them.
 MACHINE_PATH = re.compile(r"(?<![\w.$}\-/])/(?:" + "work|root|tmp|home" + r")\b")
 REGISTRY = re.compile("pypi" + r"\.org|python" + "hosted|index" + "[-_]url|find" + "-links|trusted" + "-host")
 NUMBERED = re.compile(r"\bissue" + r" #?\d+|\(#" + r"\d+\)|\b(?:fixe[sd]|closes|resolves|see)" + r" #\d+|\bGH-" + r"\d+")
@@ -372,7 +372,7 @@ def test_every_public_name_is_documented() -> None:
 
 
 def checkers() -> Iterator[type]:
-    """Every class of `killpoint.properties` that is a property."""
+    """Return every property class of `killpoint.properties`."""
     package = import_module("killpoint.properties")
     for found in walk_packages(package.__path__, f"{package.__name__}."):
         if found.name.removeprefix("killpoint.").replace(".", "/") + ".py" in COMPILED:

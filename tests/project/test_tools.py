@@ -34,7 +34,7 @@ def python(*arguments: str, tree: Path = ROOT) -> subprocess.CompletedProcess[st
 
 @pytest.fixture
 def script(tmp_path: Path) -> Path:
-    """A program that uses two modules of linked folders."""
+    """Write a program that uses two modules from linked folders."""
     path = tmp_path / "use.py"
     path.write_text(USE, encoding="utf-8")
     return path

@@ -15,7 +15,7 @@ from project_files import LINKED, ROOT, modules
 
 
 def wheel(distribution: Path) -> zipfile.ZipFile:
-    """The wheel, open."""
+    """Open the wheel."""
     (path,) = distribution.glob("*.whl")
     assert path.name.endswith("-py3-none-any.whl")
     return zipfile.ZipFile(path)

@@ -20,7 +20,7 @@ def operation(
     outcome: Outcome | None = None,
     process: str | None = None,
 ) -> Operation:
-    """An operation from its call and return; without a return it is pending."""
+    """Build an operation from its call and its return.  Without a return, it is pending."""
     invoked, completed = span
     ending = outcome or (Outcome.INFO if completed is None else Outcome.OK)
     return Operation(

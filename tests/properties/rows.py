@@ -10,7 +10,7 @@ Row = tuple[str, Value, Value, int, int | None]
 
 
 def rows(*given: Row) -> list[Operation]:
-    """Operations from (function, argument, result, call, return)."""
+    """Build operations from (function, argument, result, call, return) rows."""
     return [operation(at, function, argument, result, (called, end)) for at, (function, argument, result, called, end) in enumerate(given)]
 
 

@@ -50,7 +50,7 @@ def asked(page: str, script: str, folder: Path, *, dark: bool = False) -> dict[s
     end = f"<script>{look}</script></body>"
     file = folder / "page.html"
     file.write_text(page.replace("<head>", begin, 1).replace("</body>", end, 1), encoding="utf-8")
-    # Virtual time goes on as fast as there is work to do, so nothing waits for a clock.
+    # Virtual time advances whenever the page is idle, so nothing waits for a real clock.
     command = [BROWSER, "--headless=new", "--no-sandbox", "--disable-gpu", "--hide-scrollbars", "--window-size=1400,800"]
     command += [f"--user-data-dir={folder / 'profile'}", "--virtual-time-budget=5000", "--dump-dom", file.as_uri()]
     command += ["--blink-settings=preferredColorScheme=0"] if dark else []

@@ -1,4 +1,4 @@
-"""Histories to be drawn, and their pages."""
+"""Sample histories, and helpers that render their pages."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ Row = tuple[str, str, Value, Value, float, float | None]
 
 
 def history_of(rows: Sequence[Row], incidents: Sequence[tuple[float, str, str | None]] = ()) -> History:
-    """Operations that end `ok`, or never."""
+    """Build a history whose operations end `ok` or stay pending."""
     moments: list[tuple[float, int, int]] = [(row[4], 0, place) for place, row in enumerate(rows)]
     moments += [(row[5], 1, place) for place, row in enumerate(rows) if row[5] is not None]
     moments += [(incident[0], 2, place) for place, incident in enumerate(incidents)]
@@ -50,11 +50,11 @@ STALE = history_of(
     ],
     [(10.1, "kill", "n1"), (10.65, "restart", "n1"), (10.8, "start-partition", None)],
 )
-"""Two writes side by side, and then a read of what was there before."""
+"""Two concurrent writes, followed by a stale read."""
 
 
 def long_register(size: int, clients: int = 5) -> History:
-    """A valid history of so many operations."""
+    """Return a valid register history of the given length."""
     source = random.Random(size)
     rows: list[Row] = []
     free = [0.0] * clients
@@ -67,13 +67,13 @@ def long_register(size: int, clients: int = 5) -> History:
 
 
 def page_of(history: History, model: Specification | None = None) -> str:
-    """The page of a history, as one of a register if nothing else is said."""
+    """Render the page of a history.  The default model is a register."""
     picture: Picture = draw(history, model or Register(), title="a history")
     return picture.html()
 
 
 def table_of(page: str) -> Bars:
-    """The table on a page."""
+    """Return the data table of a page."""
     found = re.search(r'<script type="application/json" class="data">(.*?)</script>', page, re.DOTALL)
     assert found is not None
     assert "<" not in found[1]

@@ -1,7 +1,7 @@
-"""Synthetic records: a crude Raft-like cluster, driven by a seeded event heap, written down the way the simulator writes.
+"""Synthetic records of a crude Raft-like cluster, driven by a seeded event heap and written in the simulator's format.
 
-Nothing here is a protocol worth trusting; it is what a picture has to cope with: elections, heartbeats, client operations,
-disk operations, kills, power losses, partitions, pauses, lost and duplicated messages, and a violation at the end.
+The protocol is not correct.  It only produces the events that a diagram must show: elections, heartbeats, client operations, disk
+operations, kills, power losses, partitions, pauses, lost and duplicated messages, and a final violation.
 """
 
 from __future__ import annotations
@@ -314,7 +314,7 @@ def raft_record(
     faults: bool = True,
     violation: bool = True,
 ) -> Record:
-    """A record of a run that lasts `until` virtual seconds, or until that many messages were sent."""
+    """Return the record of a run that lasts `until` virtual seconds, or until it reaches the message limit."""
     cluster = Cluster(seed, hosts, clients, noise)
     for name in cluster.names + cluster.clients:
         cluster.note("start", name, None, incarnation=1)

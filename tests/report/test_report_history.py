@@ -254,7 +254,7 @@ def test_independent_keys_are_drawn_as_parts(tmp_path: Path) -> None:
     ("consistency", "marked", "orders"), [("sequential", [], 0), ("k-atomic=2", [], 0), ("k-atomic=1", [0, 1], 0), (None, [0, 1], 1)]
 )
 def test_a_weaker_model_marks_only_its_own_evidence(tmp_path: Path, consistency: str | None, marked: list[int], orders: int) -> None:
-    """A read of nothing after a write: it is old, which some models allow."""
+    """A read of None after a write is stale, which some models allow."""
     path = tmp_path / "old.edn"
     calls = [(0, "write", "1", "1"), (1, "read", "nil", "nil")]
     lines = [(f":invoke, :f :{f}, :value {given}", f":ok, :f :{f}, :value {told}", process) for process, f, given, told in calls]

@@ -57,7 +57,7 @@ def test_a_violation_is_in_sight_when_the_page_opens_and_the_keys_lead_along_the
 
 
 def _sparse_page() -> str:
-    """Nine hundred operations on thirty keys; in the middle one key is read as it was two writes ago."""
+    """Render 900 operations on 30 keys.  One read in the middle is two writes behind."""
     rows: list[Row] = []
     for number in range(900):
         key, turn, begin = f"k{number % 30}", number // 30, 50 + number / 150

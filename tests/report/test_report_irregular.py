@@ -30,7 +30,7 @@ async def counts(host):
 
 
 class Beats(Scenario):
-    """Every message says the same."""
+    """All heartbeats have the same body."""
 
     hosts: ClassVar = {"n1": beats, "n2": counts}
     tolerates = 1

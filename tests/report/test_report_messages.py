@@ -1,4 +1,4 @@
-"""Arrows, and which of them are routine."""
+"""Test the arrows of messages, and their classification as routine."""
 
 import msgspec
 import pytest

@@ -160,7 +160,7 @@ def test_only_faults_that_took_effect_are_listed(cluster: Record) -> None:
 
 
 async def forgets_to_sync(host: Host) -> None:
-    """Acknowledges what is not synced; looks at its disk again and again."""
+    """Acknowledge writes without syncing them, and poll the disk."""
     while True:
         message = await host.receive()
         if message.body == "read":

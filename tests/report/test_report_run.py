@@ -12,7 +12,7 @@ NOTES, COPY = "log/notes", "log/copy"
 
 
 async def notebook(host: Host) -> None:
-    """Keeps lines; syncs the first one and its name, never a second one, and removes what it copied."""
+    """Store lines in files.  Sync the first line and its name but never the second, and remove the copied file."""
     lines = 0
     while True:
         message = await host.receive()

@@ -41,7 +41,7 @@ def table(page: str) -> SpacetimeTable:
 
 
 def events(data: SpacetimeTable) -> list[tuple[int, float, str, str, int | None, dict[str, str]]]:
-    """Microseconds, height, kind, host, position of the cause, details: decoded as the script does it."""
+    """Decode the events as the page's script does: microseconds, height, kind, host, position of the cause, and details."""
     rows: list[tuple[int, float, str, str, int | None, dict[str, str]]] = []
     flat, clock, height, counters = iter(data.events), 0, 0, Counter[tuple[str, int]]()
     for place in range(data.count):
@@ -63,7 +63,7 @@ def events(data: SpacetimeTable) -> list[tuple[int, float, str, str, int | None,
 
 
 def sends(data: SpacetimeTable) -> list[tuple[str, bool]]:
-    """Type and routine of each message, in order; from the shapes of the events."""
+    """Return each message's type and whether it is routine, in order, from the shapes of the events."""
     shapes, flat, place = data.shapes, data.events, 0
     found = []
     for _ in range(data.count):
@@ -75,7 +75,7 @@ def sends(data: SpacetimeTable) -> list[tuple[str, bool]]:
 
 
 def fragment(page: str, start: str, end: str) -> ET.Element:
-    """The element of the page that begins so, parsed: it must be well-formed."""
+    """Parse the element of the page that starts with this text.  It must be well-formed."""
     place = page.index(start)
     return ET.fromstring(page[place : page.index(end, place) + len(end)].replace(" hidden", "").replace("<br>", "<br/>"))
 
@@ -85,7 +85,7 @@ def told(element: ET.Element) -> str:
 
 
 def hostile_record() -> Record:
-    """One operation, one message, one crash, with markup in every place where a run can put text."""
+    """Return a record of one operation, one message and one crash, with markup in every field that a run can set."""
     made = [
         ("start", "n1", None, {"incarnation": 1}),
         ("observe", "n1", None, {"role": HOSTILE, "term": HOSTILE, HOSTILE: HOSTILE}),
@@ -153,7 +153,7 @@ def test_the_script_inserts_only_text_nodes() -> None:
 
 
 def test_run_text_is_never_decoded_as_a_number() -> None:
-    """A tab stands for a number in the table, so none may come from the run."""
+    """In the table a tab is a placeholder for a number, so the run's text must not add any."""
     details = [said for *_, said in events(table(spacetime_html(hostile_record())))]
     assert any("\\t" in text for said in details for text in said.values())
     assert not any("\t" in text for said in details for text in said.values())

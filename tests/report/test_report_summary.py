@@ -103,7 +103,7 @@ def test_an_early_failure_suppresses_coverage_warnings() -> None:
 
 
 def test_every_fault_of_a_schedule_is_in_one_column() -> None:
-    """Those that came too late, because a violation had ended the run, in one of their own."""
+    """Faults that were due after a violation ended the run have their own column."""
     failed = next(record for record in RECORDS if record.failure is not None)
     ahead = tuple(Inject(90.0 + number, Kill(target="n1")) for number in range(3))
     tally = Tally()
@@ -193,7 +193,7 @@ def test_the_verdict_line_points_to_the_warnings() -> None:
 
 
 def lives(*kinds: str) -> Record:
-    """A run in which such incidents befell n1, while n2 and a client ran through."""
+    """Return a run with these incidents on n1, and none on n2 or the client."""
     events = [Incident(place + 3, 0.1 * place, kind, "n1") for place, kind in enumerate(kinds)]
     history = History([Incident(1, 0.0, "start", "n2"), Incident(2, 0.0, "start", "c1"), *events])
     return msgspec.structs.replace(RECORDS[0], history=history)

@@ -1,4 +1,4 @@
-"""Runs in plain lines."""
+"""Test the plain-text rendering of runs."""
 
 import pytest
 import trio

@@ -14,7 +14,7 @@ from killpoint.sim.session import run
 
 
 async def listen(host):
-    """A service that knows nothing of hosts: it reads a byte and answers."""
+    """Serve a plain socket, without the Host protocol: read a byte and reply."""
 
     async def serve(stream):
         async with stream:
@@ -41,7 +41,7 @@ class Rounds(Scenario):
 
     @operation()
     async def keep(self, client: Client) -> None:
-        """Ask over the one connection that is kept from call to call."""
+        """Send a request over a connection that is reused between calls."""
         if "stream" not in client.memory:
             client.memory["stream"] = await trio.open_tcp_stream("n4", 80)
         await client.memory["stream"].send_all(b"!")

@@ -236,7 +236,7 @@ def test_deep_nesting_does_not_overflow(depth, place):
 
 
 def refusal(raw, scenario):
-    """The sentence by which a file is refused, or None if it was read."""
+    """Return the error message for a file, or None if it is accepted."""
     try:
         filed = codec.decode(raw, "it", scenario)
     except ScheduleError as error:
@@ -252,7 +252,7 @@ def refusal(raw, scenario):
 
 
 def anything(random, depth=0):
-    """JSON of any shape, made of the words that schedules are made of."""
+    """Generate arbitrary JSON from the words that occur in schedules."""
     words = ("at", "fault", "kill", "target", "n1", "noise", "message", "order", "host", "keep", "duration", "boundary", "arguments")
     match random.randrange(9 if depth < 4 else 6):
         case 0:
@@ -272,7 +272,7 @@ def anything(random, depth=0):
 
 
 def likely(random):
-    """An action or override that is nearly right."""
+    """Generate an action or an override that is nearly valid."""
     base = json.loads(GOOD)
     item = random.choice(base["actions"] + base["overrides"])
     for _ in range(random.randint(1, 2)):

@@ -25,7 +25,7 @@ NUMBERS = (0, 3, 7)
 
 
 async def herd(host):
-    """Many tasks that trio keeps in sets: waiting for one event, cancelled by one scope, woken by one moment."""
+    """Run many tasks that trio keeps in sets: waiters of one event, children of one cancel scope, and sleepers with one deadline."""
     event = trio.Event()
     condition = trio.Condition()
 
@@ -60,7 +60,7 @@ async def herd(host):
 
 
 def digests():
-    """Of a raw world, of a small scenario and of the bundled one."""
+    """Return the digests of a bare world, a small scenario and the bundled scenario."""
     with open_world(gossip, gossip, gossip, noise=ROUGH, seed=3) as world:
         world.advance(1.0)
         found = [world.digest.hexdigest()]

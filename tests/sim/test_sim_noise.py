@@ -1,4 +1,4 @@
-"""Keyed noise, and the promise that shrinking rests on: a noisy run is the quiet run with its noise as overrides."""
+"""Test keyed noise.  Shrinking relies on a noisy run being equal to the quiet run with that noise as overrides."""
 
 from collections import Counter
 
@@ -77,7 +77,7 @@ def test_overrides_reproduce_generated_runs_of_the_issuance_cluster(number):
 
 
 def test_disk_operations_that_are_under_way_when_the_noise_ends():
-    """Two that overlap must not go by one name: one of them may begin after the noise has ended."""
+    """Overlapping operations need distinct noise keys, because one of them may begin after the noise has ended."""
 
     async def program(host):
         async def write(name):

@@ -144,7 +144,7 @@ class Answers(Scenario):
 
 
 def crash_after(answer):
-    """The verdict on a run in which an operation returned this, and everything that happened after the crash."""
+    """Run an operation that returns this value.  Return the verdict and the events after the crash."""
     schedule = Schedule("Answers", seed=1, actions=(Call(0.1, "c1", "look"), Call(0.2, "c2", "look")), settings={"answer": answer})
     record = run(schedule, Answers, trace=True)
     kinds = [event.kind for event in record.trace]
@@ -206,7 +206,7 @@ VALUES = st.recursive(
 
 
 def bits(value):
-    """A value in which 1, 1.0 and True differ, as do 0.0 and -0.0."""
+    """Return a form of the value in which 1, 1.0 and True differ, as do 0.0 and -0.0."""
     if isinstance(value, tuple):
         return tuple(map(bits, value))
     return (type(value).__name__, repr(value) if isinstance(value, float) else value)

@@ -1,4 +1,4 @@
-"""A session executes a schedule: the same run however it is stepped, and every action accounted for."""
+"""A session executes a schedule.  The run does not depend on how it is stepped, and every action has an outcome."""
 
 from typing import ClassVar
 

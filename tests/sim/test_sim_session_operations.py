@@ -1,4 +1,4 @@
-"""How the operations of a session's clients end, and which are refused."""
+"""Test the outcomes of client operations, and the calls that a session refuses."""
 
 from typing import ClassVar
 

@@ -1,4 +1,4 @@
-"""A slip in a scenario's class body is a sentence about the scenario, before anything runs."""
+"""A mistake in a scenario's class body gives a one-sentence error before anything runs."""
 
 from typing import ClassVar
 
@@ -130,11 +130,11 @@ class Ordinary(Sound):
 
     @staticmethod
     def phase() -> None:
-        """Not one of a host."""
+        """A static method that is unrelated to a host's phase."""
 
     @operation()
     async def client(self, client: Client) -> None:
-        """Whatever an operation is called."""
+        """An operation may have any name."""
 
 
 def test_user_attributes_are_not_reported() -> None:

@@ -34,7 +34,7 @@ TWICE = STORE.replace("if (key, value) not in log.entries:", "if True:")
 """Variants that each omit one safeguard: syncing the log's name, syncing after recovery, or deduplicating puts."""
 
 JOURNAL = _block("# journal.py")
-"""The guide's plain script, which is wrong."""
+"""The guide's plain script, which has a bug."""
 
 
 def surveyed(

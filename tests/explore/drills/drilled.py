@@ -104,7 +104,7 @@ class Lonely(Store):
 
 
 class Planned(Lonely):
-    """The same system with a drill that expects just that, and one whose sign never comes."""
+    """The same system with one drill that expects the outage, and one whose symptom never appears."""
 
     drills = (
         Drill("outage", faults.Kill(target="n1", duration=4.0), expected="adds have no answer", sign=ends("add", "info")),

@@ -50,7 +50,7 @@ def test_the_minority_halts_and_the_majority_continues() -> None:
 
 
 def test_a_minority_that_does_not_report_its_mode_fails_the_partition_drill() -> None:
-    # Asked at once, a leader that was cut off does not know it yet.
+    # A leader that was just cut off has not noticed it yet.
     hasty = msgspec.structs.replace(PARTITION, then=tuple(msgspec.structs.replace(call, at=0.01) for call in PARTITION.then[:1]))
     record = simulated(planned(hasty, DrilledCivicTrust), DrilledCivicTrust)
     report = judged(hasty, record, DrilledCivicTrust, command="")

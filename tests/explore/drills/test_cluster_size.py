@@ -16,7 +16,7 @@ from killpoint.sim.session import run
 
 
 async def node(host: Host) -> None:
-    """Answers with its own name and those of its peers."""
+    """Reply with the names of this host and its peers."""
     while True:
         (await host.receive()).reply((host.name, *host.peers))
 
@@ -46,7 +46,7 @@ class LazyRow(Row):
 
 
 def asked(**settings: int) -> Schedule:
-    """One question by the last of ten clients."""
+    """Return a schedule with one call, by the last of ten clients."""
     settings = {"hosts": 5, "clients": 10, **settings}
     return Schedule("row", 1, (Call(0.5, "c10", "ask"),), settings={HOSTS: settings["hosts"], CLIENTS: settings["clients"]})
 

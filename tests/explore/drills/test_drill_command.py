@@ -1,4 +1,4 @@
-"""`killpoint drill`: what it prints, writes and returns, simulated and on real processes."""
+"""Test the output, the files and the exit codes of `killpoint drill`, in the simulator and on real processes."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ CIVIC = ("drill", "civictrust", "node-crash", "--documents", "30", "--nodes", "5
 
 @pytest.fixture(autouse=True)
 def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
-    """A folder of its own for each test, with the small systems in it."""
+    """Give each test its own folder, which contains the small systems."""
     source = Path(__file__).with_name("drilled.py").read_text(encoding="utf-8")
     (tmp_path / "drilled.py").write_text(source, encoding="utf-8")
     monkeypatch.chdir(tmp_path)

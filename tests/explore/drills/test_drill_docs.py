@@ -1,4 +1,4 @@
-"""The examples of the guide's section on drills, and those of the page on drills, do what is written there."""
+"""The manual's examples of drills work as it describes."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ ROOT = Path(__file__).resolve().parents[3]
 
 
 def blocks(page: str, language: str) -> list[str]:
-    """The fenced blocks of a language."""
+    """Return the fenced blocks in a language."""
     return re.findall(rf"^```{language}\n(.*?)^```$", (ROOT / page).read_text(encoding="utf-8"), re.DOTALL | re.MULTILINE)
 
 
 def rows(output: str) -> list[tuple[str, ...]]:
-    """The table of drills without its times."""
+    """Return the table of drills without its times."""
     lines = output[output.index("drill       verdict") :].splitlines()
     return [(*line.split()[:2], line.partition(": ")[2]) for line in lines]
 
@@ -79,7 +79,7 @@ def test_the_drill_of_a_partial_issuance_prints_what_the_page_shows(capsys: pyte
     (shown,) = blocks("docs/systems/civictrust.md", "text")
     assert main(command.split()[1:]) == 0
     output = capsys.readouterr().out
-    # Times and names change with the simulator, and the page would not be wrong for that.
+    # Ignore times and names, which may change with the simulator without making the page wrong.
     for line in shown.splitlines():
         assert re.sub(r"\d+", "0", line) in re.sub(r"\d+", "0", output)
     assert re.search(r"partial issuances found: (d.*)\n +partial issuances completed: d", output)

@@ -19,12 +19,12 @@ from killpoint.sim.schedule import Call, Inject
 
 @cache
 def report(scenario: type[Scenario], name: str, seed: int = 0) -> DrillReport:
-    """The report of a scenario's drill."""
+    """Return the report of a scenario's drill."""
     return of(scenario, drills_of(scenario)[name], seed)
 
 
 def of(scenario: type[Scenario], drill: Drill, seed: int = 0) -> DrillReport:
-    """The report of any drill."""
+    """Return the report of any drill."""
     return judged(drill, simulated(planned(drill, scenario, seed=seed), scenario), scenario, command="killpoint drill")
 
 

@@ -39,7 +39,7 @@ def failed() -> DrillReport:
 
 
 class Elements(HTMLParser):
-    """Counts elements, and looks for what would be fetched."""
+    """An HTML parser that counts elements and collects references to external files."""
 
     def __init__(self, page: str) -> None:
         super().__init__()

@@ -113,7 +113,7 @@ def faults_of(steps):
 
 
 def bridged(scenario, examples):
-    """Those of the first schedules that have a bridge, which `faults.partitions` never draws."""
+    """Return the schedules with a bridge partition among the first `examples`.  `faults.partitions` never draws one."""
     schedules = (generate(scenario, 0, number) for number in range(examples) if Traits.of(0, number).bridged)
     return [schedule for schedule in schedules if has_bridge(schedule)]
 

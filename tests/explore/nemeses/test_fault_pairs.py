@@ -125,7 +125,7 @@ TERM = 0.5
 
 
 async def registry(host: Host) -> None:
-    """Grants a lease to one host at a time."""
+    """Grant a lease to one host at a time."""
     holder, until = "", 0.0
     while True:
         message = await host.receive()
@@ -139,7 +139,7 @@ async def registry(host: Host) -> None:
 
 
 async def keeper(host: Host) -> None:
-    """Works while it has the lease."""
+    """Work while holding the lease."""
     until = 0.0
 
     async def renew() -> None:
@@ -215,7 +215,7 @@ def test_many_power_losses_find_unsynced_data() -> None:
 
 
 async def writer(host: Host) -> None:
-    """Writes now and then, and syncs at once."""
+    """Write periodically, and sync at once."""
     while True:
         message = await host.receive()
         await host.disk.append("log", b"entry")

@@ -53,7 +53,7 @@ async def remembers_briefly(host):
 
 class BriefMemory(OneServer):
     hosts = {"n1": remembers_briefly}  # noqa: RUF012  # read only
-    faults = faults.partitions()  # which cannot strike one server
+    faults = faults.partitions()  # a single server cannot be partitioned
 
     @operation(value=unique)
     async def write(self, client, value):

@@ -22,7 +22,7 @@ LED = InjectionPoint("idle", "leader", "killpoint", "raft-after-commit")
 
 
 def rounds(number: int, meanwhile: tuple[InjectionPoint, ...] = (VOTED,), after: tuple[InjectionPoint, ...] = (LED,)) -> list[Inject]:
-    """The faults of a schedule of a system that needs half a second for another leader."""
+    """Draw the faults of a schedule for a system whose failover takes half a second."""
     random = Random(number)
 
     def volley(first: float, _gap: float, _random: Random) -> list[Call]:
@@ -45,7 +45,7 @@ def test_a_crash_or_a_pause_precedes_each_election() -> None:
     before = [action.fault for number in range(50) for action in rounds(number, after=()) if action.boundary is None]
     assert {(type(fault), fault.target) for fault in before} == {(Kill, "leader"), (Pause, "all"), (Pause, "leader")}
     halts = [fault.duration for fault in before if (type(fault), fault.target) == (Pause, "leader")]
-    assert 0.35 <= min(halts) < 0.5 < max(halts) <= 0.75  # back when the others look for another leader, or just after
+    assert 0.35 <= min(halts) < 0.5 < max(halts) <= 0.75  # it restarts during the election, or just after
 
 
 def test_a_write_follows_the_last_failover() -> None:
@@ -71,7 +71,7 @@ def test_calibration_finds_the_points_during_and_after_a_failover() -> None:
 
 def test_many_schedules_replace_leaders_again_and_again() -> None:
     schedules = [generate(CivicTrust, 3, number) for number in range(200)]
-    blows = [[a.fault for a in one.actions if isinstance(a, Inject) and a.at > 0] for one in schedules]  # not those that last throughout
+    blows = [[a.fault for a in one.actions if isinstance(a, Inject) and a.at > 0] for one in schedules]  # without the background faults
     assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 7
 
 

@@ -24,7 +24,7 @@ FAILOVER, LEASE = 0.5, 0.4
 
 
 def rounds(number: int) -> list[tuple[Inject, list[Call]]]:
-    """The fault and the calls of each round that begins after ten seconds."""
+    """Draw the fault and the calls of each round that begins after ten seconds."""
     random = Random(number)
 
     def volley(first: float, _gap: float, _random: Random) -> list[Call]:

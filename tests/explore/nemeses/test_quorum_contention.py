@@ -153,7 +153,7 @@ def test_the_shrinker_tries_contention_under_partial_broadcasts_for_a_failure_th
 
 
 def failures(scenario, examples):
-    """The runs that fail, of those among the first schedules that have partial broadcasts."""
+    """Yield the failing runs among the first `examples` schedules, skipping schedules without partial broadcasts."""
     records = (run(generate(scenario, 0, number), scenario) for number in range(examples) if Traits.of(0, number).partial)
     return (record for record in records if record.failure is not None)
 

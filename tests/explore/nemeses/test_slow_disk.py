@@ -17,7 +17,7 @@ SEED = 3
 
 
 async def store(host: Host) -> None:
-    """Writes what it is told."""
+    """Write each message to disk."""
     while True:
         message = await host.receive()
         await host.disk.write("value", str(message.body).encode())
@@ -25,7 +25,7 @@ async def store(host: Host) -> None:
 
 
 async def memory(host: Host) -> None:
-    """Keeps nothing."""
+    """Reply without using the disk."""
     while True:
         message = await host.receive()
         message.reply(message.body)
@@ -40,7 +40,7 @@ class Stores(Scenario):
 
     @operation(value=unique)
     async def write(self, client: Client, value: int) -> None:
-        """Write it to one of them."""
+        """Send the value to one of the hosts."""
         await client.request("a" if value % 2 else "b", value, timeout=1.0)
 
 
@@ -51,7 +51,7 @@ class Memories(Stores):
 
 
 def slow_disks(scenario: type[Scenario]) -> list[Inject]:
-    """Those of sixty schedules, each of which is the first action of its schedule."""
+    """Return the slow-disk faults of sixty schedules.  Assert that each is the first action of its schedule."""
     found = []
     for number in range(60):
         actions = generate(scenario, SEED, number).actions

@@ -101,7 +101,7 @@ class Replicated(Scenario):
     properties = (Linearizable(KeyValue()),)
 
     async def ask(self, client, entry):
-        """Ask one host after the other, beginning with the one that answered last."""
+        """Ask each host in turn, starting with the host that answered last."""
         while True:
             place = client.memory.setdefault("place", 0)
             with trio.move_on_after(0.1):

@@ -9,7 +9,7 @@ from killpoint import Client, Host, Scenario, operation
 
 @functools.lru_cache
 def has_ipv6() -> bool:
-    """Takes a port to find out, once per process."""
+    """Bind a port to probe for IPv6, once per process."""
     with socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) as probe:
         probe.bind(("::1", 0))
     return True
@@ -26,7 +26,7 @@ async def serve(host: Host) -> None:
 
 
 class CachedFunction(Scenario):
-    """The answer is a port, which is another one if the host has taken one before."""
+    """The reply is a port number, which differs if the host has bound a port before."""
 
     hosts: ClassVar = {"n1": serve}
 

@@ -1,4 +1,4 @@
-"""A server whose answers depend on which interpreter it runs under; another one is given one folder to import from and not many."""
+"""A server whose replies depend on its interpreter.  Only the second interpreter has a single folder in PYTHONPATH."""
 
 import os
 from typing import ClassVar

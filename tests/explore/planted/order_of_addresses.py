@@ -6,7 +6,7 @@ from killpoint import Client, Host, Scenario, operation
 
 
 class Peer:
-    """One of many, told apart by where it lies in memory."""
+    """An object that only its address distinguishes from others."""
 
     def __init__(self, number: int) -> None:
         self.number = number

@@ -1,4 +1,4 @@
-"""Reads a real clock that is not the host's: how much of its processor the whole process has used."""
+"""Reads a clock that is not simulated: the CPU time of the whole process."""
 
 import resource
 from typing import ClassVar

@@ -1,4 +1,4 @@
-"""The evolutionary search of the shrinker: what it proposes, and failures that no deletion makes smaller."""
+"""Test the candidates of the shrinker's evolutionary search, and failures that no deletion makes smaller."""
 
 from __future__ import annotations
 

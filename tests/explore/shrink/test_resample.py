@@ -43,7 +43,7 @@ BLOWS = tuple(InjectedFault(action, "n1", (CROSSING,)) for action in WHOLE.actio
 
 
 async def counter(host: Host) -> None:
-    """Keeps the last number; forgets it for a while after every tenth message."""
+    """Keep the last number, but forget it for a while after every tenth message."""
     last, messages = 0, 0
     while True:
         message = await host.receive()
@@ -56,7 +56,7 @@ async def counter(host: Host) -> None:
 
 
 async def echo(host: Host) -> None:
-    """Says what it was told."""
+    """Reply with the body of each message."""
     while True:
         message = await host.receive()
         message.reply(message.body)
@@ -152,7 +152,7 @@ def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
 
 
 class Counting(Scenario):
-    """A counter that carries a request out once, and whose reads are now and then behind."""
+    """A counter that applies each request once, and whose reads are sometimes stale."""
 
     hosts: ClassVar = {"n1": counter}
     faults = faults.pauses()

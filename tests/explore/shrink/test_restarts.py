@@ -30,7 +30,7 @@ async def database(host):
 
 
 async def gateway(host):
-    """Passes calls on while it holds the lease.  It knows only in memory which writes it has passed on, so its successor repeats them."""
+    """Forward calls while holding the lease.  Forwarded writes are tracked only in memory, so a successor repeats them."""
     leads, passed = False, set()
     while True:
         with trio.move_on_after(0.05):

@@ -14,7 +14,7 @@ from killpoint.sim.session import run
 
 
 class Reads:
-    """So many reads of nothing are wrong; the first property does not look once a host has been paused."""
+    """A property that fails after more than `most` reads of None.  With `until_paused`, it stops counting at the first pause."""
 
     def __init__(self, name: str, most: int, *, until_paused: bool = False) -> None:
         self.name, self._most, self._until_paused = name, most, until_paused

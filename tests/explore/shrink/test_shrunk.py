@@ -33,7 +33,7 @@ WRITE, READ = Call(0.1, "c1", "write", {"value": 1}), Call(1.0, "c1", "read")
 
 
 async def early(host: Host) -> None:
-    """Lets others read what is not on disk yet."""
+    """Serve reads of data that is not durable yet."""
     value = int(await host.disk.read("value")) if await host.disk.exists("value") else None
 
     async def keep(message: Message, new: int) -> None:
@@ -61,7 +61,7 @@ def failing(schedule: Schedule, scenario: type[Scenario]) -> Record:
 
 
 def assert_nothing_is_left_to_shrink(shrunk: Shrunk, scenario: type[Scenario]) -> None:
-    """No action can go, and shrinking once more changes nothing."""
+    """Assert that no action can be removed, and that shrinking again changes nothing."""
     failure = shrunk.record.failure
     assert failure is not None
     assert (shrunk.spent, shrunk.stopped, shrunk.cut_short) == (False, False, False)
@@ -93,7 +93,7 @@ def test_a_harmless_power_loss_becomes_a_kill_and_idle_faults_are_deleted() -> N
 
 
 async def expiring(host: Host) -> None:
-    """Forgets its value after six seconds."""
+    """Forget the value after six seconds."""
     began, value = trio.current_time(), None
     while True:
         message = await host.receive()
@@ -102,7 +102,7 @@ async def expiring(host: Host) -> None:
 
 
 class Expiring(OneServer):
-    """Only the final read looks."""
+    """Only the final read can expose the bug."""
 
     hosts: ClassVar = {"n1": expiring}
     faults = faults.FaultMix()

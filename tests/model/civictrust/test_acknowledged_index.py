@@ -9,7 +9,7 @@ from killpoint.sim.session import run
 
 
 class Miscounting(CivicTrust):
-    """Its nodes count from zero when they answer, and from one in the log."""
+    """A buggy cluster whose replies count indices from zero, while its log counts from one."""
 
     class node(CivicTrustNode):
         async def issue(self, document):

@@ -21,7 +21,7 @@ KEYS = KeyRing(("registry", "court"))
 
 
 def filled(kind: type[Ledger] = Ledger) -> tuple[Ledger, list[bytes]]:
-    """A ledger with six documents, of which two are suspect, and one document that came too late."""
+    """Return a ledger with six documents, of which two are suspect.  One more document came too late."""
     ledger, contents = kind(KEYS.public), []
     for number in range(7):
         if number == 6:

@@ -1,7 +1,7 @@
 """Every planted bug has a schedule that exposes it, and the system without the bug survives that schedule.
 
-These are the shortest triggers known, written down, so that a mutant that has ceased to be one is noticed at once; that exploring
-finds them by itself is shown by benchmarks/track_record.py.
+These are the shortest known triggers, so a mutant that no longer fails is noticed at once.  benchmarks/track_record.py shows that
+exploration finds the bugs unaided.
 """
 
 from collections.abc import Mapping

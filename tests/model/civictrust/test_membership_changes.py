@@ -1,4 +1,4 @@
-"""Nodes join and leave while clients go on."""
+"""Nodes join and leave while clients keep working."""
 
 from __future__ import annotations
 

@@ -64,7 +64,7 @@ def cluster() -> Cluster:
 
 
 def changed(bundle: bytes, **fields: object) -> bytes:
-    """A bundle in canonical form with other fields."""
+    """Return a copy of the bundle in canonical form, with these fields changed."""
     return rfc8785.dumps({**json.loads(bundle), **fields}) + b"\n"
 
 

@@ -56,7 +56,7 @@ def until(condition: Callable[[], Any], what: str) -> Any:
 
 
 class RealCluster:
-    """A cluster below a folder."""
+    """A cluster of real processes, with its files in one folder."""
 
     def __init__(self, folder: Path, network: Relays | None = None) -> None:
         self.folder = folder
@@ -64,17 +64,17 @@ class RealCluster:
 
     @property
     def names(self) -> list[str]:
-        """All processes, the log too."""
+        """The names of all processes, including the log."""
         return sorted(path.parent.name for path in self.folder.glob(f"*/{NODE}"))
 
     def run(self, *arguments: object) -> Done:
-        """A command for this cluster."""
+        """Run a command against this cluster."""
         command, *others = arguments
         return civictrust(command, "--cluster", self.folder, *others)
 
     def start(self, *names: str) -> None:
         """Start processes, all if none is named."""
-        # Side by side, since each spends most of its start in loading its modules.
+        # Start them in parallel, because each spends most of its startup on imports.
         waiting = [name for name in names or self.names if self.process(name) is None]
         with ThreadPoolExecutor(len(self.names)) as threads:
             for code, name in zip(threads.map(self._serve, waiting), waiting, strict=True):
@@ -89,7 +89,7 @@ class RealCluster:
         return (self.folder / name / "output.txt").read_text("utf-8")
 
     def process(self, name: str) -> int | None:
-        """The id of a process, if it runs."""
+        """Return the id of a process, if it is running."""
         return background.find_lock_holder(self.folder / name / "lock")
 
     def kill(self, name: str) -> None:
@@ -104,7 +104,7 @@ class RealCluster:
         return self.run("status", "--json").json
 
     def until_well(self) -> None:
-        """Wait until nothing is wrong."""
+        """Wait until the status reports no problem."""
         until(lambda: self.status()["well"], "all is well")
 
     def leader(self) -> str:
@@ -125,7 +125,7 @@ class RealCluster:
 
 @contextmanager
 def cluster(folder: Path, *options: object, start: bool = True, network: bool = False) -> Iterator[RealCluster]:
-    """A cluster on free ports, gone when the block ends.  With `network`, its members talk through relays that can be cut."""
+    """Run a cluster on free ports during the block.  With `network`, its members connect through relays that can be cut."""
     made = civictrust("init", folder, "--port", 0, *options)
     assert made.code == 0, made.complaint
     if network:

@@ -1,4 +1,4 @@
-"""One cluster of real processes for all tests of a session, since starting it takes longer than most of them."""
+"""Share one cluster of real processes among all tests, because starting it takes longer than most of them."""
 
 from __future__ import annotations
 

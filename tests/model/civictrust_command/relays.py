@@ -1,6 +1,6 @@
-"""A network between real processes that can be cut: every member reaches every other through a relay of its own.
+"""A network of real processes that can be partitioned.  Each directed link has its own relay.
 
-A cut relay takes bytes and delivers none, as a network does whose packets are dropped; what was under way arrives when it is healed.
+A cut relay accepts bytes but delivers none, like a network that drops packets.  The pending bytes arrive when it is healed.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ import trio
 
 
 class Relays:
-    """`ports` are the ports of the relays, by (from, to)."""
+    """The relays of a cluster.  `ports` maps each (from, to) pair to the port of its relay."""
 
     def __init__(self, targets: dict[tuple[str, str], tuple[str, int]]) -> None:
         self.ports: dict[tuple[str, str], int] = {}
@@ -24,7 +24,7 @@ class Relays:
         self._scope: trio.CancelScope
 
     def cut(self, links: Iterable[tuple[str, str]]) -> None:
-        """Deliver nothing more on these links."""
+        """Stop delivery on these links."""
         trio.from_thread.run_sync(self._cut, tuple(links), trio_token=self._token)
 
     def _cut(self, links: tuple[tuple[str, str], ...]) -> None:
@@ -75,7 +75,7 @@ class Relays:
 
 @contextmanager
 def relays(targets: dict[tuple[str, str], tuple[str, int]]) -> Iterator[Relays]:
-    """Relays that are there until the block ends."""
+    """Run the relays during the block."""
     network = Relays(targets)
     thread = threading.Thread(target=trio.run, args=(network._run,))
     thread.start()

@@ -33,11 +33,11 @@ pytestmark = pytest.mark.real_processes
 RUNBOOK = Path(__file__).parents[3] / "docs" / "recovery-runbook.txt"
 CASES = ("CRASH", "PARTITION", "KEY COMPROMISE", "HANG", "RESTORE")
 PAGE = 66
-"""Lines of a printed page."""
+"""The number of lines on a printed page."""
 
 
 def procedures() -> dict[str, list[str]]:
-    """The lines of each case's page."""
+    """Return the lines of each case's page."""
     parts = re.split(r"\n={20,}\n(\d\. .*)\n={20,}\n", RUNBOOK.read_text("utf-8"))
     titles = [re.match(r"\d\. ([A-Z ]+):", title) for title in parts[1::2]]
     return {title[1]: body.strip("\n").split("\n") for title, body in zip(titles, parts[2::2], strict=True) if title}
@@ -55,7 +55,7 @@ def steps(case: str) -> Iterator[tuple[str, str]]:
 
 
 class Operator:
-    """Follows the runbook exactly."""
+    """An operator who follows the runbook exactly."""
 
     def __init__(self, broken: RealCluster, folder: Path, **words: str) -> None:
         self._cluster = broken

@@ -21,7 +21,7 @@ ISSUE = ("issue", "captured", "registry", "somebody else's house", 0.0)
 
 @pytest.fixture(scope="module")
 def alone(tmp_path_factory):
-    """One node, which leads itself."""
+    """Run a cluster of one node."""
     with cluster(tmp_path_factory.mktemp("civictrust") / "cluster", "--nodes", 1, start=False) as made:
         made.start("n1")
         until(lambda: made.status()["processes"]["n1"].get("role") == "leader", "the node leads")
@@ -58,7 +58,7 @@ class Wire:
         self.socket.sendall(b"".join(frame(msgspec.msgpack.encode(struct)) for struct in structs))
 
     def hear(self) -> bytes | None:
-        """The next frame, or None if the other side hangs up."""
+        """Return the next frame, or None if the peer closes the connection."""
         while (body := self.frames.take()) is None:
             data = self.socket.recv(65536)
             if not data:

@@ -19,9 +19,9 @@ class KilledError(Exception):
 
 
 class Disk:
-    """`cached` is what programs see, `durable` what a power loss leaves.  A rename is durable after `fsync_directory`.
+    """A minimal disk.  Programs see `cached`, and `durable` survives a power loss.  A rename is durable after `fsync_directory`.
 
-    `left` is how many more operations there will be before the host dies.
+    `left` is the number of operations that remain before the host dies.
     """
 
     def __init__(self):
@@ -189,7 +189,7 @@ class Cluster:
         self.cut = {pair for other in self.names for pair in ((name, other), (other, name))}
 
     async def leader(self):
-        """The node that leads, confirmed by a read; waits for one at most 5 s."""
+        """Wait up to 5 s for a leader that a read confirms, and return it."""
         for _ in range(ceil(5 / 0.02)):
             for name in self.hosts:
                 node = self.nodes[name]
@@ -223,7 +223,7 @@ def simulate(scenario, **kwargs):
 
 
 def immediately(coroutine):
-    """The result of a coroutine that never has to wait."""
+    """Return the result of a coroutine that never waits."""
     try:
         coroutine.send(None)
     except StopIteration as end:

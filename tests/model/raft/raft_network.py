@@ -1,7 +1,7 @@
-"""A cluster of bare cores on a network of lists, under one seeded generator: thousands of schedules in seconds.
+"""A cluster of bare Raft cores on an in-memory network.  It runs thousands of seeded schedules in seconds.
 
-Each host's effects are performed as its shell would: persist, tell, send, apply.  A crash may come between any two of these.
-What hosts tell is judged by the product's own properties, online.
+Each host's effects are performed in the order that `RaftNode` uses: persist, observe, send, apply.  A crash may occur between any two of
+them.  Killpoint's Raft properties check the observations online.
 """
 
 from random import Random
@@ -42,10 +42,10 @@ class Storage:
 
 
 class Network:
-    """`n` hosts; `step` does one random thing.  Each schedule draws how often which fault strikes in it (swarm testing).
+    """A cluster of `n` hosts.  `step` performs one random action.  Each schedule draws its own fault rates (swarm testing).
 
-    With `snapshots`, hosts compact their logs after a few entries.  With `spares`, so many more hosts wait to be added, and hosts are added
-    and removed at random.  The state machine is a list of commands, which a host's snapshot must bring back.
+    With `snapshots`, hosts compact their logs after a few entries.  `spares` is the number of extra hosts; if there are any, hosts are
+    added and removed at random.  The state machine is a list of commands, which a snapshot must restore.
     """
 
     def __init__(self, seed, n=3, core=Raft, storage=Storage, snapshots=False, spares=None):
@@ -63,7 +63,7 @@ class Network:
         self.losses, self.repeats, self.reorders = (self.random.choice((0, 0.05, 0.2, 0.4)) for _ in range(3))
         self.busy = self.random.choice((0.02, 0.1, 0.2))
         self.coups = self.random.choice((0, 0, 0.5, 0.8))  # how often a new leader is partitioned before its first message
-        self.haste = self.random.choice((0.01, 0.03, 0.15))  # how often a timer runs out while messages are under way
+        self.haste = self.random.choice((0.01, 0.03, 0.15))  # how often a timer expires while messages are in flight
         if snapshots:
             every, chunk = self.random.choice((1, 3, 8)), self.random.choice((10, 60, 65_536))
             self.config = replace(self.config, snapshot_every=every, snapshot_chunk=chunk)
@@ -110,7 +110,7 @@ class Network:
         self.tell(name, applied=(snapshot.index, snapshot.chain))
 
     def reach(self, name, index, state):
-        """The state after an index is the same on all hosts, whether commands or a snapshot led there."""
+        """Assert that all hosts have the same state at an index, whether they reached it by commands or by a snapshot."""
         self.states[name] = (index, state)
         if self.known_states.setdefault(index, state) != state:
             raise Violation(f"{name} has another state than others after index {index}")
@@ -188,7 +188,7 @@ class Network:
         return to
 
     def tick(self):
-        """The next timer runs out."""
+        """Fire the next timer."""
         name = min(self.names, key=lambda name: self.rafts[name].deadline)
         self.now = max(self.now, self.rafts[name].deadline)
         self.rafts[name].tick(self.now)
@@ -236,7 +236,7 @@ class Network:
             self.perform(self.tick(), self.crashes)
 
     def change(self, name):
-        """Add or remove some host; one that is added has caught up."""
+        """Add or remove a random host.  A host is added only after it has caught up."""
         raft, other = self.rafts[name], self.random.choice(self.names)
         try:
             members = apply_member_change(raft.members, *((None, other) if other in raft.members else (other, None)))
@@ -248,12 +248,12 @@ class Network:
             self.changed += 1
 
     def some_cut(self):
-        """A group of hosts, at least one, is cut off from the rest."""
+        """Partition one or more hosts from the rest."""
         group = self.random.sample(self.names, self.random.randint(1, len(self.names) - 1)) if len(self.names) > 1 else []
         return {(a, b) for a in self.names for b in self.names if (a in group) != (b in group)}
 
     def calm(self, seconds=3.0):
-        """No more faults: messages in order, timers when they are due."""
+        """Run without faults: deliver messages in order, and fire timers when they are due."""
         self.cut, self.coups = set(), 0
         end = self.now + seconds
         while self.now < end:

@@ -50,7 +50,7 @@ LIFE = (
 
 
 def view(saved):
-    """Term, index of the last entry, and the entries that a snapshot does not cover."""
+    """Return the term, the last index, and the entries that the snapshot does not cover."""
     base = saved.snapshot.index if saved.snapshot else 0
     return saved.hard_state, base + len(saved.entries), saved.entries
 
@@ -80,7 +80,7 @@ async def after(count):
 
 
 async def die_everywhere(storage_class=RaftStorage):
-    """Kill the host before every disk operation, and once more before every one of the recovery; the number of deaths."""
+    """Kill the host before each disk operation, and again before each operation of its recovery.  Return the number of kills."""
     expected = [await after(count) for count in range(len(LIFE) + 1)]
     deaths = 0
     for left in range(1_000):
@@ -104,7 +104,7 @@ async def die_everywhere(storage_class=RaftStorage):
                 before, now = expected[done], expected[done + 1]
                 _, last, entries = view(saved)
                 assert saved.hard_state.term in (before.hard_state.term, now.hard_state.term, saved.snapshot and saved.snapshot.term)
-                # Nothing that was acknowledged is lost, and the rest is there as a whole or not at all.
+                # No acknowledged save is lost, and the save in progress is atomic.
                 for whole in (before, now):
                     _, its_last, its_entries = view(whole)
                     shared = min(len(entries), len(its_entries))

@@ -1,4 +1,4 @@
-"""Each rule of the core, by itself."""
+"""Test each rule of the Raft core in isolation."""
 
 from random import Random
 
@@ -22,7 +22,7 @@ CONFIG = Config()
 
 
 def member(terms=(), term=0, vote=None, peers=("n2", "n3"), config=CONFIG, core=Raft):
-    """n1 at time 0, with a log of entries of these terms."""
+    """Return n1 at time 0, with one log entry for each of these terms."""
     entries = tuple(Entry(t, f"{t}.{i}") for i, t in enumerate(terms, 1))
     saved = Saved(HardState(max(term, *terms, 0) if terms else term, vote), entries)
     return core("n1", peers, Random(1), 0.0, saved, config)

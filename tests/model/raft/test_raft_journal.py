@@ -18,7 +18,7 @@ HOSTS = ("n1", "n2", "n3", "n4", "n5")
 
 
 class Journal:
-    """One host: a list of numbers, a leader that appends to it, and members that change on demand."""
+    """One host of a replicated list of numbers.  The leader appends to the list and changes the members on request."""
 
     raft_class = RaftNode
     storage_class = RaftStorage
@@ -125,7 +125,7 @@ class Replicated(Scenario):
 
 
 def failures(scenario, count, first=0):
-    """(schedule's number, property) of the schedules that fail."""
+    """Return the number and the violated property of each failing schedule."""
     for number in range(first, first + count):
         record = run(generate(Replicated, 5, number), scenario)
         if record.failure is not None:
@@ -160,7 +160,7 @@ class WithoutOrder(Journal):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     ("broken", "found_by", "first"),
-    [(WithoutSessions, "NoDuplicates(listing)", 7), (WithoutOrder, "NoCrash", 14)],  # where it was found first, to be quick
+    [(WithoutSessions, "NoDuplicates(listing)", 7), (WithoutOrder, "NoCrash", 14)],  # the first schedule known to find it, to save time
 )
 def test_a_broken_snapshot_rule_violates_a_property(broken, found_by, first):
     scenario = type("Broken", (Replicated,), {"journal": broken})

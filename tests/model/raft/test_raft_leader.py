@@ -56,7 +56,7 @@ def test_batches_are_limited_and_each_reply_triggers_the_next():
         sizes.append((to, len(message.entries)))
         if message.entries:
             raft.receive(1.0, "n2", AppendReply(1, True, message.previous + len(message.entries), 1))
-    assert sizes == [("n2", 2), ("n2", 2), ("n2", 1), ("n2", 0)]  # the last tells of the commit
+    assert sizes == [("n2", 2), ("n2", 2), ("n2", 1), ("n2", 0)]  # the last message only carries the commit index
     assert raft.commit == 6
 
 

@@ -1,4 +1,4 @@
-"""The log against a plain list."""
+"""Compare the Raft log with a plain list."""
 
 from random import Random
 

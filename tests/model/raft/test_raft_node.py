@@ -306,7 +306,7 @@ def durably_promised(host, body):
 
 
 class Frozen:
-    """A disk on which nothing takes time or effect."""
+    """A disk whose operations take no time and have no effect."""
 
     def __init__(self, files):
         self.files = files
@@ -337,7 +337,7 @@ class Frozen:
 
 
 def promises(node_class):
-    """The promises that were made before they were durable, in a run with a few elections and commands."""
+    """Return the promises that were sent before they were durable, in a run with a few elections and commands."""
     broken = []
 
     async def scenario(cluster):

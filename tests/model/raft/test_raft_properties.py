@@ -15,7 +15,7 @@ def told(*lines):
 
 
 def log(first, *entries):
-    """`2a` is an entry of term 2 up to which the log hashes to "a"."""
+    """Build a log from text.  `2a` is an entry of term 2 at which the log's hash is "a"."""
     return {"log": (first, tuple((int(entry[:-1]), entry[-1]) for entry in entries))}
 
 
@@ -219,7 +219,7 @@ def test_an_incarnation_that_applies_something_else_than_the_one_before():
 
 
 def covers(index, entry, *behind):
-    """A snapshot up to `index`, where the log has this entry, and what follows it."""
+    """Describe a snapshot up to `index`, which ends with this entry, and the entries after it."""
     return {"snapshot": (index, int(entry[:-1]), entry[-1])} | log(index + 1, *behind)
 
 

@@ -12,7 +12,7 @@ COMPACTING = Config(snapshot_every=5, snapshot_chunk=7)
 
 
 def journals(cluster):
-    """What the state machines of all hosts hold."""
+    """Return the contents of every host's state machine."""
     return [cluster.nodes[name].machine.commands for name in cluster.names]
 
 

@@ -206,7 +206,7 @@ def test_an_index_can_be_closed_on_a_disk_that_does_not_sync(tmp_path, monkeypat
     index = made(tmp_path / "index", range(5))
     with monkeypatch.context() as patched:
         patched.setattr(os, "fsync", fails)
-        index.close()  # all that it had is durable
+        index.close()  # all its data is durable
     with Shardex.open(tmp_path / "index") as opened:
         assert sorted(documents_in(opened)) == [*range(5)]
 

@@ -1,4 +1,4 @@
-"""Damaged files: an error in one sentence or a reported repair, never a wrong answer."""
+"""A damaged file gives a one-sentence error or a reported repair, and never a wrong answer."""
 
 from __future__ import annotations
 
@@ -36,7 +36,7 @@ def in_a_host(program):
 
 
 def files():
-    """The content of all files of the data directory."""
+    """Return the content of every file in the data directory."""
     found = {}
     for folder, _, names in os.walk("/data"):
         for name in names:
@@ -59,7 +59,7 @@ def restore(content):
 
 
 async def make(settings, *, closed):
-    """A data directory, as it is after a clean end or after a kill."""
+    """Create a data directory in its state after a clean shutdown or after a kill."""
     engine = await Engine.open(settings, log=lambda _: None)
     for number in range(1, COMMITS + 1):
         await commit(engine, number)

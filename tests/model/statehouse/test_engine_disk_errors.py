@@ -32,7 +32,7 @@ class Host:
         self.disk = self.world.machines["db"].disk_troubles
 
     async def main(self, host):
-        engine = await self.engine.open(self.settings, log=lambda _: None)  # held, since SQLite tidies up when it is closed
+        engine = await self.engine.open(self.settings, log=lambda _: None)  # keep a reference, because SQLite cleans up when it is closed
         self.result = await self.program(engine)
         await trio.sleep_forever()
 
@@ -251,7 +251,7 @@ def test_a_compaction_whose_sync_failed_costs_nothing_when_power_is_lost_in_the_
 
 
 async def compact(engine):
-    """One more compaction."""
+    """Compact once more."""
     await engine.snapshot()
     return await state(engine)
 

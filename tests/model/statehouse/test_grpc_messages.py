@@ -1,4 +1,4 @@
-"""Messages against the library protobuf, with the public project's descriptors."""
+"""Compare the messages with the protobuf library, using the public project's descriptors."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""The unmodified public client, as its users have it, with a daemon that is a real process."""
+"""The unmodified public client works with a daemon in a real process."""
 
 from __future__ import annotations
 

@@ -44,7 +44,7 @@ def wrote(number, *changes):
 
 
 def entry(commit_ts, *operations):
-    """(record, version, number), ..."""
+    """Build a history entry from (record, version, number) triples."""
     return commit_ts, operations
 
 

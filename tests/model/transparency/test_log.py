@@ -39,12 +39,12 @@ PUBLIC = public_key(SECRET)
 
 
 def digests_of(number: int) -> tuple[bytes, ...]:
-    """Enough for a record of more than a sector, so that a power loss can tear it."""
+    """Return enough digests for a record of more than one sector, so that a power loss can tear it."""
     return tuple(sha256(f"{number}/{part}".encode()).digest() for part in range(20))
 
 
 class Logged(Scenario):
-    """Clients have digests logged, and keep the receipts."""
+    """Clients submit digests to the log, and keep the receipts."""
 
     hosts: Mapping[str, Program] = {"log": transparency_log(SECRET)}
     clients = 2
@@ -75,7 +75,7 @@ class Logged(Scenario):
 
     @operation(final=True)
     async def audit(self, client: Client) -> tuple[int, ...]:
-        """The numbers whose digests are all in the log."""
+        """Return the numbers whose digests are all in the log."""
         entries = await client.request("log", ("log-entries", 0, 10_000), timeout=1.0)
         assert isinstance(entries, tuple)
         return tuple(number for number in range(1, 20) if all(digest in entries for digest in digests_of(number)))
@@ -100,7 +100,7 @@ def ran(
 
 
 def broken(record: Record) -> dict[str, str]:
-    """The properties that fail, with the kind of their evidence."""
+    """Return the violated properties, each with its evidence kind."""
     return {verdict.name: verdict.evidence.kind for verdict in record.verdicts if verdict.evidence is not None}
 
 
@@ -226,11 +226,11 @@ def test_a_receipt_from_the_latest_checkpoint_is_not_stable() -> None:
     assert not same_receipts(ran(scenario=with_bug(LatestCheckpoint)))
 
 
-# -- questions and answers -----------------------------------------------------------------------------
+# -- requests and replies ------------------------------------------------------------------------------
 
 
 def asked(program: Program, *, log: Program | None = None) -> World:
-    """A world in which one client has run its program, for ten seconds."""
+    """Run one client's program for ten seconds, and return the world."""
     world = World({"log": log or transparency_log(SECRET)}, clients={"c": program})
     world.boot()
     world.advance(10.0)
@@ -279,7 +279,7 @@ def test_the_log_answers_about_what_it_published() -> None:
 
 
 async def deaf(host: Host) -> None:
-    """Hears nothing, as a log that is down."""
+    """Never reply, like a log that is down."""
     await trio.sleep_forever()
 
 

@@ -1,4 +1,4 @@
-"""The tree gives the published hashes of Certificate Transparency, and proofs that say exactly what the definition says."""
+"""The tree's hashes match the published ones of Certificate Transparency, and its proofs match the definition."""
 
 from __future__ import annotations
 
@@ -71,7 +71,7 @@ def test_published_proofs() -> None:
         assert tuple(part.hex() for part in tree.consistency_proof(old, size)) == proof
 
 
-# -- the definition, word for word: slow, and plainly right ----------------------------------------------
+# -- a literal, slow implementation of the definition ----------------------------------------------------
 
 
 def half(entries: list[bytes]) -> int:
@@ -161,7 +161,7 @@ def test_a_proof_verifies_no_other_claim(count: int, data: st.DataObject) -> Non
 
 
 def changed(proof: tuple[bytes, ...]) -> list[tuple[bytes, ...]]:
-    """Every way to drop, replace or add one hash."""
+    """Generate every way to drop, replace or add one hash."""
     dropped = [proof[:place] + proof[place + 1 :] for place in range(len(proof))]
     replaced = [(*proof[:place], OTHER, *proof[place + 1 :]) for place in range(len(proof))]
     added = [(*proof[:place], OTHER, *proof[place:]) for place in range(len(proof) + 1)]

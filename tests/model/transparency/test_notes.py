@@ -1,4 +1,4 @@
-"""Signed notes, checkpoints and receipts are those of the specifications, and anything else is refused with a sentence."""
+"""Signed notes, checkpoints and receipts follow their specifications.  Malformed ones give a one-sentence error."""
 
 from __future__ import annotations
 
@@ -81,7 +81,7 @@ SIGNED = sign_note("text\n", "log", SECRET)
         (SIGNED.replace(" log ", " l\u00a0g "), "cannot be the name of a key"),
         (SIGNED.replace(" log ", " log !"), "is not base64"),
         (SIGNED + "\u2014 log AAAAAA==\n", "too few for"),
-        (SIGNED + "\u2014 log AAAAAAB=\n", "is not base64"),  # one of the spellings that decoders let pass
+        (SIGNED + "\u2014 log AAAAAAB=\n", "is not base64"),  # a non-canonical encoding that decoders accept
         ("x" * 1_000_001, "is too long"),
     ],
 )

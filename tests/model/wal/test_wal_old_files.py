@@ -99,7 +99,7 @@ SEGMENT = bytes.fromhex(
     "4b574c02fd67af600a0000000100000000000000030000000000000006000000746869726400"
     "4b5743023204145600000000000000000000000004000000"
 )  # fmt: skip
-"""The same records in the first segment of a log, as version 2 has them."""
+"""The same records as the first segment of a log in format version 2."""
 
 
 def test_the_segment_format_is_unchanged(tmp_path):

@@ -31,7 +31,7 @@ KEYED = Independent(Register())
 
 
 def told(*rows: str) -> list[Operation]:
-    """`a 0-3 w5` writes 5, `b 4-5 r5` reads it, `b 4-5 r` reads None; a return `?` never came; with a letter, `wx5`, it has a key."""
+    """Parse a history.  `a 0-3 w5` writes 5, `b 4-5 r5` reads 5, `b 4-5 r` reads None, `wx5` writes key x, and an end of `?` is pending."""
     found = []
     for number, row in enumerate(rows):
         process, times, what = row.split()
@@ -318,7 +318,7 @@ def untimed(one: Operation) -> Operation:
 
 
 def sessions(*rows: str) -> list[Operation]:
-    """`a ax1 ry12` appends 1 to x and reads y as (1, 2); transactions one after another."""
+    """Parse sequential transactions.  In `a ax1 ry12`, process a appends 1 to x and reads y as (1, 2)."""
     found = []
     for number, row in enumerate(rows):
         process, *words = row.split()
@@ -359,7 +359,7 @@ def test_the_order_of_versions_counts() -> None:
 
 
 def test_a_list_read_inherits_the_causal_past_of_every_appender() -> None:
-    """The session of a wrote to y before it appended 1, which is not the last of what c read."""
+    """Session a wrote to y before it appended 1.  c reads a list in which 1 is not the last element."""
     history = sessions("a ay1", "a ax1", "b ax2", "c rx12", "c ry")
     for guarantee, status in (("monotonic-writes", Status.INVALID), ("causal", Status.INVALID), ("monotonic-reads", Status.VALID)):
         assert SessionGuarantee(guarantee, workload="list-append").judge(history).status is status

@@ -1,4 +1,4 @@
-"""Every weaker model against an oracle that tries all orders, on small random histories, half of them with unknown outcomes."""
+"""Compare each weak model with an oracle that tries all orders.  Half of the small random histories have unknown outcomes."""
 
 import random
 from collections import Counter

@@ -333,11 +333,11 @@ def test_progress() -> None:
     fails(story.verdict(Progress()), "no-progress:cas", "fail", "a cas that p2 invoked after faults had ended did not succeed")
     allowed = story.verdict(Progress(may_fail=True))
     assert allowed.status is Status.VALID
-    assert allowed.reason == "all 2 operations invoked after the calm succeeded, except 1 that failed, which may_fail allows"
+    assert allowed.reason == "all 2 operations invoked in the recovery phase succeeded, except 1 that failed, which may_fail allows"
     writes = story.verdict(Progress(frozenset({"write"})))
     assert writes.status is Status.VALID
-    assert writes.reason == "all 1 operations (write) invoked after the calm succeeded", "nothing is said of the cas"
-    assert story.verdict(Progress(frozenset({"read"}))).reason == "no read was invoked after the calm"
+    assert writes.reason == "all 1 operations (write) invoked in the recovery phase succeeded", "nothing is said of the cas"
+    assert story.verdict(Progress(frozenset({"read"}))).reason == "no read was invoked in the recovery phase"
     story.begin("write", 3)
     fails(story.verdict(Progress(may_fail=True)), "no-progress:write", "never ended")
 

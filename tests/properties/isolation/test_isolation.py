@@ -34,7 +34,7 @@ def test_evidence_explains_the_cycle_and_lists_the_remaining_levels() -> None:
         "rw  T0 read y = [], so T0 came before T1, which appended 1",
         "rw  T1 read x = [], so T1 came before T0, which appended 1",
         "So the order would be T0, T1 and then T0 again, which is impossible.",
-        "Ruled out: repeatable-read, and all that is stronger.",
+        "Ruled out: repeatable-read, and every stronger level.",
         "Still standing: strong-snapshot-isolation.",
     )
     assert verdict.evidence.operations == (0, 1)

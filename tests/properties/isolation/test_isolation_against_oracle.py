@@ -1,6 +1,6 @@
-"""What is said of transactions against every order there is, on small histories of databases with planted bugs.
+"""Compare the isolation verdicts with an oracle that tries every order, on small histories of databases with planted bugs.
 
-`NIGHTLY=1` in the environment makes many more.
+Set `NIGHTLY=1` to test many more histories.
 """
 
 import random
@@ -21,7 +21,7 @@ HISTORIES = effort(1_500, 20_000)
 EXAMPLES = settings(max_examples=HISTORIES, derandomize=True, deadline=None, database=None, suppress_health_check=list(HealthCheck))
 
 CLEAN = ("serial", "stale", "snapshot", "careless snapshot", "committed")
-"""Databases that show only what was committed."""
+"""The databases that expose only committed writes."""
 
 UNEXPLAINED = re.compile(r"^T\d+ came before T\d+$|as keys are assumed to be")
 

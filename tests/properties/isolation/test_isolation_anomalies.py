@@ -14,7 +14,7 @@ Plant = list[Operation]
 
 
 def parts(workload: str, text: str) -> tuple[Any, ...]:
-    """`ax1 ry12 rz` appends 1 to x, reads y as (1, 2), and z as empty; of registers the last digit counts."""
+    """Parse micro-operations.  `ax1 ry12 rz` appends 1 to x, reads y as (1, 2) and reads z as empty.  Registers use the last digit."""
     found = []
     for word in text.split():
         digits = tuple(int(digit) for digit in word[2:])

@@ -1,4 +1,4 @@
-"""Cycle classification against all simple cycles of small random graphs, and strong components against networkx."""
+"""Compare cycle classification with all simple cycles of small random graphs, and strong components with networkx."""
 
 import random
 from collections import Counter
@@ -16,7 +16,7 @@ Edge = tuple[int, int, int]
 
 
 def random_graph(source: random.Random, size: int) -> tuple[Dependencies, list[str]]:
-    """Transactions of a few processes, and edges of any kinds between them; sometimes junctions."""
+    """Generate transactions of a few processes, with edges of random kinds and sometimes junctions."""
     clock = 0
     spans: list[list[int]] = []
     flying: dict[str, int] = {}
@@ -71,7 +71,7 @@ def all_edges(dependencies: Dependencies, processes: list[str]) -> list[Edge]:
 
 
 def simple_cycles(edges: list[Edge], size: int) -> Iterator[list[int]]:
-    """The kinds of the edges of every simple cycle, each once."""
+    """Return the edge kinds of every simple cycle, once per cycle."""
     leaving: list[list[Edge]] = [[] for _ in range(size)]
     for edge in edges:
         leaving[edge[0]].append(edge)

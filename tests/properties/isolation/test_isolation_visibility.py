@@ -49,9 +49,9 @@ def test_transactions_agree_with_every_order_of_versions(workload: str) -> None:
 
 
 def replicated(size: int, *, careless: int = 0) -> list[Operation]:
-    """Three sites that apply each other's commits in causal order, some time later: parallel snapshot isolation, and no snapshots.
+    """Generate a history of three sites that apply each other's commits late, in causal order.  It has parallel snapshot isolation only.
 
-    Whoever writes a key must have seen its latest version, but for so many transactions, the `careless` ones.
+    A writer must have seen the latest version of its key.  `careless` is the number of transactions that break this rule.
     """
     source = random.Random(5)
     states: list[dict[str, int]] = [{}, {}, {}]

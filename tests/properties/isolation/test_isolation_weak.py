@@ -113,7 +113,7 @@ def test_the_explanation_of_a_causality_violation() -> None:
             "each read from the one before, or followed it in its process)"
         ),
         "So the order would be T0, T1 and then T0 again, which is impossible.",
-        "Ruled out: causal-consistency, and all that is stronger.",
+        "Ruled out: causal-consistency, and every stronger level.",
         "Still standing: serializable, strong-read-committed, read-atomic.",
     )
 

@@ -193,7 +193,7 @@ def test_a_timed_out_issue_may_take_any_free_index() -> None:
 
 
 def test_unobserved_issues_also_need_free_indices() -> None:
-    """Two entries lie unseen between indices 3 and 7: the first is at most at 5, the second at least at 5."""
+    """Two unobserved entries lie between indices 3 and 7.  The first has an index of at most 5, and the second of at least 5."""
 
     def judge(request: str, place: int) -> Status:
         history = [
@@ -274,7 +274,7 @@ class Blind(KeyValue):
 
 
 def puzzle(size: int) -> list[Operation]:
-    """Appends that are all in flight at once, and a get that shows one more: every order of the appends has to be tried."""
+    """Return concurrent appends and a get that shows one more, so that the search must try every order."""
     appends = [operation(n, "append", ("k", f"{n} "), None, (n, 1000 + n)) for n in range(size)]
     value = "".join(f"{n} " for n in range(size + 1))
     return [*appends, operation(size, "get", "k", value, (size, 999))]

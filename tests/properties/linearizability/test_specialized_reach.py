@@ -234,7 +234,7 @@ def test_thousands_of_increments_are_folded_into_a_small_conflict() -> None:
 
 
 def test_many_crashed_clients_do_not_make_a_violation_expensive() -> None:
-    """Sixty pending dequeues, and one value more than they could have taken: known without any search."""
+    """There is one value more than the sixty pending dequeues could have taken.  This is decided without a search."""
     size = 60
     crashed = [operation(n, "dequeue", None, None, (n, None)) for n in range(size)]
     puts = [operation(size + n, "enqueue", n, None, (size + 2 * n, size + 2 * n + 1)) for n in range(size + 2)]

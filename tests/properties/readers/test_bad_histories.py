@@ -42,7 +42,7 @@ def ours(kind: str, index: int, **fields: object) -> bytes:
         (ENDED + edn(index=":x"), 3, "the :index of an operation is a whole number, and not 'x'"),
         (ENDED + edn(process=0, type=":ok"), 3, "process 0 ends a read (ok) that was never invoked, or has already ended"),
         (GOOD + edn(process=0), 2, "process 0 invokes read while its write is still open: a process has one operation at a time"),
-        (GOOD + edn(process=0, type=":ok"), 2, "process 0 ends a read, but what it invoked is a write"),
+        (GOOD + edn(process=0, type=":ok"), 2, "process 0 ends a read, but it invoked a write"),
         # -- times ---------------------------------------------------------------------------
         (GOOD + edn(time=-2), 2, "nanoseconds since the start of the test, not -2"),
         (GOOD + edn(time="##NaN"), 2, "whole number of nanoseconds, and not nan"),

@@ -1,6 +1,6 @@
-"""Whatever bytes a file holds, a reader gives a history or a `ReadError`, in bounded time.
+"""For any bytes, a reader returns a history or raises `ReadError`, in bounded time.
 
-10,000 inputs in all, mutations of valid files of every format, and noise; many more with `NIGHTLY=1`.
+The 10,000 inputs are random bytes and mutations of valid files of every format.  Set `NIGHTLY=1` to test many more.
 """
 
 import bz2
@@ -112,7 +112,7 @@ def test_readers_raise_only_read_errors(which: str) -> None:
 
 
 def test_models_handle_any_readable_history() -> None:
-    """500 inputs for each model, with the functions and values of all models mixed up: a verdict or a `SpecificationError`."""
+    """Each model gets 500 inputs that mix the functions and values of all models.  Each gives a verdict or a `SpecificationError`."""
     source = random.Random("models")
     values = ["nil", "1", '"x"', "[1 2]", "[[:read :x 1]]", "[[:w :x nil] [:r :y 2]]", '["r" "d"]', "[]", "true", "[[1 2] [3 4]]"]
     functions = ["read", "write", "cas", "get", "put", "append", "acquire", "release", "txn"]

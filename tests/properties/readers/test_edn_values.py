@@ -1,4 +1,4 @@
-"""EDN values become ours; `edn_format` is the oracle where it is installed and agrees with the format's specification."""
+"""Test the conversion of EDN values.  `edn_format` is the oracle where it is installed and agrees with the format's specification."""
 
 import io
 from fractions import Fraction
@@ -165,7 +165,7 @@ edn_format.add_tag("some/tag", lambda value: value)
 
 
 def plain(value: object) -> object:
-    """What edn_format gives, in our terms."""
+    """Convert a value of edn_format to Killpoint's types."""
     if isinstance(value, edn_format.Keyword | edn_format.Symbol):
         return str(value).removeprefix(":")
     if isinstance(value, edn_format.ImmutableDict):

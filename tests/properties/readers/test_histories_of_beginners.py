@@ -16,7 +16,7 @@ Row = dict[str, object]
 
 
 def calls(*rows: tuple[str, str, object]) -> list[Row]:
-    """The records of one process: type, function, value."""
+    """Build the records of one process from (type, function, value) rows."""
     return [{"process": 0, "type": kind, "f": function, "value": value} for kind, function, value in rows]
 
 
@@ -149,7 +149,7 @@ def test_sets_have_their_numbers_in_order_however_they_were_written() -> None:
 
 
 def judged(model: str, *rows: tuple[str, object, object], path: Path) -> str:
-    """The status of operations one after another (function, argument, result)."""
+    """Return the status of a sequential history of (function, argument, result) rows."""
     lines = [row for function, given, got in rows for row in calls(("invoke", function, given), ("ok", function, got))]
     path.write_text(FORMS["json lines"](lines))
     return check(path, model, 10.0).status.value

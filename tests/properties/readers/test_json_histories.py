@@ -1,4 +1,4 @@
-"""Jepsen's operations in JSON: a map per line, an array, maps over several lines; with the shapes that elle-cli's examples have."""
+"""Read Jepsen's operations as JSON: one map per line, an array, or multi-line maps, in the shapes of elle-cli's examples."""
 
 import io
 import json
@@ -24,7 +24,7 @@ ROWS: list[dict[str, object]] = [
     {"process": 1, "type": "invoke", "f": "write", "value": 5, "time": 2_600_000_000, "index": 7},
     {"process": 1, "type": "info", "f": "write", "value": 5, "error": "timed-out", "time": 2_700_000_000, "index": 8},
 ]
-"""The history that `EDN` is."""
+"""The history that `EDN` encodes."""
 
 
 def history_of(text: str | bytes) -> History:
@@ -136,7 +136,7 @@ def test_killpoint_fields_are_recognized_when_escaped() -> None:
 
 @pytest.mark.slow
 def test_lines_are_read_the_same_many_at_once_and_one_by_one(monkeypatch: pytest.MonkeyPatch) -> None:
-    """1,000 files, half of them with something strange in them; errors too, to the line."""
+    """Half of the 1,000 files contain an irregularity.  Errors must agree too, including their line."""
     source = random.Random("lines of JSON")
     values = [None, 0, 7, -3, 2**70, 1.5, True, "x", "é\n", [1, 2], ["a", None], [["append", 1, 2], ["r", 3, [1, 2]]]]
     strange = [{"a": 1}, {"$bytes": "00ff"}, [[[[[1]]]]], -1, None, "nemesis", 1.0, "null"]

@@ -1,4 +1,4 @@
-"""Operations without a process, as examples of Elle and elle-cli have them: understood where there is no doubt."""
+"""Operations without a process, as in the examples of Elle and elle-cli, are accepted if they are unambiguous."""
 
 import io
 

@@ -49,7 +49,7 @@ def status(folder: Path, text: str, model: str, **more: object) -> Status:
     return check(path, model, 10.0, **more).status  # type: ignore[arg-type]
 
 
-# -- a value that stands only where the operation ends ----------------------------------------
+# -- a value that only the completion has -----------------------------------------------------
 
 
 @pytest.mark.parametrize("form", ALL)
@@ -131,7 +131,7 @@ def test_the_unit_is_inferred_for_one_record_operations(unit: int, tmp_path: Pat
 
 
 def test_relative_nanoseconds_are_not_rescaled() -> None:
-    """Half an hour after the beginning, say, in a part of a history."""
+    """A part of a history may start half an hour after time zero."""
     times = [1_800_000_000_000 + 3_000_000 * number for number in range(4)]
     rows = events((0, "invoke", "write", 7), (0, "ok", "write", 7), (1, "invoke", "read", None), (1, "ok", "read", 7))
     read = history_of(FORMS["json lines"]([row | {"time": time} for row, time in zip(rows, times, strict=True)]))
@@ -207,7 +207,7 @@ def test_edn_rejects_only_significant_unknown_fields(tmp_path: Path) -> None:
 
 @pytest.mark.parametrize("form", ["json lines", "json"])
 def test_input_and_output_may_be_structures(form: str, tmp_path: Path) -> None:
-    """As Porcupine's operations are in Go."""
+    """Porcupine's Go structs have this shape."""
     for answer, expected in (("v", Status.VALID), ("w", Status.INVALID)):
         rows: list[Row] = [
             {"ClientId": 3, "Input": {"Op": "put", "Key": "k", "Value": "v"}, "Call": 100, "Output": {"Value": ""}, "Return": 120},

@@ -67,7 +67,7 @@ def test_a_packed_file_that_is_damaged_is_refused(packing: str) -> None:
     [("bzip2", b" "), ("xz", b"; a comment\n"), ("zstd", b"INFO nothing happens\n"), ("zstd", b"; a comment\n"), ("bzip2", b"9")],
 )
 def test_a_decompression_bomb_is_rejected(packing: str, junk: bytes, tmp_path: Path) -> None:
-    """A hundred megabytes from a few kilobytes, behind a history that is right: a few seconds, in little memory."""
+    """A few kilobytes expand to a valid history and 100 MB more.  Reading them takes a few seconds and little memory."""
     path = tmp_path / "bomb"
     pack = PACK[packing]
     filling = pack(junk * (5_000_000 // len(junk)))

@@ -1,6 +1,6 @@
-"""What is taken apart by a learnt expression is, to the value, what the full reader would have read.
+"""The learned regular expressions give exactly the same values as the full parser.
 
-10,000 lines, plain ones and others, most of them operations; many more with `NIGHTLY=1`.
+The 10,000 lines are plain and irregular, and most of them are operations.  Set `NIGHTLY=1` to test many more.
 """
 
 import io
@@ -47,7 +47,7 @@ def line(source: random.Random) -> str:
         if source.random() < 0.3:
             fields[name] = str(source.randrange(10**10)) if name in ("time", "index") and source.random() < 0.9 else value(source, 1)
     if "extra" in fields:
-        fields["extra"] = source.choice(ATOMS)  # which is not looked into
+        fields["extra"] = source.choice(ATOMS)  # the reader skips this field
     names = list(fields)
     if source.random() < 0.1:
         source.shuffle(names)
@@ -76,7 +76,7 @@ def test_plain_lines_are_read_as_the_full_reader_reads_them() -> None:
         try:
             taken = shapes.take(text.encode())
         except ValueError as error:
-            assert complaint(text) == str(error)  # noqa: PT017  # what the other says is the question
+            assert complaint(text) == str(error)  # noqa: PT017  # the test compares the two errors
             continue
         if taken is None:
             continue
@@ -98,7 +98,7 @@ def history_of(data: str, *, gaps: bool) -> History | str:
 
 
 def test_files_are_read_the_same_with_and_without_a_shortcut(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Whole files, plain lines and others in turn, in a vector or not; errors too, to the line."""
+    """The files mix plain and irregular lines, with or without a vector around them.  Errors must agree too, including their line."""
     source = random.Random("plain files")
     found = {"histories": 0, "errors": 0}
     for _ in range(LINES // 20):

@@ -12,7 +12,7 @@ from killpoint.properties import Status, Verdict
 from killpoint.properties.readers import ReadError
 
 Call = tuple[str, object, str, object]
-"""Function, argument, how it ended, result."""
+"""Function, argument, outcome and result."""
 
 
 def judged(folder: Path, model: str, *calls: Call, form: str = "json lines", **more: object) -> Verdict:
@@ -104,7 +104,7 @@ def test_the_meaning_of_cas_results_is_inferred_from_all_of_them(swaps: list[tup
 
 
 def test_an_unexpected_cas_result_gets_a_hint(tmp_path: Path) -> None:
-    """The second found 8, and said so."""
+    """The second cas returned the value that it found, 8."""
     calls: tuple[Call, ...] = (TAKEN, ("cas", [7, 8], "ok", 7), ("cas", [7, 9], "ok", 8), ("read", None, "ok", 8))
     with pytest.raises(ReadError, match="cas-returns=old"):
         judged(tmp_path, "cas-register", *calls)

@@ -98,7 +98,7 @@ def test_intervals_are_closed_where_only_times_give_the_order(tmp_path: Path) ->
 
 
 def test_an_operation_that_begins_when_its_process_returned_is_concurrent_with_what_ended_then(tmp_path: Path) -> None:
-    """The clock of these counts whole milliseconds, say."""
+    """The recorder's clock may count whole milliseconds."""
     path = tmp_path / "h.edn"
     rows = ["0 :invoke :write 1 1", "1 :invoke :read nil 2", "0 :ok :write 1 5", "1 :ok :read nil 5"]
     rows += ["1 :invoke :read nil 5", "1 :ok :read nil 6"]
@@ -144,7 +144,7 @@ INVOKE = b"{:process 0, :type :invoke, :f :write, :value 3}\n"
         (INVOKE * 2, 2, "still open"),
         (b"{:process 0, :type :ok, :f :write, :value 3}", 1, "never invoked"),
         (LOG + b"INFO  jepsen.util - 7\t:ok\t:read\t3\n", 11, "never invoked"),
-        (INVOKE + b"{:process 0, :type :ok, :f :read, :value 3}", 2, "a read, but what it invoked is a write"),
+        (INVOKE + b"{:process 0, :type :ok, :f :read, :value 3}", 2, "a read, but it invoked a write"),
         (b"{:process 0, :type :begin, :f :write}", 1, "invoke, ok, fail or info, not 'begin'"),
         (b"{:type :ok, :f :write}", 1, ":process"),
         (b"{:process 0, :type :invoke}", 1, ":f"),
@@ -270,7 +270,7 @@ def test_a_history_of_many_registers_is_judged_key_by_key(tmp_path: Path) -> Non
 
 
 def test_models_reject_unknown_operations(tmp_path: Path) -> None:
-    """Every model, given another's operations or arguments of another shape, says so in one sentence."""
+    """Every model gives a one-sentence error for another model's operations, or for arguments of the wrong shape."""
     path = tmp_path / "h.edn"
     wrong = [("frobnicate", "1"), ("cas", "1"), ("append", "[0 1]"), ("txn", "[[:x]]"), ("issue", "1"), ("txn", "7")]
     anything = {name for name, checker in CHECKERS.items() if checker.functions is None}

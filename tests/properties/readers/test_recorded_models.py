@@ -72,7 +72,7 @@ def edn(rows: list[Row]) -> str:
 
 @pytest.mark.parametrize("model", RECORDED)
 def test_recorded_histories_of_every_model(model: str, tmp_path: Path) -> None:
-    """A valid one, and the same with one answer, or one process, changed."""
+    """The history is valid, and becomes invalid when one result or process is changed."""
     path = tmp_path / "h.edn"
     rows, (right, wrong) = RECORDED[model]
     path.write_text(edn(rows))
@@ -91,13 +91,13 @@ def test_recorded_histories_of_every_model(model: str, tmp_path: Path) -> None:
 
 
 def under(key: int, text: str) -> list[str]:
-    """The lines of a history as those of one key, of other processes."""
+    """Return the lines of a history with this key added, and with other process numbers."""
     return re.sub(r":process (\d)(.*):value (.*)}", rf":process {key}\1\2:value [{key} \3]}}", text).splitlines()
 
 
 @pytest.mark.parametrize("model", [*(model for model in RECORDED if model != "set"), "mutex"])
 def test_every_model_checks_keys_separately(model: str, tmp_path: Path) -> None:
-    """The same history under two keys, in turns: valid; and the one of the second key changed."""
+    """Two interleaved copies of a history under two keys are valid, until the second copy is changed."""
     path = tmp_path / "h.edn"
     rows, (right, wrong) = RECORDED["owned-mutex" if model == "mutex" else model]
 
@@ -169,7 +169,7 @@ def test_every_model_names_its_functions() -> None:
 @pytest.mark.parametrize("value", ["{}", "[:x {}]"])
 @pytest.mark.parametrize("model", ["register", "cas-register", "versioned-register"])
 def test_registers_whose_calls_leave_room_for_a_version_have_versions(tmp_path: Path, value: str, model: str) -> None:
-    """As Jepsen's test of etcd has them: values repeat, and still a read that is late is found."""
+    """Values repeat, as in Jepsen's etcd test, and a stale read is still found."""
     rows = [(0, "write", "[nil 3]", "[1 3]"), (1, "write", "[nil 3]", "[2 3]"), (0, "read", "[nil nil]", "[2 3]")]
     path = tmp_path / "history.edn"
     text = edn([(process, function, value.format(given), value.format(answer)) for process, function, given, answer in rows])
@@ -182,7 +182,7 @@ def test_registers_whose_calls_leave_room_for_a_version_have_versions(tmp_path: 
 
 @pytest.mark.parametrize("model", ["owned-mutex", "reentrant-mutex", "fenced-mutex"])
 def test_a_lock_owner_is_taken_from_the_results(tmp_path: Path, model: str) -> None:
-    """As in Jepsen's test of Hazelcast, where each call has a name of its own; of those that crashed the thread tells."""
+    """As in Jepsen's Hazelcast test, each call has its own name.  The thread identifies the owner of a crashed call."""
     path = tmp_path / "history.edn"
 
     def answer(client: str, fence: int) -> str:
@@ -220,7 +220,7 @@ def test_an_attempt_that_returned_false_was_refused(tmp_path: Path) -> None:
 
 
 def test_the_first_invalid_read_is_reported_with_its_line(tmp_path: Path) -> None:
-    """Though every later one is as well."""
+    """Every later event is invalid too."""
     rows = [(0, "write", "1", "1"), (0, "write", "2", "2"), *((1, "read", "nil", value) for value in "2211111")]
     path = tmp_path / "history.edn"
     path.write_text(edn(rows))
@@ -291,11 +291,11 @@ def test_a_user_specification_gets_operations_unnormalized(tmp_path: Path) -> No
 
 
 LATE = ("acquire", "1", ":b", "4", "ok")
-"""With an old token."""
+"""An acquire with an old token."""
 
 
 def by_key(*rows: tuple[str, str, str, str, str]) -> str:
-    """Operations one after another, each with its key in a field of its own: function, key, argument, result, and how it ended."""
+    """Build sequential operations from (function, key, argument, result, outcome) rows.  The key has its own field."""
     text = "{{:process {process} :type :{type} :f :{function} :key {key} :value {value}}}\n"
     lines = []
     for process, (function, key, argument, result, ending) in enumerate(rows):

@@ -1,4 +1,4 @@
-"""Recorded histories of workloads, in the shapes that Jepsen gives them: each holds, and with one word changed does not."""
+"""Recorded histories of workloads, in Jepsen's shapes.  Each is valid, and becomes invalid when one word is changed."""
 
 import json
 import re
@@ -123,13 +123,13 @@ def test_a_recorded_workload_is_judged(model: str, tmp_path: Path) -> None:
 
 
 def under(key: int, text: str) -> list[str]:
-    """The lines of a history as those of one key, of other processes."""
+    """Return the lines of a history with this key added, and with other process numbers."""
     return re.sub(r":process (\d)(.*):value (.*) (:time.*)}", rf":process {key}\1\2:value [{key} \3] \4}}", text).splitlines()
 
 
 @pytest.mark.parametrize("model", sorted({*RECORDED} - {"causal-reverse", "sequential-inserts", "kafka", "lease", "stats"}))
 def test_workloads_check_keys_separately(model: str, tmp_path: Path) -> None:
-    """The same history twice under two keys, in turns, would be none of one object."""
+    """Two interleaved copies of a history are valid under two keys, but would be invalid for a single object."""
     rows, (word, other), kind = RECORDED[model]
     path = tmp_path / "h.edn"
     for text, expected in ((edn(rows), Status.VALID), (edn(rows).replace(word, other), Status.INVALID)):
@@ -361,7 +361,7 @@ def test_the_documentation_has_every_workload_with_its_functions_and_parameters(
     ],
 )
 def test_a_misspelled_function_is_rejected(slip: str, model: str, meant: str, tmp_path: Path) -> None:
-    """A workload looks at its own functions only, so it would find nothing wrong."""
+    """A workload checks only its own functions, so it would otherwise pass."""
     path = tmp_path / "h.jsonl"
     rows = [{"process": 0, "type": kind, "f": function, "value": 1} for function in (meant, slip) for kind in ("invoke", "ok")]
     path.write_text("\n".join(map(json.dumps, rows)))
@@ -404,7 +404,7 @@ def test_reads_of_one_register_may_name_the_replica_that_is_asked() -> None:
 
 
 def test_a_drain_may_record_its_dequeues_separately(tmp_path: Path) -> None:
-    """As in Jepsen's test of Disque, which records them while the drain goes on."""
+    """Jepsen's Disque test records them during the drain."""
     path = tmp_path / "history.edn"
     drain = edn([(1, "drain", "nil", ":exhausted")]).splitlines(keepends=True)
     taken = edn([(1, "dequeue", "nil", "7")])

@@ -45,7 +45,7 @@ def test_concatenated_client_logs_are_rejected(tmp_path: Path, whole: bool) -> N
 
 
 def contradictory(rows: list[Row]) -> bool:
-    """The oracle, which compares every pair of operations."""
+    """Return True if any pair of operations contradicts the times.  This is the oracle."""
     calls = []
     for place, begin in enumerate(rows):
         if begin["type"] == "invoke":

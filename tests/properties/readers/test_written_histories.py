@@ -1,6 +1,6 @@
-"""What is written for other checkers is read back as it was, as far as the format has words for it, and is what they read.
+"""Histories exported for other checkers round-trip as far as the format allows, and match the input that those checkers expect.
 
-1,000 random histories for each format; many more with `NIGHTLY=1`.
+Each format gets 1,000 random histories.  Set `NIGHTLY=1` to test many more.
 """
 
 import io
@@ -32,7 +32,7 @@ NAMES = ["0", "7", "c1", "4/2", "007", "-1", "nemesis", "é x"]
 
 
 def random_history(source: random.Random, values: list[Value], functions: list[str], names: list[str]) -> History:
-    """Any history at all, of events that are numbered one by one and at whole nanoseconds."""
+    """Generate an arbitrary history, with consecutive event indices and times in whole nanoseconds."""
     events: list[Event] = []
     open_calls: dict[str, int] = {}
     free = list(names)
@@ -72,7 +72,7 @@ def read(data: bytes) -> History:
 
 
 def ended(history: History) -> History:
-    """With an end for every operation that has none, which Jepsen's formats demand."""
+    """Add a completion for each pending operation, as Jepsen's formats require."""
     events = [*history]
     completed = {event.operation for event in events if isinstance(event, Complete)}
     for event in history:
@@ -149,7 +149,7 @@ def as_porcupine_reads(data: bytes, expressions: list[str]) -> None:
 
 
 def the_same_but_for_times(history: History) -> list[tuple[object, ...]]:
-    """In the order of events; numbers of events and operations may differ where some were left out."""
+    """Return the operations without times or indices, which change when an export omits events."""
     return [(one.function, one.argument, one.outcome, one.result, one.error) for one in history.operations]
 
 
@@ -204,7 +204,7 @@ def test_stores_are_written_as_porcupine_reads_them() -> None:
 
 
 def test_uninformative_operations_are_dropped_for_porcupine() -> None:
-    """Its parser takes a get without an end for one that found nothing."""
+    """Its parser treats a pending get as a get that found nothing."""
     text = b"""{:process 0, :type :invoke, :f :put, :key "x", :value "1"}
 {:process 0, :type :ok, :f :put, :key "x", :value "1"}
 {:process 1, :type :invoke, :f :get, :key "x", :value nil}

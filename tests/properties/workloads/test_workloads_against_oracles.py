@@ -1,6 +1,6 @@
-"""Every checker of a workload against its definition, on small random histories, half of them with unknown outcomes.
+"""Compare each workload checker with its definition.  Half of the small random histories have unknown outcomes.
 
-`NIGHTLY=1` in the environment makes it many more.
+Set `NIGHTLY=1` to test many more histories.
 """
 
 import random
@@ -108,7 +108,7 @@ def id_call(source: random.Random) -> Call:
 
 
 def reading(source: random.Random, keys: int) -> tuple[Value, Value]:
-    """A read of some keys, mostly one of two groups, most of which are there in order."""
+    """Generate a read, usually of one of two groups of keys.  Usually the keys that it finds are the lowest ones."""
     group = [0, 1, 2] if source.random() < 0.5 else [2, 3] if source.random() < 0.8 else source.sample(range(keys), 2)
     level = source.randrange(keys + 1)
     values = [(key, 1 if (key < level) is (source.random() < 0.95) else None) for key in group]

@@ -150,7 +150,7 @@ def test_an_element_that_is_in_a_read_twice(prop: Workload) -> None:
 
 
 def test_the_duplicate_check_fires() -> None:
-    # Jepsen's asks whether an element's frequency is below one, so it never fires, whatever is read.
+    # Jepsen's check tests whether an element's frequency is below one, so it never fires.
     read = (1, 2, 2, 3, 3, 3)
     frequencies = {element: read.count(element) for element in read}
     assert {element for element, times in frequencies.items() if times < 1} == set()

@@ -341,7 +341,7 @@ def test_the_surviving_state_is_durable_after_a_power_loss():
     assert after(disk, "none") == {"a": b"one"}
 
 
-# -- how keeping is written ---------------------------------------------------------------------------
+# -- the syntax of `keep` -----------------------------------------------------------------------------
 
 
 @pytest.mark.slow

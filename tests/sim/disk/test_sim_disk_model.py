@@ -1,4 +1,4 @@
-"""The disk against an oracle that keeps a plain list of everything that was ever done."""
+"""Compare the disk with an oracle that keeps a plain list of all operations."""
 
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -9,7 +9,7 @@ from killpoint.sim.noise import keyed_bytes
 
 
 class Unit:
-    """One thing that survives or does not: a sector of a write, a truncation, or a change of names."""
+    """An atomic change: one sector of a write, a truncation, or a change of names."""
 
     def __init__(self, apply, *, file=None, sector=None, paths=frozenset()):
         self.apply = apply
@@ -97,7 +97,7 @@ class Oracle:
         self.bind(bindings=[(path, None)])
 
     def reachable(self):
-        """Files that a name, now or after a power loss, may lead to."""
+        """Return the files that a name refers to now, or may refer to after a power loss."""
         names, found = {}, set()
         for unit in [unit for unit in self.units if unit.is_name and unit.durable]:
             unit.apply(names, {})

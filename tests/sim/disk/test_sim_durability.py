@@ -13,7 +13,7 @@ APPENDS = os.O_CREAT | os.O_WRONLY
 
 
 def left_by(write, keep="none", fault=None):
-    """The files that are there after a program has done this and the power is lost."""
+    """Run a program, cut the power, and return the surviving files."""
 
     async def program(_host):
         os.close(os.open("/wal", APPENDS))
@@ -47,7 +47,7 @@ def written_with(flag):
     def write():
         os.pwritev(os.open("/wal", os.O_WRONLY), [b"rec", b"ord"], 0, getattr(os, flag) if flag else 0)
 
-    # Python knows them if the C library that it was built with did.
+    # Python has these names only if its C library had them at build time.
     return write if not flag or hasattr(os, flag) else opened_with(os.O_SYNC)
 
 
@@ -124,7 +124,7 @@ def outcome(act):
 
 
 def test_only_operations_that_need_space_fail_on_a_full_disk():
-    """The same calls in the same order on an ext4 that is full give the same, except for where the short write ends."""
+    """A full ext4 gives the same results for these calls, except for the length of the short write."""
     found = {}
 
     async def program(_host):

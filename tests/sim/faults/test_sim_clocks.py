@@ -22,7 +22,7 @@ from killpoint.sim.session import run
 
 
 async def reads(host):
-    """Looks at both clocks ten times a second, by its own count."""
+    """Read both clocks ten times per second of host time."""
     seen = []
     while True:
         seen.append((round(trio.current_time(), 6), round(time.monotonic(), 6), round(time.time() - EPOCH, 6)))
@@ -165,7 +165,7 @@ async def tells(host):
     begins = trio.current_time(), time.monotonic()
     host.observe(own=begins[0], monotonic=begins[1])
     until = time.monotonic() + 10.1
-    while (left := until - time.monotonic()) > 0:  # noqa: ASYNC110  # how programs wait that know no deadlines
+    while (left := until - time.monotonic()) > 0:  # noqa: ASYNC110  # some programs wait by polling
         await trio.sleep(left)
     host.observe(took=round(trio.current_time() - begins[0], 6))
     await trio.sleep_forever()
@@ -190,7 +190,7 @@ def test_no_two_hosts_boots_or_processes_share_a_clock(seed):
         world.advance(20)
         look(world)
         assert len(own) == 6
-        assert len(monotonic) == 6  # which has gone on
+        assert len(monotonic) == 6  # the monotonic clock keeps running across restarts
         assert min(monotonic) > 3600
         assert min(b - a for a, b in pairwise(sorted(own))) > 60
         before = dict(world.machines["n1"].observed)
@@ -293,7 +293,7 @@ async def stamps(host):
 
 
 async def leases(host):
-    """Grants a lease for 0.5 s by its own clock, and believes until then that the other host has not had it ended."""
+    """n1 sends leases that expire in 0.5 s by its clock.  n2 fails if a lease has already expired by its own clock."""
     if host.name == "n1":
         while True:
             host.send("n2", ("held until", trio.current_time() + 0.5))

@@ -57,7 +57,7 @@ _begun = []
 
 @pytest.fixture(autouse=True)
 def closed():
-    """No session outlives its test: while one is open nothing else collects garbage."""
+    """Close each session after its test, because an open session disables garbage collection."""
     yield
     while _begun:
         _begun.pop().close()

@@ -111,7 +111,7 @@ def saved_by(program):
 
 
 def save(path):
-    """As a program does that wants a file to survive: the content, then its name."""
+    """Save a file durably, by syncing its content and then its name."""
     with Path(path).open("wb") as file:
         file.write(b"content")
         file.flush()
@@ -292,7 +292,7 @@ def test_all_kinds_are_drawn_written_and_read():
 
 
 class Careful:
-    """A log of bytes on a disk, as it should be but for checksums and copies elsewhere."""
+    """A log of bytes that handles disk errors correctly, but has no checksums or replicas."""
 
     def __init__(self, host):
         self.disk = host.disk
@@ -321,7 +321,7 @@ class Swallows(Careful):
 
 
 class Repeats(Careful):
-    """Syncs again where syncing failed, as if nothing had been lost."""
+    """Retries a failed sync, and assumes that nothing was lost."""
 
     async def sync(self):
         while True:
@@ -409,7 +409,8 @@ def test_each_disk_fault_breaks_a_system_that_ignores_it(kind):
     mix = FaultMix(pair for pair in mix if pair[0] in (kind, "power-loss", "kill"))
     scenario = type("Planted", (Store,), {"hosts": {"db": server(log_type)}, "faults": mix})
     others = FaultMix(pair for pair in mix if pair[0] != kind)
-    without = type("Without", (scenario,), {"faults": others, "chosen_faults": True})  # else some disks are slow all the same
+    # otherwise the default nemesis still slows some disks
+    without = type("Without", (scenario,), {"faults": others, "chosen_faults": True})
     assert failing(without, 8) is None
     if log_type is not Careful:
         assert failing(type("Sound", (scenario,), {"hosts": Store.hosts}), 8) is None

@@ -193,7 +193,7 @@ def test_programs_see_the_smallest_active_memory_limit():
             world.advance(0.2)
             seen.append(world.machines["n1"].observed["limit"])
             if len(seen) == 2:
-                world.kill(world.machines["n1"])  # the limit is the machine's
+                world.kill(world.machines["n1"])  # the limit belongs to the machine, so it survives a restart
                 world.restart(world.machines["n1"])
         world.advance(0.5)
         assert seen == [300, 1000, 1000, 1000]
@@ -259,7 +259,7 @@ class TornError(Exception):
 
 
 async def trusting(host):
-    """Believes that it remembers, that its disk is its own, that it is on time, that it lives long enough, that peers stay."""
+    """Assume that the disk keeps its data and is never swapped, that timers are punctual, and that this process and its peers stay up."""
     promised = host.settings["promised"]
     if host.incarnation > 1 and not await host.disk.exists("promise"):
         raise ForgotError
@@ -298,7 +298,7 @@ async def _listens(host, promised):
 
 
 class Trusting(Scenario):
-    """Three hosts that take much for granted."""
+    """Three hosts that make unsafe assumptions."""
 
     hosts: ClassVar = dict.fromkeys(("n1", "n2", "n3", "n4", "n5"), trusting)
     calm = 0.1

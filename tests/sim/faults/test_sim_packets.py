@@ -214,7 +214,7 @@ class OvertakenError(Exception):
 
 
 class LateError(Exception):
-    """A number took longer than the network ever takes, or so its author thought."""
+    """A number took longer than the program's author thought possible."""
 
 
 async def trusting(host):

@@ -123,7 +123,7 @@ def test_escapes_are_counted_in_the_summary(tmp_path, monkeypatch):
         await trio.sleep_forever()
 
     class Escaping(Scenario):
-        """Reaches out."""
+        """A scenario whose host escapes to the real system."""
 
         hosts = {"n1": program}
         calm = 0.1

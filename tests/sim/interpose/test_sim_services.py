@@ -152,7 +152,7 @@ def test_a_file_handler_writes_only_its_hosts_records_to_its_disk():
 
 
 def test_log_records_do_not_leak_the_real_process():
-    """Milliseconds since logging was imported, and the number of a thread, are other ones in each process."""
+    """The milliseconds since logging was imported, and thread ids, differ between processes."""
     form = "%(relativeCreated)d %(process)d %(thread)d %(threadName)s %(message)s"
 
     async def program(host):

@@ -1,4 +1,4 @@
-"""How connections begin and end when processes die, machines lose power, and the network loses, doubles and delays their segments."""
+"""Test the opening and closing of connections under kills, power losses, and lost, duplicated or delayed segments."""
 
 import errno
 import select
@@ -18,7 +18,7 @@ BOTH = [("n1", "n2"), ("n2", "n1")]
 
 
 def sent(world, kind, host="n1"):
-    """When a host sent segments of a kind."""
+    """Return the times at which a host sent segments of this kind."""
     return [
         event.time for event in world.trace if (event.kind, event.host) == ("send", host) and event.detail["body"].startswith(kind + " ")
     ]
@@ -213,7 +213,7 @@ def test_connecting_fails_after_127_seconds_whichever_way_is_cut(link):
         assert world.machines["n2"].observed == {"error": "ETIMEDOUT", "took": 127}
 
 
-# -- the network loses and doubles --------------------------------------------------------------------
+# -- lost and duplicated segments ---------------------------------------------------------------------
 
 
 async def answers_and_closes(host):
@@ -236,7 +236,7 @@ async def asks_once(host):
 
 
 def messages(world):
-    """The segments of a run by sender and place among those of the same moment, as noise knows them."""
+    """Identify a run's segments as noise does: by their link, their time, and their position among simultaneous segments."""
     seen = {}
     for event in world.trace:
         if event.kind == "send":
@@ -246,12 +246,12 @@ def messages(world):
 
 
 def test_no_single_loss_or_duplicate_changes_the_stream():
-    """Every segment in turn is lost, sent twice, and sent twice with a long way for the copy."""
+    """Each segment in turn is lost, duplicated, and duplicated with a long delay for the copy."""
     with open_world(answers_and_closes, asks_once, trace=True) as world:
         world.advance(10)
         quiet = list(messages(world))
         assert world.machines["n2"].observed == {"answer": b"the answer", "end": b""}
-    assert len(quiet) == 7  # three to begin, the question, the answer, and an end from each side
+    assert len(quiet) == 7  # the three-way handshake, the request, the reply, and a FIN from each side
     for sender, to, time, ordinal in quiet:
         for what in ({"drop": True}, {"duplicate": 0.0001}, {"duplicate": 0.1}, {"duplicate": 3.0}):
             told = MessageNoise(sender, to, 1, time, ordinal, **what)
@@ -310,7 +310,7 @@ def test_a_full_accept_queue_makes_clients_retry():
 
 
 def echoes(kind):
-    """A server of the old school: a loop around a selector that looks again every 20 ms."""
+    """Run an echo server that polls a selector every 20 ms."""
 
     async def program(host):
         selector = kind()

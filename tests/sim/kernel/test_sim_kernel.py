@@ -136,7 +136,7 @@ def in_a_host(call):
 
 
 def told(results):
-    """Results on one line."""
+    """Format results on one line."""
     return " ".join(repr(result).replace(" ", "_") for result in results)
 
 

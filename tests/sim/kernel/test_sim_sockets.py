@@ -48,7 +48,7 @@ async def patiently(host="s", port=PORT):
             await trio.sleep(0.01)
 
 
-# -- nothing is wrong ---------------------------------------------------------------------------------
+# -- without faults -----------------------------------------------------------------------------------
 
 
 def test_an_echo_takes_one_round_trip_and_ends_with_eof():
@@ -151,7 +151,7 @@ def test_a_stream_arrives_complete_and_in_order_under_noise():
     assert world.network.dropped > 5
 
 
-# -- something is wrong -------------------------------------------------------------------------------
+# -- with faults --------------------------------------------------------------------------------------
 
 
 def test_connecting_to_a_closed_port_is_refused_at_once():

@@ -209,10 +209,10 @@ def test_a_message_is_lost_if_its_link_is_cut_when_it_is_sent_or_when_it_arrives
 
     with open_world(sends, hears, trace=True) as world:
         network = world.network
-        world.look_at(1.0005, lambda: network.cut([("n1", "n2")]))  # under way: cut at arrival
+        world.look_at(1.0005, lambda: network.cut([("n1", "n2")]))  # in flight: dropped on arrival
         world.look_at(2.0005, network.heal_all)  # cut when it was sent
         world.look_at(3.0002, lambda: network.cut([("n1", "n2")]))
-        world.look_at(3.0004, network.heal_all)  # cut and healed while under way
+        world.look_at(3.0004, network.heal_all)  # cut and healed while in flight
         world.advance(5)
         assert bodies(world) == [3, 4]
         assert [(event.detail["body"], event.detail["why"]) for event in world.trace if event.kind == "drop"] == [

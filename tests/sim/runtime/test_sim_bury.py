@@ -269,7 +269,7 @@ def test_dead_worlds_do_not_pile_up_while_one_run_follows_the_other():
 
 
 def asked(remembered):
-    """A run in which a host answers once, and `remembered` is called with it."""
+    """Run a host that answers once, and pass the host to `remembered`."""
 
     async def answers(host):
         remembered(host)

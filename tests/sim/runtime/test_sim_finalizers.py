@@ -1,4 +1,4 @@
-"""Nothing that a dead program has left behind reaches the real world: whatever frees it, whatever holds it, whenever that is."""
+"""The finalizers of a dead program's objects never affect the real system, however and whenever the objects are freed."""
 
 import gc
 import logging
@@ -31,7 +31,7 @@ TRIED: list[str] = []
 
 
 def reach_out(folder, what):
-    """Try everything by which a finalizer could be noticed."""
+    """Try every side effect that a finalizer could have."""
     TRIED.append(what)
     for act in (
         lambda: print("leaked", what),
@@ -70,7 +70,7 @@ def cleaning(folder, what):
 
 
 def leaving(folder):
-    """A program that has one of everything."""
+    """Return a program that creates one object of each kind that has a finalizer."""
 
     async def program(host):
         VARIABLE.set(Closing(folder, "variable"))

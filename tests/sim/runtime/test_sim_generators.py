@@ -1,4 +1,4 @@
-"""Async generators of hosts end in their own host, or, when it is dead, not at all."""
+"""A host's async generators are finalized in that host, or not at all if it is dead."""
 
 import gc
 import weakref

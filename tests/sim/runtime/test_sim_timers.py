@@ -1,4 +1,4 @@
-"""Timers of a host ring when trio's deadlines would, and in the same order, though their entries are out of date most of the time."""
+"""A host's timers fire at the same times and in the same order as trio's deadlines, although their heap entries are usually stale."""
 
 from math import inf
 from random import Random

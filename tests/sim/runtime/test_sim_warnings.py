@@ -79,7 +79,7 @@ def test_a_coroutine_dropped_outside_user_code_is_reported_at_the_program():
         written = host.disk.write("v", b"1")
         await trio.sleep(0.1)
         del host
-        _ = written  # freed with the frame, when nothing of the program is left
+        _ = written  # freed with the frame, after the program has ended
 
     with open_world(program) as world:
         world.advance(1)
@@ -141,7 +141,7 @@ def test_warnings_outside_hosts_are_not_captured():
 
 
 async def unawaited():
-    """Of a test, not of a host."""
+    """A coroutine function that a test calls outside any host."""
 
 
 def test_unawaited_coroutines_outside_hosts_are_not_crashes():

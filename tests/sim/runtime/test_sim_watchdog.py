@@ -212,7 +212,7 @@ def test_a_flood_of_events_stops_the_run_and_names_the_host(monkeypatch, program
 
 
 class Stuck(Scenario):
-    """One host that computes for ever when it is asked to."""
+    """One host that enters an infinite loop on request."""
 
     hosts: ClassVar = {}
     clients = 1
@@ -288,7 +288,7 @@ def test_the_limit_comes_from_the_environment(monkeypatch, limit):
 
 
 def press_control_c():
-    """A real signal: one that a host raises by Python's means is its own affair."""
+    """Send a real signal.  A signal that a host raises through Python would be simulated."""
     getattr(ctypes.CDLL(None), "raise")(int(signal.SIGINT))
 
 
@@ -312,7 +312,7 @@ def interrupts(where):
 
 @pytest.fixture
 def control_c():
-    """SIGINT raises KeyboardInterrupt: an interpreter that was started in the background finds it ignored, and leaves it so."""
+    """Make SIGINT raise KeyboardInterrupt.  An interpreter that was started in the background ignores it."""
     before = signal.signal(signal.SIGINT, signal.default_int_handler)
     yield
     signal.signal(signal.SIGINT, before)

@@ -1,4 +1,4 @@
-"""The three modules that know trio from the inside: a canary for every private name, and everything is put back."""
+"""Test the three modules that use trio's internals.  Every private name has a canary, and every patch is undone."""
 
 import ast
 import inspect
@@ -23,7 +23,7 @@ PROJECT = Path(__file__).resolve().parents[3]
 
 
 def a_run():
-    """A runner, a task and a nursery as trio makes them."""
+    """Provide a real trio runner, task and nursery."""
     seen = []
 
     async def main():
@@ -197,7 +197,7 @@ def test_the_canary_covers_every_private_name_that_the_driver_uses():
         elif isinstance(node, ast.Attribute) and node.attr.startswith("_") and not node.attr.startswith("__"):
             owner = node.value.id if isinstance(node.value, ast.Name) else ""
             (ours if owner == "self" else used).add(node.attr)
-    # Attributes of our own objects that are reached through something else than `self`.
+    # Attributes of Killpoint's own objects that are not accessed through `self`.
     used -= {"_runner", "_asyncgen_hooks", "_getframe"} | (ours - CHECKED)
     assert used <= CHECKED, f"add a canary for {sorted(used - CHECKED)}"
 
@@ -212,7 +212,7 @@ def test_no_other_module_reaches_into_trio():
 
 
 def test_a_batch_is_shown_as_the_live_list_that_trio_pops_from_the_end():
-    """Killing within a slice, and the order of tasks, rest on this."""
+    """Kills within a slice and the order of tasks depend on this."""
     left = []
 
     class Trap(Random):

@@ -1,4 +1,4 @@
-"""Worlds are driven from anywhere, leave nothing behind, and step as trio's own loop does."""
+"""A world can be driven from any context, restores all global state, and steps like trio's own loop."""
 
 import asyncio
 import contextlib
@@ -216,7 +216,7 @@ def test_the_outcome_of_a_rescheduled_task_is_an_outcome():
 
 
 class _Watched(parts.FewInstruments):
-    """While there is an instrument, steps are left to trio's loop."""
+    """An instrument, which makes the engine use trio's own loop for its steps."""
 
     def __bool__(self):
         return True
