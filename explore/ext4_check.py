@@ -34,7 +34,7 @@ RUNS = 300
 """The most runs of one check, and the most states that are enumerated for one power loss."""
 
 SAMPLES = 8
-"""Pseudo-random states for a power loss that has more."""
+"""The number of pseudo-random states to try for a power loss that has more than `RUNS` states."""
 
 _REPLACING = (DiskLoss.kind(), DiskSwap.kind())
 """Faults that cut the power only in order to throw the disk away."""
@@ -66,7 +66,7 @@ def ext4_lines(check: Ext4Check | None) -> list[str]:
 def check_on_ext4(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> Ext4Check | None:
     """Check a failing run under `ext4`.  Return None if no power loss is involved.
 
-    `stop` is asked before each run, and makes the answer unknown.  Cost: up to `RUNS` runs.
+    `stop` is called before each run.  If it returns True, the result is unknown.  Cost: up to `RUNS` runs.
     """
     replaced = {(host, strike.time) for strike in record.strikes if strike.fault in _REPLACING for host in strike.hosts}
     incidents = (event for event in record.history if isinstance(event, Incident) and event.kind == "power-loss")
@@ -89,7 +89,7 @@ class _Search:
         self.runs = 0
         self._scenario = scenario
         self._untried: list[list[str]] = []
-        """For each power loss of the current run, the `keep` of this run and those that are still to come."""
+        """For each power loss of the current run, its `keep` in this run and the values that are still untried."""
         self._losses: list[_Moment] = []
         self._unsynced: dict[tuple[_Moment, int, int], bool] = {}
         self._gap = ""

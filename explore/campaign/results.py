@@ -147,7 +147,7 @@ class Results:
             self._db.executemany("INSERT OR REPLACE INTO failures VALUES (?, ?, ?, ?, ?, ?, ?)", rows)
 
     def _insert_sources(self, batch: Batch) -> None:
-        """Record the code of a batch.  It differs from that of earlier ones if a file was edited while the campaign ran."""
+        """Record the code of a batch.  It differs from earlier batches' code if a file was edited while the campaign ran."""
         known = self.sources()
         changed = [name for name, source in batch.sources.items() if known.get(name, source).digest != source.digest]
         if changed or batch.code not in ("", self.code):

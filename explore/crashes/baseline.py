@@ -46,7 +46,7 @@ class BaselineRun(Session):
     again = False
     """If True, keep calling `ask` after a crash."""
     patient = True
-    """If True, the recovery phase has its full length, and the digest equals that of the schedule.  If False, it ends once all is quiet."""
+    """If True, the recovery phase runs in full, so the digest equals a replay's.  If False, it ends once the run has settled."""
 
     @classmethod
     def of(cls, schedule: Schedule, scenario: type[Scenario]) -> BaselineRun:

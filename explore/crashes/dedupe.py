@@ -25,10 +25,10 @@ __all__ = ["AcknowledgementCounter", "CoveredStates", "RepeatFilter", "Sampling"
 
 
 MESSAGES = 8
-"""The `always` of `RepeatFilter` for crashes that differ only in the messages sent within the system."""
+"""The `RepeatFilter` threshold for crashes that differ only in the messages sent within the system."""
 
 PARTS = 32
-"""The `always` of `RepeatFilter` for `Sampling.at`."""
+"""The `RepeatFilter` threshold for the partial disk states of `Sampling.at`."""
 
 
 class RepeatFilter:
@@ -81,7 +81,7 @@ class Sampling:
                 yield f"subset:{number}" if sample % 2 else f"prefix:{1 + number // 2 % (pending - 1)}"
 
     def count(self, host: str, event: str, version: int) -> int:
-        """Return the number of pseudo-random states to try at a sampled boundary.  `version` is that of the host's `Contents`."""
+        """Return the number of pseudo-random states to try at a sampled boundary.  `version` is the host's `Contents.version`."""
         if self._everywhere:
             return self._samples
         if self._versions.get(host) == version:

@@ -22,7 +22,7 @@ __all__ = ["BoundaryCount", "BoundaryStep", "CrashChooser", "LazyPlan", "SweepPl
 
 
 class BoundaryCount(msgspec.Struct):
-    """A kind of boundary of one host: how often it was crossed, and how many crashes there were skipped as seen before."""
+    """The counts for one host and kind of boundary: its hits, and the crashes that were skipped there as duplicates."""
 
     host: str
     event: str

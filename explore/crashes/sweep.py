@@ -44,7 +44,7 @@ STATES, SCRIPT_STATES = 8, 256
 """The default limit of disk states at one boundary, for scenarios and for plain scripts.  A crash of a script costs much less."""
 
 _REPLAY = "to be replayed from the start"
-"""The `error` of a placeholder for an outcome."""
+"""The `error` of a placeholder outcome, whose run must still be replayed from the start."""
 
 
 def state_limit(scenario: type[Scenario], given: int | None) -> int:
@@ -336,7 +336,7 @@ class _Recovery:
         return self._outcomes
 
     def end(self, outcome: CrashOutcome) -> NoReturn:
-        """In a child: send its outcome and those of its second crashes, and exit."""
+        """In a child: send the outcomes of this crash and of its second crashes, and exit."""
         assert self._branches is not None, "only a child has a parent to send to"
         self._branches.run(lambda: _encode([outcome, *self.outcomes()]))
 
@@ -355,7 +355,7 @@ class _Recovery:
 
 
 class _ReorderBuffer:
-    """Collect outcomes as they come, and pass on those of each crash in the order of the numbers."""
+    """A buffer that receives outcomes in any order, and passes them on in the order of the crashes' numbers."""
 
     def __init__(self, plan: SweepPlan, numbers: Sequence[int], tell: Callable[[Sequence[CrashOutcome]], object]) -> None:
         self._numbers = deque(numbers)
@@ -366,7 +366,7 @@ class _ReorderBuffer:
             self._held[number] = {crashes: CrashOutcome(number, crashes, 0, error=_REPLAY)}
 
     def add(self, outcomes: Sequence[CrashOutcome]) -> None:
-        """Enter outcomes, each in place of its placeholder."""
+        """Replace placeholders with these outcomes."""
         for outcome in outcomes:
             self._held[outcome.number][outcome.crashes] = outcome
         while self._numbers and all(outcome.error != _REPLAY for outcome in self._held[self._numbers[0]].values()):
@@ -394,7 +394,7 @@ def _died(number: int, crashes: tuple[Crash, ...]) -> CrashOutcome:
 
 
 def _crashable_hosts(trunk: BaselineRun) -> frozenset[str]:
-    """Return the hosts that can crash: those of the system, and outsiders, which may have files too."""
+    """Return the hosts that can crash: the system's hosts, and external hosts, which may have files too."""
     return frozenset(name for name, machine in trunk.world.machines.items() if machine.role in ("system", "outsider"))
 
 

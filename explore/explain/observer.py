@@ -68,7 +68,7 @@ class ObservedDiskOperation:
 
     @property
     def creates(self) -> bool:
-        """Whether it created its file.  A write of `host.disk` can."""
+        """True if the operation created its file, as a write through `host.disk` may."""
         return self.change is not None and self.change.operation == "create"
 
 
@@ -83,7 +83,7 @@ class Output(NamedTuple):
 
 @dataclass(eq=False)
 class ObservedCrash:
-    """A crash, with what the host did before it.  `pending` and `kept` are the unsynced units of a power loss and those that survived."""
+    """A crash and the host's activity before it.  `pending` lists the unsynced units of a power loss, and `kept` the survivors."""
 
     number: int
     host: str

@@ -57,7 +57,7 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
 
 
 def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
-    """Return the frames of the task that waits for this thread.  A thread of `trio.Path`, for one, runs no line of the program."""
+    """Return the frames of the task that waits for this thread.  Some threads, such as `trio.Path`'s, run no line of the program."""
     if threads.current() is None or not isinstance(machine.engine, Engine):
         return []
     # Until the thread first blocks, its task is still on the stack of the thread that drives the world.

@@ -80,7 +80,7 @@ class Nemesis:
         return f"<nemesis {self.name or ', '.join(self.named())}>"
 
     def named(self) -> dict[str, Nemesis]:
-        """Return this nemesis and those that it combines, by name.  The `part` of each is the one that it has in this combination."""
+        """Return this nemesis and those that it combines, by name.  Each result's `part` is its role in this combination."""
         found = {self.name: self} if self.name else {}
         for child in self.children:
             for name, leaf in child.named().items():

@@ -23,7 +23,7 @@ __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
 
 ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
 ONE_IN |= {"relapse": 12, "burst": 8}
-"""How rarely each key selects a schedule."""
+"""For each key, the N such that the key selects one schedule in N."""
 
 
 def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:

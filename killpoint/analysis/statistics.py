@@ -71,7 +71,7 @@ def _rates(failed: Series, groups: Mapping[str, Series], without: Series) -> Dat
 
 
 def recovery_times(operations: DataFrame, faults: DataFrame) -> DataFrame:
-    """Return the faults that took effect, with the `seconds` until the first operation invoked after the start had ended `ok`.
+    """Return the faults that took effect, with the `seconds` from each start until an operation invoked after it ended `ok`.
 
     `seconds` is NaN if no such operation succeeded.
     """

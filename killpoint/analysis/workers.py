@@ -93,7 +93,7 @@ def _in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterato
             if stop():
                 return
             rows = plan.rows(number)
-            if not check_watcher.stopped:  # else the interrupt cut a check short, and the verdicts are not those of a replay
+            if not check_watcher.stopped:  # else the interrupt cut a check short, so a replay would give other verdicts
                 yield rows
 
 

@@ -109,7 +109,7 @@ class _Sweep:
         self._drafts: dict[tuple[Crash, ...], Path] = {}
         self._findings: dict[tuple[Crash, ...], Finding] = {}
         self._unshrunk: dict[tuple[Crash, ...], Path] = {}
-        """The files of failures that cannot be shrunk.  The key of all three is the `crashes` of a violation."""
+        """The files of failures that cannot be shrunk.  Like the two mappings above, it is keyed by a violation's `crashes`."""
         self.seconds = 0.0
         label = f"{self.scenario.label()}-{options.mutant}" if options.mutant else self.scenario.label()
         self.name = re.sub(r"[^A-Za-z0-9_.-]+", "-", label).strip(".-") or "scenario"

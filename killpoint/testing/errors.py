@@ -43,7 +43,7 @@ class PropertyFailedError(AssertionError):
 
 
 class NothingSucceededError(AssertionError):
-    """No operation succeeded in any run, so the properties were never put to the test."""
+    """No operation succeeded in any run, so the properties held vacuously."""
 
 
 class NotDeterministicError(AssertionError):

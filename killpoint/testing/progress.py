@@ -32,7 +32,7 @@ class Progress:
         self.config = config
         self.tally = tally
         self.statistics: dict[str, Any] = {}
-        """In the format of Hypothesis's engine."""
+        """The merged statistics of all batches, in the format of Hypothesis's engine."""
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
         self.steps: Counter[str] = Counter()
@@ -60,7 +60,7 @@ class Progress:
         self._digests.add(record.digest)
 
     def add_statistics(self, more: dict[str, Any]) -> None:
-        """Merge the statistics of a batch of examples into those of the earlier batches."""
+        """Merge the statistics of a batch of examples into `statistics`."""
         for key, value in more.items():
             known = self.statistics.setdefault(key, value)
             if known is value:

@@ -75,7 +75,7 @@ class Health:
         self.damage = ""
         """A description of the damage to this node's log, or ""."""
         self.clock_agrees = True
-        """False while this node's clock disagrees with those of too many others."""
+        """False while this node's clock disagrees with too many of its peers' clocks."""
 
     def mode(self, *, quorum: bool) -> Mode:
         """Return the current mode.  `quorum` is whether the node can reach a majority."""

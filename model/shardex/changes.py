@@ -40,7 +40,7 @@ class Changes:
         return view._replace(pending=self._put(view.pending, added), removed=marks)
 
     def mark_gone(self, view: View, removed: NDArray[np.uint64], added: Rows) -> View:
-        """Return the view without the postings that a transaction removes or replaces.  Cost and errors are those of `apply`."""
+        """Return the view without the postings that a transaction removes or replaces.  See `apply` for cost and errors."""
         try:
             parts = self._update_parts(view, removed, added) if view.parts else ()
         except FileNotFoundError as error:

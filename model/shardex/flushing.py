@@ -30,7 +30,7 @@ class Flush:
         self._config = config
         self._generation = generation
         self.extra: list[Rows] = []
-        """Postings to place besides those of the view."""
+        """The postings to place in addition to the view's."""
 
     def run(self, view: View, number: int, sequence: int, lost: Sequence[Lost]) -> tuple[Manifest, View]:
         """Write the shards that change.  Return the new manifest, which the caller must write, and the matching view.

@@ -20,7 +20,7 @@ from .errors import InputError
 __all__ = ["read_values"]
 
 _AHEAD = 2**16
-"""Characters that are read ahead, at least."""
+"""The minimum number of characters to read ahead."""
 
 _LONGEST_TOKEN = 32
 """An error this close to the end of the text read so far may come from a token that was cut."""

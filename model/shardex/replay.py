@@ -28,7 +28,7 @@ Progress = Callable[[str, int, int], None]
 """A progress callback that receives a phase name, the amount done, and the total."""
 
 SHARDS, DAMAGED = "shards", "damaged"
-"""Folders of an index."""
+"""The names of an index's folders for shards and for copies of damaged files."""
 
 
 class Replay:

@@ -33,7 +33,7 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(tuple[str, list[Change]]).decode
 
 _LONG_NUMBER = re.compile(rb"(?<![\d.])\d{16}")
-"""A double holds all whole numbers of 15 digits."""
+"""Matches numbers of 16 or more digits.  A double represents every shorter integer exactly."""
 
 _WHOLE = 10**15
 

@@ -22,7 +22,7 @@ except ImportError:
 __all__ = ["FILES", "HEALTH", "POOL", "REFLECTION", "STATEHOUSE", "STRUCT", "DecodeError", "build_pool", "find_class"]
 
 Field = tuple[int, str, str] | tuple[int, str, str, str]
-"""Number, name, type, and perhaps a label: `optional`, `repeated`, or the name of a `oneof`."""
+"""A field's number, name, type and optional label.  The label is `optional`, `repeated`, or the name of a `oneof`."""
 
 _SCALARS = ("string", "bytes", "bool", "int32", "uint64")
 _ENUMS = (".grpc.health.v1.HealthCheckResponse.ServingStatus",)
@@ -183,7 +183,7 @@ STRUCT = FileDescriptorProto.FromString(struct_pb2.DESCRIPTOR.serialized_pb)
 STATEHOUSE = _build_statehouse()
 HEALTH = _build_health()
 REFLECTION = (_build_reflection("v1"), _build_reflection("v1alpha"))
-"""Both versions have the same messages, and clients of both are in use."""
+"""The two versions of the reflection service.  They have the same messages, and clients of both are in use."""
 
 FILES = {file.name: file for file in (STRUCT, STATEHOUSE, HEALTH, *REFLECTION)}
 POOL = build_pool(FILES.values())

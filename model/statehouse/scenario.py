@@ -63,7 +63,7 @@ PORTION = 1000
 """Bytes of a replay to send at once.  It is small, so that even a short replay can be interrupted."""
 
 EVENT_LIMIT = 1500
-"""Bytes of a replay's message in `SharedConnection`.  One change fits, and two do not."""
+"""The size limit of a replay message in `SharedConnection`, in bytes.  One change fits, and two do not."""
 
 ATTEMPTS = 4
 """Maximum number of `commit` calls for a transaction with an unknown outcome.  The manual advises such retries."""

@@ -9,7 +9,7 @@ import msgspec
 __all__ = ["KINDS", "Settings", "SettingsError"]
 
 KINDS = ("log", "sqlite")
-"""The kinds of storage that keep things on disk."""
+"""The kinds of storage that keep their data on disk."""
 
 
 class SettingsError(ValueError):

@@ -26,7 +26,7 @@ MOST = 50_000
 """Maximum number of values in one object, at any depth.  Converting that many blocks other clients for about 0.1 s."""
 
 _OBJECT, _LIST = 3, 2
-"""Levels that an object takes (Struct, entry, Value), and a list (ListValue, Value)."""
+"""The levels of message nesting that an object uses (Struct, entry, Value), and that a list uses (ListValue, Value)."""
 
 _DEEP_OBJECTS = "the value is nested too deeply: the limit is about 30 levels of objects"
 _DEEP_LISTS = "the value is nested too deeply: the limit is about 45 levels of lists"

@@ -163,8 +163,8 @@ def refuse_other_names(silent: Collection[str], records: Iterable[object], path:
     if found:
         where = f"the field{'s' * (len(found) > 1)} {' and '.join(found)}"
         what = (
-            f"no {who} has a value; is it in {where}? Name both the argument of a call and its result value. "
-            "If that field holds something else, leave it out"
+            f"no {who} has a value; is it in {where}? The field must be called value, for arguments and for results. "
+            "If it holds something else, leave it out"
         )
         raise ReadError(what, path)
 
