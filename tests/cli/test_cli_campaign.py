@@ -19,7 +19,7 @@ from killpoint.explore.campaign.results import Results
 pytestmark = pytest.mark.real_processes
 
 
-def test_a_campaign_goes_on_after_failures_and_groups_them(killpoint: Killpoint, folder: Path) -> None:
+def test_a_campaign_continues_after_failures_and_groups_them(killpoint: Killpoint, folder: Path) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 60, "--results", "found.db")
     assert ended.code == 1
     assert "Seed 3: 60 schedules." in ended.out
@@ -37,7 +37,7 @@ def test_a_campaign_goes_on_after_failures_and_groups_them(killpoint: Killpoint,
     assert "<td>cannot-be-placed</td>" in (folder / "found.html").read_text()
 
 
-def test_an_interrupted_campaign_goes_on_with_what_is_missing(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_an_interrupted_campaign_resumes_with_the_missing_schedules(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     arguments = ("explore", "explore_scenarios.py:OneServer", "--examples", 30, "--results", "found.db")
     add = Results.add
 
@@ -56,7 +56,7 @@ def test_an_interrupted_campaign_goes_on_with_what_is_missing(killpoint: Killpoi
     whole = killpoint(*arguments, "--json").document
     assert whole["seeds"] == {"0": 30}
     fresh = killpoint(*arguments[:-1], "fresh.db", "--json").document
-    assert fresh["summary"] == whole["summary"], "in pieces or at one go, what is counted is the same"
+    assert fresh["summary"] == whole["summary"], "a resumed campaign has the same counts as an uninterrupted one"
 
 
 @pytest.mark.parametrize(

@@ -46,7 +46,7 @@ def test_a_history_goes_through_pipes(folder: Path) -> None:
 
 
 @pytest.mark.real_processes
-def test_a_pipe_or_a_link_that_is_written_to_stays_what_it_is(killpoint: Killpoint, folder: Path) -> None:
+def test_writing_to_a_pipe_or_a_link_does_not_replace_it(killpoint: Killpoint, folder: Path) -> None:
     (folder / "h.edn").write_text(HISTORY)
     os.mkfifo("pipe")
     (folder / "kept").touch()

@@ -43,7 +43,7 @@ def test_a_failing_schedule_is_shrunk_and_saved_beside_it(killpoint: Killpoint) 
 
 
 @pytest.mark.slow
-def test_shrinking_that_used_up_its_runs_says_so_and_can_go_on(killpoint: Killpoint) -> None:
+def test_shrinking_that_used_up_its_runs_reports_that_and_can_resume(killpoint: Killpoint) -> None:
     ended = killpoint("shrink", saved(), "--runs", 5)
     assert "(5 runs, " in ended.out
     assert "reached the run limit, continue with `killpoint shrink`" in ended.out

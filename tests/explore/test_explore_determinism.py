@@ -51,7 +51,7 @@ def test_a_planted_divergence_is_caught_and_explained(reference: str, cause: str
     assert [text.startswith(leak) for text in found.leaked] == ([True] if leak else [])
     file = reference.partition(":")[0]
     for stack in (found.left_stack, found.right_stack):
-        assert stack, "whose code made the event is said"
+        assert stack, "the report names the code that caused the event"
         assert f"{file}:" in stack[-1]
         assert " in serve" in stack[-1]
     lines = divergence_lines(reference, report)

@@ -94,7 +94,7 @@ def test_the_states_of_hosts_that_lose_power_together_are_combined():
     assert check_on_ext4(failing(Two, "all"), Two) == Ext4Check("no", 16)
 
 
-def test_a_power_loss_that_waits_for_unsynced_data_strikes_at_the_same_point():
+def test_a_power_loss_that_waits_for_unsynced_data_is_injected_at_the_same_point():
     async def creator(host):
         assert host.incarnation == 1 or Path("f").exists()
         await host.disk.write("f", b"x")

@@ -39,7 +39,7 @@ def test_a_crash_becomes_a_pair_whose_first_loses_unsynced_data() -> None:
         assert (type(first.fault), type(second.fault)) == ((Kill, PowerLoss) if same else (PowerLoss, Kill))
 
 
-def test_both_crashes_strike_a_host_that_is_alone() -> None:
+def test_both_crashes_hit_a_single_host() -> None:
     for number in range(20):
         first, second = pairs(number, PowerLoss(target="a", keep="all"), ("a",))
         assert (first.fault.target, second.fault) == ("a", PowerLoss(target="a", keep="all"))

@@ -102,7 +102,7 @@ def test_moments_after_the_end_are_the_end() -> None:
     assert whole.at(1e6).time == whole.record.ended
 
 
-def test_moments_of_the_calm_phase_can_be_looked_at() -> None:
+def test_moments_of_the_recovery_phase_can_be_inspected() -> None:
     whole = Run(run(LOST.replace(actions=LOST.actions[:1]), Forgetful), Forgetful)
     assert whole.at(2.0).time == 2.0
 

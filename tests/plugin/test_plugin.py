@@ -372,7 +372,7 @@ def test_runs_that_differ_in_another_process_fail_the_test_that_asks(pytester: p
     assert refused.ret == 4
 
 
-def test_a_machine_where_a_test_is_meant_is_an_error_that_says_what_to_write(project: pytest.Pytester) -> None:
+def test_a_machine_named_like_a_test_is_an_error_that_shows_the_fix(project: pytest.Pytester) -> None:
     project.makepyfile(test_example=EXAMPLE.replace(".TestCase", ""))
     result = project.runpytest_inprocess()
     result.stdout.fnmatch_lines(["TestRegister is a state machine, not a test: write TestRegister = machine(ReplicatedRegister).TestCase"])

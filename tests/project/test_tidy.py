@@ -399,7 +399,7 @@ def test_every_fault_names_the_event_that_it_models() -> None:
         assert fault.__doc__, f"the fault {kind} has no docstring"
 
 
-def test_every_planted_bug_tells_its_story_and_its_minimal_trigger() -> None:
+def test_every_planted_bug_has_a_description_and_a_minimal_trigger() -> None:
     planted = 0
     for reference in scenario_names():
         scenario = find_scenario(reference)

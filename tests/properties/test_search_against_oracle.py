@@ -227,7 +227,7 @@ def test_zones_agree_with_the_search(make: Callable[[], Register | CasRegister])
         expected = LinearizationSearch(specification, unique).run(1 << 30)
         assert expected is (not verdict.operations), [one.describe() for one in unique]
         if verdict.operations:
-            assert LinearizationSearch(specification, verdict.operations).run(1 << 30) is False, "the few operations named are no violation"
+            assert LinearizationSearch(specification, verdict.operations).run(1 << 30) is False, "the evidence alone is not a violation"
             reads = sum(operation.function == "read" for operation in verdict.operations)
             assert len(verdict.operations) <= 6 + reads
         found[expected] += 1

@@ -114,13 +114,13 @@ def test_history_text_is_escaped() -> None:
     assert "<b onload" not in page
     page.encode("utf-8")
     assert not re.findall(r"innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|new Function|setHTML", SCRIPTS)
-    assert not re.search(r"https?://", PAGE), "needs nothing from anywhere"
+    assert not re.search(r"https?://", PAGE), "the page loads no external file"
 
 
 def test_ten_thousand_operations_take_less_than_a_megabyte() -> None:
     page = page_of(long_register(1_000))
     assert len(page) - len(page_of(History([]))) < 100_000
-    assert len(page_of(History([]))) < 80_000, "what does not grow with the history"
+    assert len(page_of(History([]))) < 80_000, "the page's fixed overhead"
 
 
 def test_everything_that_the_script_looks_for_is_on_the_page() -> None:

@@ -110,7 +110,7 @@ def test_the_named_side_is_inside_even_if_it_is_the_larger_one() -> None:
     assert cut == Cut(0, 1, ("b", "c"), ("a",), "out")
 
 
-def test_partitions_overlap_and_end_each_by_its_own_heal_or_all_with_the_calm_phase() -> None:
+def test_overlapping_partitions_end_at_their_own_heal_or_at_the_recovery_phase() -> None:
     events = trace(
         (0.1, "cut", None, {"links": BOTH, "inside": ("a",)}),
         (0.2, "cut", None, {"links": BOTH[:1], "inside": ("a",)}),

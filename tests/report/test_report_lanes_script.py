@@ -131,7 +131,7 @@ def test_processes_of_the_evidence_have_their_names_on_the_lanes_that_they_share
     lanes = engine("history.lanesOf(() => true)")
     assert max(len(lane["names"]) for lane in lanes) > 2
     told = engine("history.lanesOf(() => true).map((lane) => history.labelOf(lane, [0, lane.list.length], 22))")
-    assert {"client-190", "client-199", "reader-of-the-past"} <= set(told), "whom the verdict names, each on a lane of its own"
+    assert {"client-190", "client-199", "reader-of-the-past"} <= set(told), "each process in the evidence has its own lane"
     for lane, label in zip(lanes, told, strict=True):
         assert label.split()[0] in lane["names"]
         assert len(label) <= 22

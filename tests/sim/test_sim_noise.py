@@ -158,7 +158,7 @@ def test_all_orders_of_three_tasks_are_tried():
     assert len({source.tasks("n1", 1, batch, 3) for batch in range(100)}) == 6
 
 
-def test_an_override_of_the_task_order_is_what_happens():
+def test_an_override_of_the_task_order_takes_effect():
     ran = []
 
     async def child(name):

@@ -110,7 +110,7 @@ def test_finishing_twice_gives_the_same_record():
     session.close()
 
 
-def test_an_action_in_the_past_strikes_now():
+def test_an_action_in_the_past_is_injected_now():
     session = Session(Register)
     session.apply(call(1.0, "c1", "write", value=1))
     session.apply(call(0.5, "c2", "read"))

@@ -142,7 +142,7 @@ async def repeats(host):
 Vault.outsiders = {"thief": repeats, "operator": repeats}
 
 
-def test_stolen_keys_are_noticed_after_their_time_or_in_the_calm_phase():
+def test_stolen_keys_are_noticed_after_their_time_or_in_the_recovery_phase():
     record = run(
         schedule(
             inject(0.1, faults.CompromiseKey(issuer="k1", duration=0.5)),

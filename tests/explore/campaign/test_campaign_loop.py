@@ -73,7 +73,7 @@ def test_a_campaign_leaves_the_garbage_collector_as_it_was() -> None:
     assert gc.get_freeze_count() == frozen
     gc.freeze()
     search(ReplicatedRegister, seed=0, examples=20)
-    assert gc.get_freeze_count() > frozen, "what somebody else has frozen stays so"
+    assert gc.get_freeze_count() > frozen, "objects that other code froze stay frozen"
     gc.unfreeze()
 
 

@@ -94,7 +94,7 @@ async def alone(host: Host) -> None:
 
 
 class Lonely(Store):
-    """Nobody takes over, and nothing is copied.
+    """No host takes over, and nothing is replicated.
 
     Minimal trigger: 1 action (an add).
     """

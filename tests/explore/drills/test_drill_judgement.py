@@ -54,7 +54,7 @@ def test_lost_items_are_named() -> None:
     assert found.counts.lost
     assert found.gone.startswith("1, 2, 3")
     assert check(found, "nothing acknowledged is lost").status is Status.INVALID
-    assert found.counts.duplicated is None, "no property looks for duplicates, and that is no 0"
+    assert found.counts.duplicated is None, "no property checks duplicates, so the count is not 0"
 
 
 def test_an_ends_sign_matches_or_reports_the_actual_outcomes() -> None:
@@ -107,7 +107,7 @@ def test_a_drill_that_crashes_does_not_stop_the_others() -> None:
     assert crash.status is Status.VALID
 
 
-def test_half_of_the_requests_are_under_way_when_the_failure_strikes() -> None:
+def test_half_of_the_requests_are_in_flight_when_the_fault_is_injected() -> None:
     schedule = planned(drills_of(Store)["node-crash"], Store, requests=40)
     (injection,) = [action for action in schedule.actions if isinstance(action, Inject)]
     calls = [action for action in schedule.actions if isinstance(action, Call)]

@@ -119,7 +119,7 @@ def test_no_broadcast_is_partial_with_one_server_or_where_other_faults_or_none_w
     assert partial_faults(type("Undisturbed", (Paxos,), {"faults": faults.FaultMix()})) == []
 
 
-def test_a_short_calm_phase_limits_how_late_broadcasts_are():
+def test_a_short_recovery_phase_limits_how_late_broadcasts_are():
     assert max(draw_lateness(0.3, Random(number)) for number in range(50)) == 0.1
 
 
@@ -137,7 +137,7 @@ def test_clients_write_one_key_and_read_after_the_broadcasts_arrive():
             assert reads[0].at - writes[-1].at >= 0.2
 
 
-def test_in_some_plans_messages_come_again_after_the_next_broadcast_and_early_in_the_calm_phase():
+def test_some_plans_repeat_messages_after_the_next_broadcast_and_early_in_the_recovery_phase():
     copies = [step.fault.seconds for plan in contentions() for step in plan if isinstance(step, Inject)]
     assert 10 < len(copies) < 30
     assert all(0.2 <= seconds <= 0.5 for seconds in copies)

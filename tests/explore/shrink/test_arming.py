@@ -34,7 +34,7 @@ def at_crossing(ordinal):
     return Schedule(Keeping.label(), 1, actions=(fault, *CALLS))
 
 
-def test_a_fault_that_is_armed_late_strikes_at_the_same_crossing():
+def test_a_fault_that_is_armed_late_is_injected_at_the_same_hit():
     for ordinal, left in ((7, 1), (8, 2), (9, 3)):
         early = run(at_crossing(ordinal), Keeping)
         late = arm_late(early.schedule, Keeping, early.strikes)
@@ -59,6 +59,6 @@ def test_a_fault_that_is_overdue_waits_for_the_next_crossing():
     assert [strike.time for strike in run(late, Keeping).strikes] == [strike.time for strike in early.strikes]
 
 
-def test_a_fault_that_never_struck_stays_as_it_is():
+def test_a_fault_that_was_never_injected_is_unchanged():
     record = run(at_crossing(90), Keeping)
     assert arm_late(record.schedule, Keeping, record.strikes) == record.schedule

@@ -75,7 +75,7 @@ def test_candidates_stay_within_the_chosen_faults_and_the_budget():
     assert {one.budget for one in candidates} == {"quorum-safe"}
 
 
-def test_noise_is_replaced_by_faults_that_do_what_it_did():
+def test_noise_is_replaced_by_faults_with_the_same_effect():
     record = run(Schedule("it", 1, (WRITE, READ), noise=Noise(latency=20.0, disk=3.0)), OneServer)
     candidates = [mutate_without_noise(record, OneServer, (), Random(number)) for number in range(50)]
     assert not any(map(has_noise, candidates))
@@ -92,7 +92,7 @@ def test_a_slightly_larger_member_gets_its_turn_after_the_smallest():
     assert larger.digest in parents
 
 
-def test_a_run_that_skips_the_calm_phase_fails_exactly_as_the_whole_run():
+def test_a_run_that_skips_the_recovery_phase_fails_exactly_as_the_whole_run():
     schedule = Schedule("it", 1, (WRITE, KILL, READ))
     short, whole = _run_until_recovery(schedule, Forgetful), run(schedule, Forgetful)
     assert (short.digest, short.verdicts, short.schedule) == (whole.digest, whole.verdicts, whole.schedule)

@@ -114,8 +114,8 @@ def test_spaced_faults_hit_each_program_equally_often() -> None:
         assert 3 <= len(faults) <= 7
         assert all(later.at - sooner.at >= 0.099 for sooner, later in pairwise(faults))
         calls = [action for action in drawn.actions if isinstance(action, Call)]
-        assert {call.arguments["key"] for call in calls} == {"y"}, "all are about what the decisive call is about"
-        assert all(sooner.client != later.client for sooner, later in pairwise(calls)), "who waits for an answer cannot call"
+        assert {call.arguments["key"] for call in calls} == {"y"}, "all calls share the decisive call's arguments"
+        assert all(sooner.client != later.client for sooner, later in pairwise(calls)), "a busy client cannot call"
         struck += [fault.fault.target for fault in faults]
     assert 0.4 < struck.count("lock") / len(struck) < 0.6
 

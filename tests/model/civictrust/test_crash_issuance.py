@@ -58,7 +58,7 @@ def test_crash_issuance_while_recovering_from_a_crash(again: str, policy: str) -
     client = Inject(0.52, Kill(target="c1"))
     more = [Inject(0.53, Kill(target=host, duration=0.3), Boundary(host, again)) for host in CivicTrust.hosts]
     record = crash(first, client, *more, settings={"policy": policy})
-    assert any(s.struck for s in record.strikes[2:]), "recovery was never struck, so this shows nothing"
+    assert any(s.struck for s in record.strikes[2:]), "no fault hit recovery, so this test is vacuous"
     assert_nothing_partial(record)
 
 

@@ -330,7 +330,7 @@ def test_a_host_that_forgets_or_changes_its_vote(later, what):
     assert what in fails(PersistentState(), "vote-lost", *lines).reason
 
 
-def test_a_host_votes_anew_in_another_term():
+def test_a_host_may_vote_again_in_another_term():
     votes = ((1, (3, "n2")), (2, (3, "n2")), (2, (4, "n3")), (3, (5, None)))
     assert judge(PersistentState(), told(*(("n1", life, {"vote": vote}) for life, vote in votes)))[1] is None
 

@@ -81,7 +81,7 @@ def test_a_damaged_segment_costs_its_own_transactions_and_no_others(tmp_path):
         assert index.add_postings([posting(100)]) == 11
     assert (directory / "damaged" / segment.name).exists()
     with Shardex.open(directory) as index:
-        assert index.lost == (lost,), "it is told for ever"
+        assert index.lost == (lost,), "the loss is reported after every later opening"
 
 
 def test_a_missing_log_is_reported_and_numbering_continues(tmp_path):
@@ -92,7 +92,7 @@ def test_a_missing_log_is_reported_and_numbering_continues(tmp_path):
     recovery = CrashRecovery(tmp_path / "index")
     with recovery.recover() as index:
         (lost,) = recovery.statistics.lost
-        assert lost.last == 0, "nobody knows how many"
+        assert lost.last == 0, "the number of lost transactions is unknown"
         assert index.add_postings([posting(100)]) > index.manifest.applied - 1
     with Shardex.open(tmp_path / "index") as index:
         assert 100 in documents_in(index)
@@ -131,7 +131,7 @@ def complaint_of(directory, everything):
     """Return the error for a damaged index, if it reports one."""
     try:
         with Shardex.open(directory) as index:
-            assert sorted(documents_in(index)) == everything, "it is damaged, and nobody noticed"
+            assert sorted(documents_in(index)) == everything, "the damage went unreported"
     except DamageError as error:
         return str(error)
     return ""

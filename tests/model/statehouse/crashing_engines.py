@@ -111,7 +111,7 @@ async def look(engine, answered):
     for record in (LEFT, RIGHT):
         events = [event async for event in engine.replay("", record.agent_id)]
         expected = [(number, ((record.key, {"number": number}, number),)) for number in range(1, left.version + 1)]
-        assert [(event.commit_ts, event.operations) for event in events] == expected, "the history is not that of the state"
+        assert [(event.commit_ts, event.operations) for event in events] == expected, "the history does not match the state"
         for number in range(1, left.version + 1):
             state = engine.get_at_version(record, number)
             assert (state.value, state.commit_ts) == ({"number": number}, number)

@@ -143,7 +143,7 @@ def restart(made: World, **how: str) -> None:
 
 @BOTH
 @pytest.mark.parametrize("strike", [lose_answers, lose_answers_and_power], ids=["lost", "lost, and the daemon was restarted"])
-@pytest.mark.parametrize("timeout", [1.5, 30.0], ids=["gives up and is asked again", "goes on asking"])
+@pytest.mark.parametrize("timeout", [1.5, 30.0], ids=["times out and is retried", "keeps retrying"])
 def test_a_commit_whose_answer_was_lost_is_applied_once(staged: bool, strike: Strike, timeout: float) -> None:
     seen = struck(staged, strike, timeout=timeout).machines["c"].observed
     assert (seen["result"], seen["version"]) == (1, 1)

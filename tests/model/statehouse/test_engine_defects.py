@@ -118,7 +118,7 @@ def test_each_waiting_commit_gets_its_known_outcome():
     told, ended = run(Behind, program)
     assert told[:3] == [(1, 1), (2, UnknownOutcomeError, False, cause), (3, StorageError, True, cause)]
     assert told[3:] == [(4, StorageError, False, "None"), "closed"]
-    assert ended == [], "whoever runs the engine raises it"
+    assert ended == [], "the engine's owner raises the exception"
 
 
 @pytest.mark.parametrize("engine", [Planted, InTask])

@@ -71,7 +71,7 @@ FSYNC, FULL = DiskEffect(fails="fsync"), DiskEffect(fails="full")
 
 @pytest.mark.parametrize("storage", ["log", "sqlite"])
 @pytest.mark.parametrize("ask", [Engine.commit, apply], ids=["staged", "whole"])
-@pytest.mark.parametrize("then", [FSYNC, FULL], ids=["it goes on failing", "it is full"])
+@pytest.mark.parametrize("then", [FSYNC, FULL], ids=["it keeps failing", "it is full"])
 @pytest.mark.parametrize("when", [at_once, late, much_later, to_abort, stopping, behind_another])
 def test_its_reported_outcome_stays_true(monkeypatch, storage, ask, then, when):
     monkeypatch.setattr(transactions, "KEPT", 3.0)

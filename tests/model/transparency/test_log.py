@@ -152,7 +152,7 @@ def test_crashes_on_a_lossy_network_lose_nothing_published() -> None:
     assert struck >= 2 * effort(15, 300)
 
 
-def test_a_full_disk_refuses_and_goes_on_when_there_is_room() -> None:
+def test_a_log_on_a_full_disk_refuses_and_resumes_when_there_is_room() -> None:
     record = ran(Inject(0.02, DiskFull(target="log", duration=0.3)))
     assert broken(record) == {}
     late = next(operation for operation in record.history.operations if operation.argument == 2)

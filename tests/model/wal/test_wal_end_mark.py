@@ -41,7 +41,7 @@ def test_missing_newest_segments_are_damage(tmp_path, removed, first_lost):
         assert log.append([RECORD]) >= 5, "numbers that are known to be used are skipped"
 
 
-def test_a_mark_that_is_behind_or_unreadable_is_no_damage(tmp_path):
+def test_a_mark_that_is_behind_or_unreadable_is_not_damage(tmp_path):
     write(tmp_path, 6)
     for content in (End().encode(), End(2, 3, 4).encode(), b"", bytes(32), End(9, 9, 9).encode()[:-1] + b"\1"):
         (tmp_path / "end").write_bytes(content)

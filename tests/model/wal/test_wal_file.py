@@ -156,7 +156,7 @@ def test_a_file_of_a_newer_version_is_refused():
         fill(disk)
 
 
-def test_a_log_that_is_written_anew_has_its_new_records_only_and_goes_on():
+def test_a_replaced_log_has_only_its_new_records_and_accepts_appends():
     disk = Disk()
     fill(disk, b"a", b"b", b"c")
 

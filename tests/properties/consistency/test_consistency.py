@@ -140,7 +140,7 @@ def events(operations: Iterable[Operation]) -> History:
 
 
 VALID: dict[str, tuple[Property, list[Operation]]] = {
-    "sequential: nobody can tell": (SequentiallyConsistent(), STALE),
+    "sequential: no process sees the staleness": (SequentiallyConsistent(), STALE),
     "sequential: each key is stale, and all of it fits": (
         SequentiallyConsistent(KEYED),
         told("a 0-1 wx1", "a 2-3 wy1", "b 4-5 ry", "b 6-7 rx"),
@@ -152,7 +152,7 @@ VALID: dict[str, tuple[Property, list[Operation]]] = {
     "2-atomic: one version behind": (KAtomic(versions=2), STALE),
     "3-atomic: two versions behind": (KAtomic(versions=3), told("a 0-1 w1", "a 2-3 w2", "a 4-5 w3", "b 6-7 r1")),
     "staleness: within the bound": (BoundedStaleness(seconds=0.1), STALE),
-    "read-your-writes: somebody else's": (SessionGuarantee("read-your-writes"), STALE),
+    "read-your-writes: another process's write": (SessionGuarantee("read-your-writes"), STALE),
     "monotonic-reads: one's own writes may be missed": (SessionGuarantee("monotonic-reads"), told("a 0-1 w1", "a 2-3 r")),
     "monotonic-writes: reads between do not count": (
         SessionGuarantee("monotonic-writes", KEYED),

@@ -136,7 +136,7 @@ def test_no_duplicates_across_answers() -> None:
     verdict = twice.verdict(NoDuplicates(lambda one: one.result, across=True))  # type: ignore[arg-type, return-value]
     fails(verdict, "duplicate", "3 appears more than once in p0's audit")
     assert verdict.evidence is not None
-    assert verdict.evidence.operations == (1,), "one operation is not told as two"
+    assert verdict.evidence.operations == (1,), "one operation is not reported twice"
 
 
 def test_no_duplicates_in_what_hosts_observe() -> None:
@@ -261,7 +261,7 @@ def test_durable() -> None:
     early = story.begin("audit")
     story.happens("calm")
     story.end(early, ())
-    assert story.verdict(prop).status is Status.UNKNOWN, "an audit that began before the calm says nothing"
+    assert story.verdict(prop).status is Status.UNKNOWN, "an audit that began before the recovery phase does not count"
     story.call("audit", None, ("r1",))
     assert story.verdict(prop).status is Status.VALID
     story.call("audit", None, None, Outcome.FAIL)
@@ -336,7 +336,7 @@ def test_progress() -> None:
     assert allowed.reason == "all 2 operations invoked in the recovery phase succeeded, except 1 that failed, which may_fail allows"
     writes = story.verdict(Progress(frozenset({"write"})))
     assert writes.status is Status.VALID
-    assert writes.reason == "all 1 operations (write) invoked in the recovery phase succeeded", "nothing is said of the cas"
+    assert writes.reason == "all 1 operations (write) invoked in the recovery phase succeeded", "the evidence does not mention the cas"
     assert story.verdict(Progress(frozenset({"read"}))).reason == "no read was invoked in the recovery phase"
     story.begin("write", 3)
     fails(story.verdict(Progress(may_fail=True)), "no-progress:write", "never ended")
@@ -349,7 +349,7 @@ def test_progress_evidence_lists_outages_and_reports() -> None:
     verdict = story.verdict(Progress())
     assert verdict.reason == "a write that p0 invoked after faults had ended did not succeed: its outcome is unknown"
     assert verdict.evidence is not None
-    assert verdict.evidence.lines == ("p0 write(1), from 0.100 s to 0.200 s, after faults had ended",), "it tells of no host"
+    assert verdict.evidence.lines == ("p0 write(1), from 0.100 s to 0.200 s, after faults had ended",), "the evidence names no host"
 
     story = Story()
     for host in ("n1", "n2", "n3", "n4"):

@@ -156,7 +156,7 @@ def test_repeated_values_that_were_read_are_unknown(workload: str) -> None:
     )
     alone = Isolation(workload=workload).judge([transaction(0, ((write, "x", 1), (write, "x", 1)), (0, 1)), read])
     assert (alone.status, alone.reason.endswith("(written by T0 (p0, event 0))")) == (Status.UNKNOWN, True)
-    assert Isolation(workload=workload).judge(twice).status is Status.VALID, "nobody read it, so nobody can have read the wrong one"
+    assert Isolation(workload=workload).judge(twice).status is Status.VALID, "an unread value is not ambiguous"
 
 
 @pytest.mark.parametrize("workload", ["list-append", "rw-register"])

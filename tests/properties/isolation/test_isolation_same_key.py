@@ -38,7 +38,7 @@ def test_reading_each_others_appends_is_always_a_cycle(again: str) -> None:
 
 GUARANTEES = {
     "a value that is a tuple is no list": ("rw-register", [("a", [("w", "x", (1,)), ("r", "x", (1,))])], ()),
-    "which nobody had written yet": ("rw-register", [("a", [("r", "x", (1,))]), ("b", [("w", "x", (1,))])], ("read-your-writes", "causal")),
+    "a tuple read too early": ("rw-register", [("a", [("r", "x", (1,))]), ("b", [("w", "x", (1,))])], ("read-your-writes", "causal")),
     "its own first append is missing": (
         "list-append",
         [("a", [("append", "x", 1), ("append", "x", 2), ("r", "x", (2,))])],

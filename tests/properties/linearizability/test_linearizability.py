@@ -82,7 +82,7 @@ def test_a_none_result_is_shown_for_reads_but_not_for_writes() -> None:
     assert verdict.reason == "a read returned None, and no order of the operations explains it"
     assert [re.split(r" {3,}", line)[2] for line in lines_of(verdict)[:2]] == ["ok", "-> None"]
     assert "the register holds 1, not None" in lines_of(verdict)[1]
-    assert len(lines_of(verdict)) == 2, "whoever had returned before says it all"
+    assert len(lines_of(verdict)) == 2, "the completed operations are enough evidence"
 
 
 def test_a_note_explains_a_violation_with_no_single_culprit() -> None:

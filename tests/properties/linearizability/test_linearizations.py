@@ -118,7 +118,7 @@ def test_an_order_is_refused_unless_it_explains_everything() -> None:
     assert not is_linearization(Register(), [write, read, late], [write, read]), "one is missing"
     assert not is_linearization(Register(), [write, read, late], [write, read, read, late]), "one twice"
     assert not is_linearization(Register(), [write, read], [read, write]), "the register refuses"
-    assert is_linearization(Register(), [operation(3, "write", 9, None, (0, None))], []), "what is pending need not be there"
+    assert is_linearization(Register(), [operation(3, "write", 9, None, (0, None))], []), "pending operations are optional"
 
 
 def test_values_that_are_not_unique_have_no_construction() -> None:

@@ -218,7 +218,7 @@ PLANTED: dict[str, tuple[Specification, list[Row], str]] = {
 def test_planted_violations_are_found_and_explained(which: str) -> None:
     specification, given, why = PLANTED[which]
     history = rows(*given)
-    assert LinearizationSearch(specification, history).run(1 << 30) is False, "the plant is no violation"
+    assert LinearizationSearch(specification, history).run(1 << 30) is False, "the planted pattern is not a violation"
     found = conflict(specification, history)
     assert found is not None
     assert found.operations

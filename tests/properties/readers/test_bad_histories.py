@@ -105,7 +105,7 @@ def test_operations_may_be_left_out_on_purpose(tmp_path: Path) -> None:
     with pytest.raises(ReadError, match="indices 2 to 6 are missing"):
         check(path, "register")
     path.write_bytes(edn(index=17) + edn(type=":ok", value="nil", index=18))
-    assert check(path, "register").status is Status.VALID, "where it begins is nobody's business"
+    assert check(path, "register").status is Status.VALID, "indices may start at any number"
 
 
 def test_nemesis_records_become_incidents() -> None:

@@ -75,7 +75,7 @@ def test_rw_register_uses_the_initial_option(tmp_path: Path) -> None:
     assert check(path, "rw-register").status is Status.INVALID
     assert check(path, "rw-register", options={"initial": "0"}).status is Status.VALID
     path.write_text(edn([(0, "txn", "[[:r :x nil]]", "[[:r :x 0]]"), (0, "txn", "[[:w :x 0]]", "[[:w :x 0]]")]))
-    assert check(path, "rw-register", options={"initial": "0"}).status is Status.UNKNOWN, "whose 0 it was, nobody knows"
+    assert check(path, "rw-register", options={"initial": "0"}).status is Status.UNKNOWN, "the 0 could be initial or written"
 
 
 @pytest.mark.parametrize("which", RECORDED_WRONG)

@@ -57,7 +57,7 @@ def test_a_missing_return_or_an_error_is_an_unknown_outcome(tmp_path: Path) -> N
     rows = [WRITE | {"call": 10 * number, "return": 10 * number + 5} | end for number, end in enumerate(ends)]
     operations = read(tmp_path, rows).operations
     assert [one.outcome for one in operations] == [Outcome.INFO, Outcome.INFO, Outcome.INFO, Outcome.FAIL]
-    assert [one.process for one in operations] == ["1", "1/2", "1/3", "1/4"], "whoever goes on has given up"
+    assert [one.process for one in operations] == ["1", "1/2", "1/3", "1/4"], "a process gets a new name after an unknown outcome"
 
 
 def possible(rows: list[dict[str, int]], *, processes: bool) -> bool:
@@ -96,7 +96,7 @@ def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_pat
         found[valid] += 1
         missed += valid > possible(rows, processes=True)
     assert min(found.values()) > 200, found
-    assert missed < 30, "of those that are wrong only since processes go on"
+    assert missed < 30, "too many violations of process order were missed"
 
 
 @pytest.mark.parametrize(

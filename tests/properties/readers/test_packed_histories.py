@@ -36,7 +36,7 @@ def test_a_packed_file_is_read_whatever_its_name(packing: str, data: bytes, tmp_
     packed.write_bytes(pack(data))
     assert read_history(packed) == read_history(plain)
     packed.write_bytes(pack(data[:100]) + pack(data[100:]))
-    assert read_history(packed) == read_history(plain), "two of them, one after another, are one"
+    assert read_history(packed) == read_history(plain), "concatenated archives are read as one"
 
 
 @pytest.mark.parametrize("packing", PACK)

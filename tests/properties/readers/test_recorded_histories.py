@@ -74,7 +74,7 @@ def test_keys_become_part_of_the_argument() -> None:
     assert (get.argument, get.result) == ("0", "x") == (again.argument, again.result)
 
 
-def test_a_process_that_goes_on_after_info_gets_a_new_name() -> None:
+def test_a_process_that_continues_after_info_gets_a_new_name() -> None:
     text = LOG + b"INFO  jepsen.util - 1\t:invoke\t:read\tnil\n"
     assert [one.process for one in history_of(text).operations] == ["0", "1", "0", "1", "1/2"]
 

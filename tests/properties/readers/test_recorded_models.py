@@ -158,7 +158,7 @@ def test_two_processes_that_call_as_one_client_may_mean_the_lock(model: str, tmp
     verdict = check(path, model)
     assert (verdict.status, doubt in str(verdict)) == (Status.INVALID, False)
     path.write_text(text.replace(":ok", ":info"))
-    assert doubt not in str(check(path, model)), "whoever is spent goes on as another process"
+    assert doubt not in str(check(path, model)), "a crashed client continues as another process"
 
 
 def test_every_model_names_its_functions() -> None:

@@ -48,7 +48,7 @@ def test_all_shapes_of_messages() -> None:
 
 
 @pytest.mark.parametrize("told", [(7, 5), (7, 0), (7, None), (7, (0, 5)), (0, 5), 0, None])
-def test_the_key_in_the_answer_to_a_send_is_no_offset(told: Value) -> None:
+def test_the_key_in_the_answer_to_a_send_is_not_an_offset(told: Value) -> None:
     valid(LOG, polls(Tale().did("p1", "send", (7, 5), told), (0, 5), key=7))
     if told not in ((7, 5), (7, None), None):
         invalid(LOG, polls(Tale().did("p1", "send", (7, 5), told), (3, 5), key=7), "duplicate", "is at offsets 0, 3")
@@ -68,20 +68,20 @@ def test_integer_keys_match_their_json_strings() -> None:
 def test_one_offset_with_two_values() -> None:
     told = "offset 0 of 'k' is 'a', and 'b' to c1's poll (operation 1, ok"
     evidence = invalid(LOG, polls(sent((0, "a")), (0, "b")), "inconsistent-offsets", told)
-    assert evidence.operations == (0, 1), "who says so, and who says otherwise"
+    assert evidence.operations == (0, 1), "the two operations that disagree"
 
 
 def test_one_value_at_two_offsets() -> None:
     tale = polls(sent((0, "a"), (1, "b")), (0, "a"), (1, "b"), (2, "a"))
     evidence = invalid(LOG, tale, "duplicate", "'a' in 'k' was sent 1 time and is at offsets 0, 2")
-    assert evidence.operations == (0, 2), "who sent it, and who polled it twice"
+    assert evidence.operations == (0, 2), "the send, and the polls that repeat it"
     valid(LOG, polls(sent((0, "a"), (1, "b"), (2, "a")), (0, "a"), (1, "b"), (2, "a")))
 
 
 def test_an_acknowledged_but_unpolled_message_is_lost() -> None:
     tale = polls(polls(sent(*THREE), THREE[0]), THREE[2], process="c4")
     evidence = invalid(LOG, tale, "lost-write", "never polled, though 'c' in 'k' at offset 5 was")
-    assert evidence.operations == (1, 4), "who sent it, and who polled what came after it"
+    assert evidence.operations == (1, 4), "the send, and the poll of a later message"
     valid(LOG, polls(polls(polls(sent(*THREE), THREE[0]), THREE[2], process="c4"), THREE[1], process="c3"))
 
 

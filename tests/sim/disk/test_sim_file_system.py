@@ -126,7 +126,7 @@ def test_a_mode_needs_an_fsync(persistence, call, modes):
     assert states(lambda: (os.chmod("f", 0o600), sync("f", call)), persistence, lambda disk: disk.file("f").mode) == modes
 
 
-def test_hard_links_are_counted_anew_after_a_power_loss():
+def test_hard_links_are_recounted_after_a_power_loss():
     assert states(lambda: os.link("f", "g"), "posix", lambda disk: (len(disk.files()), disk.file("f").links)) == {(1, 1), (2, 2)}
 
 

@@ -174,7 +174,7 @@ def test_a_disk_fault_survives_a_restart_and_ends_on_time():
         world.kill(machine)
         world.restart(machine)
         world.advance(0.5)
-        assert not machine.alive, "it crashed, since it did not reckon with ENOSPC"
+        assert not machine.alive, "it crashed on an unhandled ENOSPC"
         world.advance(1.0)
         world.restart(machine)
         world.advance(0.5)

@@ -24,7 +24,7 @@ MIXES = {
 }
 
 
-def test_every_kind_of_fault_strikes_in_some_generated_schedule_and_some_do_nothing():
+def test_every_kind_of_fault_is_injected_in_some_generated_schedule_and_some_do_nothing():
     struck, effects = set(), set()
     for number in range(200):
         record = run(generate(CivicTrust, 4, number), CivicTrust)
@@ -91,7 +91,7 @@ def test_a_mix_that_shadows_the_faults_module_gives_a_hint():
         _ = mix.Pause
 
 
-def test_without_roles_only_hosts_are_struck():
+def test_without_roles_only_hosts_are_hit():
     random = Random(1)
     ((_, draw),) = faults.kills()
     assert {draw(random, Cast(("n1", "n2"))).target for _ in range(100)} == {"n1", "n2"}

@@ -318,7 +318,7 @@ def test_killing_another_host_at_ones_own_boundary():
         assert effects == []
 
 
-def test_a_role_is_struck_at_its_holders_boundary():
+def test_a_role_is_hit_at_its_holders_boundary():
     async def program(host):
         host.observe(role="leader" if host.name == "n2" else "follower", term=1)
         while True:

@@ -172,7 +172,7 @@ def test_wait_all_tasks_blocked_waits_until_the_host_is_idle():
     assert play(program) == ["busy", 0.0, 0.25]
 
 
-def test_the_cushion_of_wait_all_tasks_blocked_begins_anew_with_every_activity():
+def test_the_cushion_of_wait_all_tasks_blocked_restarts_with_every_activity():
     async def ticks():
         for _ in range(3):
             await trio.sleep(0.2)

@@ -62,7 +62,7 @@ CANARIES = {
         *("clock", "instruments", "io_manager", "system_context", "ki_manager"),
         *("strict_exception_groups", "entry_queue", "deadlines", "waiting_for_idle"),
     ),
-    "what a Runner asks those who wait until it is idle, which IdleTasks answers": lambda: [
+    "the Runner's interface to idle waiters, which IdleTasks implements": lambda: [
         name for name in ("keys", "peekitem") if name not in inspect.unwrap(_run.unrolled_run).__code__.co_names
     ],
     "what a Runner has": lambda: has(
@@ -77,7 +77,7 @@ CANARIES = {
         takes(_run.unrolled_run, "runner", "async_fn", "args", "host_uses_signal_set_wakeup_fd")
         or ([] if inspect.isgeneratorfunction(inspect.unwrap(_run.unrolled_run)) else ["unrolled_run"])
     ),
-    "_run.Task, what it counts, and how it goes on": lambda: has(
+    "_run.Task, its counters and its resumption": lambda: has(
         a_run()[1],
         *("_counter", "_schedule_points", "_cancel_points", "coro", "context", "child_nurseries", "custom_sleep_data"),
         *("_next_send", "_next_send_fn", "_abort_func", "_cancel_status", "_attempt_delivery_of_any_pending_cancel"),

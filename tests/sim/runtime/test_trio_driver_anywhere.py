@@ -40,7 +40,7 @@ def test_inside_an_asyncio_loop():
     assert asyncio.run(main()) == EXPECTED
 
 
-def test_inside_a_trio_run_which_goes_on_afterwards():
+def test_inside_a_trio_run_which_continues_afterwards():
     async def main():
         task = trio.lowlevel.current_task()
         found = digest_of_gossip()
