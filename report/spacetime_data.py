@@ -73,12 +73,12 @@ class SpacetimeTable(msgspec.Struct):
     """For each partition: start, end, lanes inside, lanes outside, direction and description.  See `hosts.Cut`."""
     strikes: list[tuple[int, str, str, bool, list[int]]]
     """For each fault: position, description, effect, whether it was injected, and the affected lanes."""
-    irregular: list[tuple[int, str]]
-    """Position and description of each delivery that was late, a duplicate, or across a pause."""
     evidence: list[tuple[int, int]]
     """The position and operation number of each piece of evidence, in time order."""
     violation: int
     """The position of the event at which the property failed."""
+    irregular: list[tuple[int, str]] = []
+    """Position and description of each delivery that was late, a duplicate, or across a pause."""
 
 
 class Item(msgspec.Struct, frozen=True):

@@ -211,9 +211,10 @@ def _rebind_captured_functions() -> None:
             unlink = _dispatch_with_real(os.unlink, posix.FUNCTIONS["unlink"])
             method.__defaults__ = tuple(unlink if value is os.unlink else value for value in method.__defaults__)
     for globber in (kind for kind in vars(glob).values() if isinstance(kind, type)):
-        # Python 3.14 has its own method here, which looks up `os.scandir` on each call.
-        if getattr(vars(globber).get("scandir"), "__func__", None) is os.scandir:
-            globber.scandir = staticmethod(_dispatch_with_real(os.scandir, posix.FUNCTIONS["scandir"]))  # type: ignore[attr-defined]
+        for name in ("scandir", "lstat"):
+            # Python 3.14 has its own methods here, which look up the function of `os` on each call.
+            if getattr(vars(globber).get(name), "__func__", None) is getattr(os, name):
+                setattr(globber, name, _OS[name])
 
 
 _rebind_captured_functions()

@@ -110,7 +110,7 @@ os.link(f"{base}/data/a", "link/hard")
 shutil.copytree(f"{base}/data/d", f"{base}/copy")
 shutil.move(f"{base}/copy/hard", f"{base}/moved")
 seen += [os.getcwd(), os.readlink("link"), os.path.realpath("link/e/.."), sorted(glob.glob(f"{base}/*/e/*"))]
-seen += [sorted(map(str, Path(base).rglob("b*"))), sorted(top for top, _, _ in os.walk(base)), sorted(map(os.fsdecode, os.listdir(b".")))]
+seen += [sorted(map(str, Path(base).rglob("b"))), sorted(top for top, _, _ in os.walk(base)), sorted(map(os.fsdecode, os.listdir(b".")))]
 shutil.rmtree(f"{base}/copy")
 with tempfile.TemporaryDirectory(dir=base) as folder, tempfile.NamedTemporaryFile(dir=folder) as file:
     seen.append(os.path.exists(file.name) and file.name.startswith(base))

@@ -154,6 +154,7 @@ def test_files_are_on_the_hosts_disk_and_nowhere_else(tmp_path):
         assert os.stat("/log.old").st_size == os.path.getsize("log.old") == 3
         shutil.copytree("/var/lib/app", "/srv/copy")
         assert sorted(map(str, pathlib.Path("/srv").rglob("*"))) == ["/srv/copy", "/srv/copy/deep", "/srv/copy/deep/a.txt"]
+        assert list(map(str, pathlib.Path("/srv").rglob("a.txt"))) == ["/srv/copy/deep/a.txt"]
         shutil.rmtree("/srv/copy")
         assert not os.path.exists("/srv/copy")
         with tempfile.TemporaryDirectory() as folder:
