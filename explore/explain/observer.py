@@ -73,7 +73,10 @@ class ObservedDiskOperation:
 
 
 class Output(NamedTuple):
-    """Something that left a host and can be an acknowledgement.  It is `external` unless it stayed within the system."""
+    """A message, printed line, completion or observation that may acknowledge a write.
+
+    It is `external` unless it is an observation or a message to another of the system's hosts.
+    """
 
     position: int
     text: str

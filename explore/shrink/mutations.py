@@ -117,7 +117,7 @@ class _Editor:
         del self._actions[span]
 
     def thin_calls(self) -> None:
-        """Remove calls anywhere: a few, or all but a few."""
+        """Remove randomly chosen calls: one to three of them, or all but two to five."""
         random = self._random
         calls = [action for action in self._actions if isinstance(action, Call)]
         count = random.choice([1, 2, 3, max(len(calls) - random.randint(2, READABLE - 1), 1)])

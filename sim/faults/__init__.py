@@ -93,7 +93,7 @@ __all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Res
 
 
 def every(cast: Cast) -> FaultMix:
-    """Return a mix of all built-in kinds that apply to the scenario described by `cast`.
+    """Return a mix of the built-in kinds that can be drawn at random for the scenario that `cast` describes.
 
     Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.
     """

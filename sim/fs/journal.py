@@ -40,7 +40,7 @@ class JournalEntry(msgspec.Struct, eq=False):
 
     @property
     def slots(self) -> Iterable[tuple[Node, str]]:
-        """The directory entries that it sets, or a key for the node's mode."""
+        """The `(directory, name)` pairs that this change sets or removes.  A change of mode has the single pair `(node, "")`."""
         return self.entries or ((self.node, ""),)
 
     def apply(self, entries: Callable[[Directory], dict[str, Node]]) -> None:

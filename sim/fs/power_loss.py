@@ -173,7 +173,7 @@ class Pending:
         return kept
 
     def tree(self, kept: Iterable[int], *, rebooted: bool = True) -> tuple[list[tuple[str, Node]], Mapping[Node, int]]:
-        """Return the paths and nodes that exist if these units survive, and the modes that differ from the durable ones."""
+        """Return the (path, node) pairs that exist if the units at the indices `kept` survive, and the modes that those units set."""
         tables: dict[Directory, dict[str, Node]] = {}
         modes: dict[Node, int] = {}
 

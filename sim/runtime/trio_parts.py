@@ -99,7 +99,7 @@ class FewInstruments(dict[str, dict[trio.abc.Instrument, None]]):
 
 
 class IdleTasks(dict[tuple[float, int], Task]):
-    """The tasks in `trio.testing.wait_all_tasks_blocked`, by (seconds, address).
+    """The tasks that wait in `trio.testing.wait_all_tasks_blocked`, keyed by `(cushion, id(task))`.
 
     trio uses a `SortedDict`, which is a hundred times slower to create.  Here ties are broken by insertion order, not by address.
     """

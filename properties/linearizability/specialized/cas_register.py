@@ -144,7 +144,10 @@ def _name_swaps(swaps: Sequence[Operation]) -> str:
 
 
 class _Chains:
-    """The chains of a history.  `writers` maps each value to the operation that wrote it, and `after` to the cas that replaced it."""
+    """A register's values, linked into chains: a write or the initial value, and then each cas that replaced the previous value.
+
+    `writers` maps each value to the operation that wrote it, and `after` to the cas that replaced it.
+    """
 
     def __init__(
         self,
@@ -244,8 +247,9 @@ class _Chains:
     # Building small conflicts
 
     def _conflict(self, operations: Sequence[Operation], why: str, initial: Value) -> Conflict:
-        """Build a conflict of operations that start with the register holding `initial`.  Include the writes that lead there if they are
-        few.
+        """Build a conflict from `operations`, which start with the register holding `initial`.
+
+        Prepend the writes that produced `initial`, unless their chain is broken or longer than `SHORT` allows.
         """
         before: list[Operation] = []
         value = initial
