@@ -14,8 +14,11 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any
 
-__all__ = ["await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame", "is_checker"]
+__all__ = ["ADVICE", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame", "is_checker"]
 __all__ += ["is_installed", "is_program"]
+
+ADVICE = "_killpoint_advice"
+"""The attribute of an exception that holds advice for the crash report."""
 
 _HERE = Path(__file__)
 _TOPS = _HERE.parents[1], _HERE.resolve().parents[1]

@@ -533,6 +533,10 @@ class World:
         self._dead.append((machine, engine))
         self.on_death(machine)
 
+    def retire(self, machine: Machine, engine: Engine | ThreadEngine) -> None:
+        """Keep an engine that another has replaced, to tear it down after the run."""
+        self._dead.append((machine, engine))
+
     def restart(self, machine: Machine, cause: int | None = None) -> None:
         """Restart the program of a dead host on its existing disk.  Do nothing for a live, spare or removed host."""
         if not machine.alive and machine.role not in (SPARE, REMOVED):

@@ -211,7 +211,7 @@ def _reachable(pending: Pending, changes: Iterable[JournalEntry]) -> dict[Node, 
         node, lasting = stack.pop()
         if isinstance(node, Directory):
             children = [*node.durable.values(), *added.get(node, ())]
-            lasting = lasting and not node.temporary
+            lasting = (lasting or node.holds_code) and not node.temporary
             if node not in found or (lasting and not found[node]):
                 stack += [(child, lasting) for child in (*(each for each in children if lasting or each.permanent), *node.implied.values())]
             lasting = lasting or any(child.permanent for child in children)

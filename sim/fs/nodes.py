@@ -130,6 +130,8 @@ class Directory(Node):
     system = False
     temporary = False
     """Whether a reboot empties it."""
+    holds_code = False
+    """Whether it is a source folder of an app, which a reboot keeps even if the code was checked out below a temporary folder."""
     devices: Mapping[str, Device] = {}
 
     def __init__(self, number: int, mode: int = 0o755, now: float = EPOCH) -> None:
@@ -190,7 +192,7 @@ def walk(
                     continue
                 yield prefix + name, node
                 if isinstance(node, Directory):
-                    stack.append((f"{prefix}{name}/", node, emptied or (rebooted and node.temporary)))
+                    stack.append((f"{prefix}{name}/", node, (emptied and not node.holds_code) or (rebooted and node.temporary)))
 
 
 def put(image: bytearray, offset: int, data: bytes | None) -> None:

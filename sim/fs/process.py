@@ -15,6 +15,7 @@ from .open_file import ACCESS, O_PATH, OpenFile
 from .paths import Location, decode, fail, locate
 
 if TYPE_CHECKING:
+    from ..apps.folders import SourceFolders
     from ..machine import Machine
 
 __all__ = ["FIRST_DESCRIPTOR", "HostFiles", "files_of"]
@@ -51,6 +52,8 @@ class HostFiles:
         """SQLite's locks and shared memory, by path."""
         self.sqlite: Any = None
         """The state of the `sqlite3` module, from the first connection on."""
+        self.sources: SourceFolders | None = None
+        """The folders of the code of a `killpoint.app`."""
         self._lowest = FIRST_DESCRIPTOR + 1
         """No lower descriptor is free."""
         self._ranks: dict[str, int] = {}
@@ -104,6 +107,8 @@ class HostFiles:
     def locate(self, path: Any, dir_fd: int | None = None, *, follow: bool = False, creating: bool = False) -> Location:
         """Resolve a path argument, whose last component need not exist; see `paths.locate`."""
         text = decode(path)
+        if self.sources is not None:
+            self.sources.create(self, text)
         start: Node = self.directory
         if dir_fd is not None and not text.startswith("/"):
             start = (self.open.get(index(dir_fd)) or fail(errno.EBADF, path)).node

@@ -19,7 +19,7 @@ import traceback
 from types import TracebackType
 from typing import TYPE_CHECKING
 
-from ..frames import is_program
+from ..frames import ADVICE, is_program
 from ..interpose import current as running
 from ..interpose.patching import Interposition
 from ..threaded.patches import ThreadPatches
@@ -152,6 +152,8 @@ class Drive:
             message = str(error)
         except Exception:  # noqa: BLE001  # `__str__` is user code
             return f"a {type(error).__name__} whose text cannot be made"
+        if ADVICE in vars(error):
+            return f"{message} ({vars(error)[ADVICE]})"
         return f"{message}: {_NO_ASYNCIO}" if message == "no running event loop" else message
 
     @staticmethod

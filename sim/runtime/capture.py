@@ -83,6 +83,11 @@ class HostOutput(io.TextIOBase):
         """Return True if the real stream is a terminal and the caller is not a host."""
         return running.machine() is None and self.real.isatty()
 
+    def reconfigure(self, **options: Any) -> None:
+        """Reconfigure the real stream if the caller is not a host.  A host's lines are never buffered."""
+        if running.machine() is None:
+            self.real.reconfigure(**options)  # type: ignore[attr-defined]
+
     def close(self) -> None:
         """Do nothing, because all hosts share the stream."""
 
