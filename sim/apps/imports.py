@@ -17,12 +17,14 @@ import sysconfig
 from collections.abc import Callable, Iterable
 from contextlib import AbstractContextManager
 from functools import cache
-from importlib.machinery import EXTENSION_SUFFIXES
+from importlib.machinery import EXTENSION_SUFFIXES, SourceFileLoader
 from itertools import takewhile
-from types import ModuleType, SimpleNamespace
+from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any
 
-from ..threaded.context import here
+from ..interpose import current as running
+from ..threaded.context import as_real_thread, here
+from .folders import SourceFolders
 
 __all__ = ["HostModules", "Swap", "is_user_path"]
 
@@ -62,6 +64,21 @@ def _namespace(module: object) -> dict[str, Any]:
     return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
 
 
+class _CachingLoader(SourceFileLoader):
+    """A loader that reads and compiles each version of a file once per process, although each start executes it again."""
+
+    def get_code(self, fullname: str) -> CodeType | None:
+        """Return the module's code.  The compiler's warnings are not the host's, because only the first run would log them."""
+        with as_real_thread(), running.outside():
+            status = os.stat(self.path)  # noqa: PTH116
+            return _compile(fullname, self.path, status.st_mtime_ns, status.st_size)
+
+
+@cache
+def _compile(name: str, path: str, *_version: int) -> CodeType | None:
+    return SourceFileLoader(name, path).get_code(name)
+
+
 def _fingerprint() -> tuple[int, str]:
     return len(sys.modules), next(reversed(sys.modules))
 
@@ -75,10 +92,12 @@ class HostModules:
 
     Attributes:
         swaps: The parts of the import system that must be replaced while the host runs.
+        folders: The folders of the user's modules that the host has imported.
     """
 
     def __init__(self, packages: frozenset[str], outside: Callable[[], AbstractContextManager[None]]) -> None:
         self._packages, self._outside = packages, outside
+        self.folders = SourceFolders()
         self._own: dict[str, ModuleType] = {}
         self._others: dict[str, ModuleType] = {}
         self._other_names: list[str] = []
@@ -121,10 +140,17 @@ class HostModules:
         # A namespace package computes its path from its parent, which may be hidden now.  `_path` is the last result.
         return any(map(is_user_path, getattr(names.get("__path__"), "_path", ())))
 
-    def _find(self, *args: Any) -> Any:
+    def _find(self, name: str, *args: Any) -> Any:
         """Search the real disk for a module.  Import hooks, such as pytest's, use `os` and `pathlib` for that."""
         with self._outside():
-            return _find_spec(*args)
+            spec = _find_spec(name, *args)
+        loader = getattr(spec, "loader", None)
+        if type(loader) is SourceFileLoader and (name.partition(".")[0] in self._packages or is_user_path(loader.path)):
+            spec.loader = _CachingLoader(loader.name, loader.path)
+        for location in _locations(spec):
+            if is_user_path(location) and name.partition(".")[0] not in _SHARED:
+                self.folders.add(os.path.dirname(location) if spec.has_location else location)  # noqa: PTH120
+        return spec
 
     def _import(self, name: str, import_: Callable[..., Any]) -> Any:
         if name in sys.modules:

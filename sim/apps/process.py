@@ -1,4 +1,4 @@
-"""The interpreter state that belongs to one incarnation of an app: its arguments, environment, import path and modules.
+"""The interpreter state that belongs to one incarnation of an app: its arguments, environment, import path, modules and global hooks.
 
 The state is swapped in whenever the host runs, and out again afterwards.  Cost: a few microseconds per switch, plus about 0.2 us for each
 of the user's modules.
@@ -8,20 +8,38 @@ from __future__ import annotations
 
 import os
 import sys
+import traceback
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
+from ..frames import ADVICE, is_installed, is_program
+from ..fs.process import files_of
 from ..interpose import current as running
 from ..runtime.trio_driver import Engine, HostClock
 from ..threaded.context import here
-from .imports import HostModules, Swap
+from .imports import HostModules, Swap, is_user_path
 
 __all__ = ["Process", "ProcessEngine"]
 
 if TYPE_CHECKING:
     from ..world import World
+
+
+_HOOKS = tuple(
+    (vars(import_module(module)), name)
+    for module, names in (
+        ("sys", ("stdin", "stdout", "stderr", "excepthook")),
+        ("threading", ("excepthook",)),
+        ("warnings", ("showwarning",)),
+        ("logging", ("_logRecordFactory", "_loggerClass", "_warnings_showwarning")),
+        ("asyncio.events", ("_event_loop_policy",)),
+    )
+    for name in names
+)
+"""Globals of the standard library that programs replace at startup, often with a wrapper of the previous value."""
 
 
 def _ignore(*_: object) -> None:
@@ -49,7 +67,12 @@ class Process:
     def __init__(self, world: World, argv: Sequence[str], env: Mapping[str, str], path: Sequence[str], packages: frozenset[str]) -> None:
         self._world = world
         self._modules = HostModules(packages, self._outside)
+        self._packages = packages
         self._is_outside = False
+        if argv[0].startswith("/") and is_user_path(argv[0]):
+            self._modules.folders.add(argv[0].rpartition("/")[0])
+        assert world.running is not None
+        files_of(world.running).sources = self._modules.folders
         variables = {os.fsencode(name): os.fsencode(value) for name, value in env.items()}
         self._identity: list[Swap] = [
             (vars(sys), "argv", list(argv)),
@@ -58,6 +81,7 @@ class Process:
             (vars(os), "putenv", _ignore),
             (vars(os), "unsetenv", _ignore),
         ]
+        self._hooks: list[Swap] = [(namespace, name, namespace[name]) for namespace, name in _HOOKS]
         self._imports: list[Swap] = [
             (vars(sys), "path", list(path)),
             (sys.modules, "__main__", ModuleType("__main__")),
@@ -69,12 +93,27 @@ class Process:
         self._modules.install()
         _exchange(self._imports)
         _exchange(self._identity)
+        _exchange(self._hooks)
 
     def leave(self) -> None:
         """Restore the previous state of the interpreter."""
+        _exchange(self._hooks)
         _exchange(self._identity)
         _exchange(self._imports)
         self._modules.uninstall()
+
+    def suggest_reload(self, error: BaseException) -> None:
+        """Add advice to an uncaught error that a shared package raised while one of the app's modules was executing.
+
+        Such an error often means that the package remembers an earlier start, as in "option 'port' is already defined".
+        """
+        frames = [frame for frame, _ in traceback.walk_tb(error.__traceback__) if is_program(frame.f_code.co_filename)]
+        if not frames or not is_installed(frames[-1].f_code.co_filename) or isinstance(error, OSError | ImportError):
+            return
+        package = frames[-1].f_globals.get("__name__", "").partition(".")[0]
+        if package not in self._packages and any(frame.f_code.co_name == "<module>" for frame in frames):
+            advice = f'if {package} remembers an earlier start of the program, pass reload=["{package}"] to killpoint.app'
+            vars(error)[ADVICE] = advice
 
     @contextmanager
     def _outside(self) -> Iterator[None]:
@@ -86,10 +125,17 @@ class Process:
         before = world.running, here.thread
         world.running, here.thread, self._is_outside = None, None, True
         _exchange(self._identity)
+        _exchange(self._hooks)
+        inherited = [namespace[name] is value for namespace, name, value in self._hooks]
         try:
             with running.outside():
                 yield
         finally:
+            # Later starts inherit a hook that a shared package has set on import, so this start must get it too.
+            for place, (namespace, name, _) in enumerate(self._hooks):
+                if inherited[place]:
+                    self._hooks[place] = namespace, name, namespace[name]
+            _exchange(self._hooks)
             _exchange(self._identity)
             (world.running, here.thread), self._is_outside = before, False
 

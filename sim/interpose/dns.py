@@ -10,7 +10,7 @@ from ..kernel.address import addresses_of, canonical, machine_at, resolve
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["getaddrinfo", "getfqdn", "gethostbyaddr", "gethostbyname", "gethostname", "getnameinfo"]
+__all__ = ["getaddrinfo", "getfqdn", "gethostbyaddr", "gethostbyname", "gethostbyname_ex", "gethostname", "getnameinfo"]
 
 _TYPES = ((socket.SOCK_STREAM, socket.IPPROTO_TCP), (socket.SOCK_DGRAM, socket.IPPROTO_UDP))
 
@@ -99,6 +99,15 @@ def gethostbyname(machine: Machine, name: str) -> str:
     """
     info = getaddrinfo(machine, name, None, socket.AF_INET)
     return str(info[0][4][0])
+
+
+def gethostbyname_ex(machine: Machine, name: str) -> tuple[str, list[str], list[str]]:
+    """Return the name, aliases and IPv4 addresses of a host.
+
+    Raises:
+        socket.gaierror: No host has that name.
+    """
+    return name, [], [gethostbyname(machine, name)]
 
 
 def gethostbyaddr(machine: Machine, address: str) -> tuple[str, list[str], list[str]]:

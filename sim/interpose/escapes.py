@@ -40,6 +40,7 @@ _FILES = ("open", "sqlite3.connect", "os.truncate", "os.mkdir", "os.rename", "os
 _METADATA = ("os.chown", "os.utime", "os.setxattr", "os.removexattr")
 _PROCESS = ("os.chdir", "os.putenv", "os.unsetenv", "os.system", "os.exec", "os.fork", "os.posix_spawn", "os.kill")
 _NETWORK = (
+    "socket.__new__",
     "socket.connect",
     "socket.bind",
     "socket.sendto",
@@ -54,7 +55,10 @@ _EVENTS = frozenset((*_FILES, *_METADATA, *_PROCESS, *_NETWORK, *_OTHER, _MAPPIN
 _WATCHED = _EVENTS | debugging.EVENTS
 """One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
 
-_INSTEAD = {"sqlite3.connect": "; call `sqlite3.connect`, with `factory=` for a subclass, to use its simulated disk"}
+_INSTEAD = {
+    "sqlite3.connect": "; call `sqlite3.connect`, with `factory=` for a subclass, to use its simulated disk",
+    "socket.__new__": "; a subclass of `socket.socket` is a real socket, so wrap a socket instead",
+}
 """Advice to append to the error, by audit event."""
 
 WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
@@ -81,7 +85,7 @@ def _audit(event: str, arguments: tuple[Any, ...]) -> None:
                 debugging.audit(event, arguments)
             return
         machine = running.machine(own_callbacks=1)
-        if machine is not None and not _is_harmless(event, arguments):
+        if machine is not None and not _is_harmless(machine, event, arguments):
             if not machine.alive:
                 raise OSError(errno.EIO, "the program that does this is dead")  # cleanup code that a real kill would not have run
             if event == _MAPPING:
@@ -98,17 +102,19 @@ def report(what: str, arguments: tuple[Any, ...]) -> None:
         _handle_escape(machine, what, arguments)
 
 
-def _is_harmless(event: str, arguments: tuple[Any, ...]) -> bool:
+def _is_harmless(machine: Machine, event: str, arguments: tuple[Any, ...]) -> bool:
     """Return True for events that are not escapes: reading code, simulated databases, anonymous maps and import-time setup."""
     if event in ("os.putenv", "os.unsetenv"):
         return _is_package_import(sys._getframe(1).f_back)
+    if event == "socket.__new__":
+        return type(arguments[0]).__module__ in ("socket", "_socket", "ssl")  # later calls report these, with the address
     if event == _MAPPING:
         return int(arguments[0]) < FIRST_DESCRIPTOR
     if any("__pycache__" in str(argument) or _is_below(sys.pycache_prefix, argument) for argument in arguments[:2]):
         return True  # bytecode caches
     if event == "open":
         path, _, flags = arguments
-        return isinstance(path, int) or (isinstance(flags, int) and not flags & WRITING and is_code(path))
+        return isinstance(path, int) or (isinstance(flags, int) and not flags & WRITING and is_code(path, machine))
     return event == "sqlite3.connect" and (str(arguments[0]) == ":memory:" or f"vfs={VFS_PREFIX}" in str(arguments[0]))
 
 

@@ -43,17 +43,22 @@ Real = Callable[..., Any]
 Opener = Callable[[Any, int], int]
 
 
-def is_code(path: object) -> bool:
+def is_code(path: object, machine: Machine | None = None) -> bool:
     """Return True for real files that belong to the code: sources, and everything below the interpreter or `site-packages`."""
     if not isinstance(path, str | bytes | os.PathLike):
         return False
     name = os.fsdecode(path)
-    return name.startswith(_CODE) or "/site-packages/" in name or (name.startswith("/") and name.endswith((".py", ".pyc")))
+    if name.startswith(_CODE) or "/site-packages/" in name:
+        return True
+    files = machine.files if machine is not None else None
+    if files is not None and files.sources is not None and files.sources.has_file(name):
+        return True
+    return name.startswith("/") and (name.endswith((".py", ".pyc", "/site-packages")) or "/dist-packages/" in f"{name}/")
 
 
 def is_real(machine: Machine, path: object) -> bool:
     """Return True if reading a path goes to the real disk: it belongs to the code, and the simulated disk does not have it."""
-    if not is_code(path):
+    if not is_code(path, machine):
         return False
     try:
         return files_of(machine).locate(path).node is None

@@ -11,7 +11,7 @@ import errno
 import os
 import signal
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
@@ -23,8 +23,9 @@ from .native import Native
 
 if TYPE_CHECKING:
     from ..machine import Machine
+    from ..threaded.thread import SimThread
 
-__all__ = ["NATIVES", "REPLACED", "HostInterrupt", "Signals", "die"]
+__all__ = ["NATIVES", "REPLACED", "WAITS", "HostInterrupt", "Signals", "die"]
 
 _INTERVALS = {signal.ITIMER_REAL: signal.SIGALRM, signal.ITIMER_VIRTUAL: signal.SIGVTALRM, signal.ITIMER_PROF: signal.SIGPROF}
 _IGNORED = (signal.SIGCHLD, signal.SIGURG, signal.SIGWINCH, signal.SIGCONT)
@@ -50,6 +51,11 @@ class Signals:
         self.handlers: dict[int, Any] = {signal.SIGINT: signal.default_int_handler, signal.SIGPIPE: signal.SIG_IGN}
         self.timers: dict[int, tuple[float, float, object]] = {}
         """For each kind of timer: its due time on the host's clock, its interval, and a token that identifies this setting."""
+        self.handled = 0
+        """How often a handler was called."""
+        self.paused: list[SimThread] = []
+        self.waits: list[tuple[SimThread, set[int], list[int]]] = []
+        """For each call of `sigwait`: the thread, the signals that it accepts, and a list for the one that it gets."""
 
 
 def _signals_of(machine: Machine) -> Signals:
@@ -83,13 +89,21 @@ def _getsignal(machine: Machine, number: int) -> Any:
 
 def _raise(machine: Machine, number: int) -> None:
     """Deliver a signal to the program."""
-    handler = _getsignal(machine, number)
+    handler, signals = _getsignal(machine, number), _signals_of(machine)
+    for thread, accepted, received in signals.waits:
+        if number in accepted and not received:
+            received.append(int(number))
+            thread.wake()
+            return
     if handler is signal.default_int_handler:
         handler = _interrupt
     if callable(handler):
-        wakeup = machine.kernel().sockets.get(_signals_of(machine).wakeup_descriptor) if here.thread is not None else None
+        wakeup = machine.kernel().sockets.get(signals.wakeup_descriptor) if here.thread is not None else None
         if wakeup is not None:
             wakeup.send(bytes([number]))  # this is how asyncio learns of a signal
+        signals.handled += 1
+        for thread in signals.paused:
+            thread.wake()
         handler(int(number), sys._getframe(1))
     elif handler == signal.SIG_DFL and number not in _IGNORED:
         if number in _STOPPING:
@@ -172,6 +186,40 @@ def _set_wakeup_fd(machine: Machine, descriptor: int, /, *, warn_on_full_buffer:
     signals = _signals_of(machine)
     before, signals.wakeup_descriptor = signals.wakeup_descriptor, descriptor
     return before
+
+
+def _pause(machine: Machine, thread: SimThread) -> None:
+    """Simulate `signal.pause`: wait until a handler has been called."""
+    signals = _signals_of(machine)
+    before = signals.handled
+    signals.paused.append(thread)
+    try:
+        thread.wait_for(lambda: signals.handled != before, None)
+    finally:
+        signals.paused.remove(thread)
+
+
+def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds: float | None = None) -> Any:
+    """Simulate `signal.sigtimedwait` and `sigwaitinfo`.  The signal's handler is not called."""
+    if seconds is not None and seconds < 0:
+        raise ValueError("timeout must be non-negative")
+    waits = _signals_of(machine).waits
+    received: list[int] = []
+    waits.append(wait := (thread, set(map(_check_signal, numbers)), received))
+    try:
+        thread.wait_for(lambda: received, seconds)
+    finally:
+        waits.remove(wait)
+    return signal.struct_siginfo((received[0], 0, 0, os.getpid(), 0, 0, 0)) if received else None
+
+
+def _sigwait(machine: Machine, thread: SimThread, numbers: Iterable[int]) -> int:
+    number: int = _accept(machine, thread, numbers).si_signo
+    return signal.Signals(number) if number in set(signal.Signals) else number
+
+
+WAITS: dict[str, Callable[..., Any]] = {"pause": _pause, "sigwait": _sigwait, "sigwaitinfo": _accept, "sigtimedwait": _accept}
+"""The functions of `signal` that wait, by name.  Each takes the machine and the calling thread first."""
 
 
 def _nothing(_machine: Machine, *_: Any) -> None:

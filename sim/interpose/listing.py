@@ -28,6 +28,13 @@ def _read(files: HostFiles, path: Any) -> tuple[Directory, list[str]]:
     return node, files.read_directory(node)
 
 
+def _list_sources(files: HostFiles, path: Any, known: list[str]) -> list[str]:
+    """Return the names of an app's real source files and folders in a directory, except the `known` names."""
+    if files.sources is None or isinstance(path, int):
+        return []
+    return [name for name in files.sources.list_sources(os.fsdecode(path)) if name not in known]
+
+
 def _argument(path: Any) -> Any:
     return "." if path is None else path if isinstance(path, int) else os.fspath(path)
 
@@ -35,8 +42,9 @@ def _argument(path: Any) -> Any:
 def _listdir(machine: Machine, real: Real, path: Any = None) -> list[Any]:
     if is_real(machine, path):
         return sorted(real(path))
-    path = _argument(path)
-    names = _read(files_of(machine), path)[1]
+    files, path = files_of(machine), _argument(path)
+    names = _read(files, path)[1]
+    names += _list_sources(files, path, names)
     return list(map(os.fsencode, names)) if isinstance(path, bytes) else names
 
 
@@ -97,13 +105,13 @@ class _Entry:
 class _Scan:
     """The iterator and context manager that `os.scandir` returns."""
 
-    def __init__(self, entries: list[_Entry]) -> None:
+    def __init__(self, entries: list[Any]) -> None:
         self._entries = iter(entries)
 
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> _Entry:
+    def __next__(self) -> Any:
         return next(self._entries)
 
     def close(self) -> None:
@@ -121,7 +129,10 @@ def _scandir(machine: Machine, real: Real, path: Any = None) -> Any:
         return real(path)
     files, path = files_of(machine), _argument(path)
     directory, names = _read(files, path)
-    return _Scan([_Entry(files, path, name, directory.find(name)) for name in names])
+    entries = [_Entry(files, path, name, directory.find(name)) for name in names]
+    if sources := _list_sources(files, path, names):
+        entries += sorted((entry for entry in real(path) if os.fsdecode(entry.name) in sources), key=os.fspath)
+    return _Scan(entries)
 
 
 FUNCTIONS: dict[str, Callable[..., Any]] = {"listdir": _listdir, "scandir": _scandir}

@@ -22,10 +22,10 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["REFUSED", "REPLACED", "HostHandlers", "Loggers", "forget"]
+__all__ = ["REFUSED", "REPLACED", "HostHandlers", "Loggers", "forget", "state_of"]
 
-Loggers: TypeAlias = "tuple[object, dict[str, list[logging.Handler]]]"
-"""The handle of an incarnation, and its handlers by logger."""
+Loggers: TypeAlias = "tuple[object, dict[object, Any]]"
+"""The handle of an incarnation, and its logging state."""
 
 _set_level = logging.Logger.setLevel
 
@@ -51,7 +51,7 @@ class HostHandlers:
         machine = running.machine()
         if machine is None:
             return logger.__dict__["handlers"]
-        own = _handlers_of(machine)
+        own = state_of(machine)
         if logger.name not in own:
             own[logger.name] = _RootHandlers(machine.world.drive.listener) if logger is logging.root else []
         return own[logger.name]
@@ -65,10 +65,11 @@ class HostHandlers:
         if logger is logging.root:
             handlers, given = _RootHandlers(machine.world.drive.listener), handlers
             handlers.extend(given)
-        _handlers_of(machine)[logger.name] = handlers
+        state_of(machine)[logger.name] = handlers
 
 
-def _handlers_of(machine: Machine) -> dict[str, list[logging.Handler]]:
+def state_of(machine: Machine) -> dict[object, Any]:
+    """Return the logging state of the running incarnation.  The key of a logger's handlers is its name."""
     if machine.loggers is None or machine.loggers[0] is not machine.handle:
         machine.loggers = machine.handle, {}
     return machine.loggers[1]

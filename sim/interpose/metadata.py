@@ -81,7 +81,7 @@ def _stat(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None,
     try:
         return status(files_of(machine).find(path, dir_fd, follow=follow_symlinks)[0])
     except FileNotFoundError:
-        if dir_fd is not None or not is_code(path):
+        if dir_fd is not None or not is_code(path, machine):
             raise
     return real(path)
 
@@ -111,7 +111,7 @@ def _readlink(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = N
     try:
         node = _node(machine, os.fspath(path), dir_fd, follow_symlinks=False)
     except FileNotFoundError:
-        if dir_fd is not None or not is_code(path):
+        if dir_fd is not None or not is_code(path, machine):
             raise
         return real(path)  # type: ignore[no-any-return]
     if not isinstance(node, Symlink):
@@ -160,7 +160,7 @@ def _listxattr(machine: Machine, real: Real, path: Any = None, *, follow_symlink
     try:
         return list(_node(machine, "." if path is None else path, None, follow_symlinks).extended)
     except FileNotFoundError:
-        if not is_code(path):
+        if not is_code(path, machine):
             raise
     return []
 

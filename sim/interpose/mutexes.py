@@ -142,14 +142,14 @@ def _lock(machine: Machine) -> Any:
     """Return a lock for the calling host.  Threaded hosts use real locks, whose methods `threaded/locks.py` replaces."""
     if here.thread is None:
         return HostLock(machine)
-    return _EitherLock(machine) if here.thread.engine.may_be_trio else allocate_lock()
+    return _EitherLock(machine) if here.thread.engine.may_run_trio else allocate_lock()
 
 
 def _recursive(_machine: Machine, *_: Any) -> Any:
     """Return a reentrant lock for the calling host.  The pure-Python one is built on `_lock`."""
     if here.thread is None:
         return threading._PyRLock()  # type: ignore[attr-defined]
-    return _EitherRLock() if here.thread.engine.may_be_trio else RLock()
+    return _EitherRLock() if here.thread.engine.may_run_trio else RLock()
 
 
 def simple_queue(_machine: Machine, real: type) -> Any:

@@ -24,13 +24,14 @@ from functools import wraps
 from types import BuiltinFunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from ..kernel.socket import SimSocket
+from ..kernel.socket import SimSocket, refuse_duplicate
 from ..runtime import finalizers
 from ..runtime.trio_parts import SLEEPING
 from ..runtime.trio_sockets import MODULES, TrioSocket, make
 from ..sqlite import interception
+from ..threaded.pipes import PipeEnd
 from ..threaded.threading_api import IDENTITY
-from . import c_calls, escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, times
+from . import c_calls, escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, system_info, times
 from . import current as running
 from . import dns as names
 from . import file_locks as locks
@@ -54,6 +55,8 @@ class _SocketClass(type):
         if machine is None:
             return _REAL_SOCKET(family, type, proto, fileno)
         if fileno is not None:
+            if isinstance(known := machine.kernel().sockets.get(fileno), SimSocket):
+                return known.hand_over()
             raise OSError(f"descriptor {fileno}: a simulated host has no descriptors of the operating system")
         return make(machine, socket.AF_INET if family == -1 else family, socket.SOCK_STREAM if type == -1 else type, max(proto, 0))
 
@@ -65,7 +68,7 @@ class _SocketClass(type):
         return type(name, real, namespace)
 
     def __instancecheck__(cls, instance: object) -> bool:
-        return isinstance(instance, (_REAL_SOCKET, SimSocket))
+        return isinstance(instance, (_REAL_SOCKET, SimSocket, PipeEnd))
 
     def __getattr__(cls, name: str) -> Any:
         return getattr(_REAL_SOCKET, name)
@@ -139,6 +142,9 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *logs.REFUSED,
     *(entry for entry in mutexes.REPLACED if not isinstance(getattr(*entry[:2]), type)),
     *host_signals.REPLACED,
+    (socket, "fromfd", lambda _machine, *_, **__: refuse_duplicate()),
+    (socket, "getdefaulttimeout", lambda machine: machine.kernel().default_timeout),
+    (socket, "setdefaulttimeout", lambda machine, seconds: machine.kernel().set_default_timeout(seconds)),
     *polling.DEFAULT_SELECTOR,
 )
 
@@ -164,6 +170,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     (mmap, "mmap", _dispatch_class(mmap.mmap, memory_maps.map_file, memory_maps.HostMap)),
     *((os, name, replacement) for name, replacement in (_OS | _SUPPORTS).items()),
     *foreign.REPLACED,
+    *system_info.REPLACED,
     *c_calls.REPLACED,
     *((module, name, _dispatch(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
     *((fcntl, name, _dispatch_with_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),

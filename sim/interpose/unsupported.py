@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import errno
+import faulthandler
 import inspect
 import multiprocessing.connection
 import multiprocessing.process
@@ -15,6 +16,7 @@ import subprocess
 import sys
 import threading
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
@@ -22,6 +24,7 @@ import trio
 from ..frames import is_installed, is_program
 from ..fs.process import files_of
 from ..runtime.trio_parts import from_thread_run, from_thread_run_sync
+from ..threaded.context import here
 from . import current as running
 from . import host_signals
 
@@ -30,7 +33,7 @@ if TYPE_CHECKING:
 
     from ..machine import Machine
 
-__all__ = ["IGNORED", "REFUSED", "describe_caller", "exit_now", "refuse_trio_run"]
+__all__ = ["IGNORED", "REFUSED", "describe_caller", "exit_now"]
 
 _REAL_PATH = tuple(os.get_exec_path())
 
@@ -56,10 +59,23 @@ def _make_refusal(what: str) -> Callable[..., NoReturn]:
 
 _THREADS = "threads of its own under trio; use trio.to_thread.run_sync, or make the program a plain `def main(host)`"
 _PROCESSES = "other processes; use a thread, run the other program as a host of its own, or replace this call in the test"
+_SIGNALS = "signals to wait for under trio; use trio.open_signal_receiver, or make the program a plain `def main(host)`"
 _PAIRS = "pairs of sockets under trio; use trio.testing.memory_stream_pair, or call asyncio.run from a plain `def main(host)`"
 
 
 _refuse_process = _make_refusal(_PROCESSES)
+
+
+def _wait_in_thread(wait: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a function that waits for a signal in a simulated thread, and refuses to under trio."""
+    refuse = _make_refusal(_SIGNALS)
+    return lambda machine, *args: refuse(machine) if here.thread is None else wait(machine, here.thread, *args)
+
+
+def _lack_call(name: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
+    """Fail like a kernel without the system call `name`, so that libraries fall back to another one."""
+    advice = "use os.pipe, a temporary file or a timer instead"
+    raise OSError(errno.ENOSYS, f"{machine.name} is a simulated host: it has no os.{name}{describe_caller()}; {advice}")
 
 
 def _exists(machine: Machine, path: str) -> bool:
@@ -105,12 +121,6 @@ def _execute_from_path(machine: Machine, file: Any, *_: Any, **__: Any) -> NoRet
     _start_program(machine, file, _folders_to_search(file))
 
 
-def refuse_trio_run(*_: Any, **__: Any) -> NoReturn:
-    """Reject `trio.run` in a simulated thread.  Only the world can drive a trio loop."""
-    advice = 'make its `async def` function the program of the host, or the target of killpoint.app("module:function")'
-    raise RuntimeError(f"trio.run cannot be called on a simulated host{describe_caller()}; {advice}")
-
-
 def exit_now(machine: Machine, status: int = 0) -> NoReturn:
     """Simulate `os._exit`: end the host's process without cleanup.  This counts as a crash, whatever the status."""
     host_signals.die(machine, f"the program called os._exit({status})", status)
@@ -125,8 +135,9 @@ def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
     names += [(os, name, _refuse_process) for name in ("fork", "forkpty", "system", "killpg")]
     names += [(os, name, _execute) for name in ("execv", "execve", "posix_spawn")]
     names += [(os, name, _execute_from_path) for name in ("execvp", "execvpe", "posix_spawnp")]
-    names += [(signal, name, _make_refusal("signals to wait for")) for name in ("pause", "sigwait", "sigwaitinfo", "sigtimedwait")]
+    names += [(signal, name, _wait_in_thread(function)) for name, function in host_signals.WAITS.items()]
     names += [(os, name, _make_refusal("named pipes and devices")) for name in ("mkfifo", "mknod")]
+    names += [(os, name, partial(_lack_call, name)) for name in ("eventfd", "memfd_create", "openpty", "pidfd_open", "timerfd_create")]
     names += [(socket, "socketpair", _make_refusal(_PAIRS))]
     return [(module, name, refusal) for module, name, refusal in names if hasattr(module, name)]
 
@@ -139,10 +150,13 @@ def _no_exit(_machine: Machine, function: Any = None, *_: Any, **__: Any) -> Any
     return function
 
 
-IGNORED = (
+_FAULT_HANDLERS = ("enable", "disable", "register", "unregister", "dump_traceback_later", "cancel_dump_traceback_later")
+
+IGNORED: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     (atexit, "register", _no_exit),
     (atexit, "unregister", _no_exit),
     (trio.from_thread, "run", from_thread_run),
     (trio.from_thread, "run_sync", from_thread_run_sync),
 )
-"""Further replacements: `atexit` callbacks are ignored, and `trio.from_thread` uses the host's event loop."""
+IGNORED += tuple((faulthandler, name, lambda *_, **__: None) for name in _FAULT_HANDLERS)
+"""Further replacements: `atexit` and `faulthandler` are ignored, and `trio.from_thread` uses the host's event loop."""

@@ -44,7 +44,7 @@ from .waiting import SocketWaiters
 if TYPE_CHECKING:
     from ..machine import Machine, SimHost
 
-__all__ = ["Bytes", "SimSocket"]
+__all__ = ["Bytes", "SimSocket", "refuse_duplicate"]
 
 Bytes: TypeAlias = bytes | bytearray | memoryview
 
@@ -52,6 +52,12 @@ LARGEST_DATAGRAM = 65_507
 _PEEK, _TRUNC, _AT_ONCE = int(stdlib.MSG_PEEK), int(stdlib.MSG_TRUNC), int(stdlib.MSG_DONTWAIT)
 _ALL = int(stdlib.MSG_WAITALL)
 _SHUT_READ, _SHUT_WRITE = (stdlib.SHUT_RD, stdlib.SHUT_RDWR), (stdlib.SHUT_WR, stdlib.SHUT_RDWR)
+
+
+def refuse_duplicate() -> NoReturn:
+    """Raise the error for `dup` and `fromfd`."""
+    advice = "share the socket object, or pass on `socket.socket(fileno=sock.detach())`"
+    raise OSError(EOPNOTSUPP, f"a simulated socket has no descriptor of the operating system, so it cannot be duplicated; {advice}")
 
 
 class SimSocket:
@@ -72,7 +78,7 @@ class SimSocket:
         self.bound: Endpoint | None = None
         self.peer: Endpoint | None = None
         self.options = SocketOptions(self.family, self.type, proto)
-        self._timeout = stdlib.getdefaulttimeout()
+        self._timeout = self._stack.default_timeout
         self._explicitly_bound = True
         """Whether the program bound the socket explicitly."""
         self._listener: TcpListener | None = None
@@ -134,6 +140,8 @@ class SimSocket:
     def gettimeout(self) -> float | None:
         """Return the timeout in seconds, or None."""
         return self._timeout
+
+    timeout = property(gettimeout)
 
     def getblocking(self) -> bool:
         """Return True unless the socket is non-blocking."""
@@ -288,12 +296,15 @@ class SimSocket:
             self._connection.close()
 
     def detach(self) -> int:
-        """Raise OSError, because a simulated socket has no real descriptor."""
-        raise OSError(EOPNOTSUPP, "a simulated socket has no descriptor of the operating system, so it cannot be detached")
+        """Close this object but not its socket, and return the descriptor for `socket.socket(fileno=...)`."""
+        if self is self.core:
+            raise OSError(EOPNOTSUPP, "this simulated socket has no descriptor of the operating system, so it cannot be detached")
+        descriptor, self.__dict__ = self._descriptor, vars(self) | {"_descriptor": -1}
+        return descriptor
 
     def dup(self) -> SimSocket:
         """Raise OSError, because a simulated socket has no real descriptor."""
-        raise OSError(EOPNOTSUPP, "a simulated socket has no descriptor of the operating system, so it cannot be duplicated")
+        refuse_duplicate()
 
     def makefile(self, mode: str = "r", buffering: int | None = None, **options: Any) -> Any:
         """Return a file object over the socket, as `socket.socket.makefile` does."""

@@ -7,6 +7,7 @@ from collections import deque
 from collections.abc import Callable
 from errno import EADDRINUSE, EADDRNOTAVAIL, ECONNREFUSED, ECONNRESET, ENETUNREACH, ETIMEDOUT
 from functools import partial
+from socket import getdefaulttimeout
 from typing import TYPE_CHECKING
 
 from .address import ANYWHERE, Endpoint, addresses_of, is_loopback, machine_at, source_for
@@ -48,6 +49,14 @@ class NetworkStack:
         """Loopback segments that have been sent but not yet received."""
         self._next_port = FIRST_EPHEMERAL
         self._descriptors = FIRST_DESCRIPTOR
+        self.default_timeout = getdefaulttimeout()
+        """The timeout of the running process's new sockets, in seconds."""
+
+    def set_default_timeout(self, seconds: float | None) -> None:
+        """Simulate `socket.setdefaulttimeout`."""
+        if seconds is not None and not seconds >= 0:
+            raise ValueError("Timeout value out of range")
+        self.default_timeout = None if seconds is None else float(seconds)
 
     # -- ports ------------------------------------------------------------------------------------
 
@@ -336,6 +345,9 @@ class NetworkStack:
 
     def process_ended(self) -> None:
         """Close the sockets of a process that exited by itself."""
+        for socket in self.sockets.values():
+            for watch in socket.waiting.watches:
+                watch.task = None  # closing delivers loopback segments, which must not wake the threads of the dead process
         for socket in list(self.sockets.values()):
             socket.close()
         self._empty()
@@ -343,6 +355,7 @@ class NetworkStack:
     def _empty(self) -> None:
         self.listeners.clear()
         self.datagrams.clear()
+        self.default_timeout = getdefaulttimeout()
         self.sockets.clear()
 
     @staticmethod

@@ -50,6 +50,7 @@ class ThreadEngine:
         deadlocked: Whether a deadlock has been reported.
         may_be_trio: Whether the program may still turn out to be a wrapper such as `lambda host: serve(host, 1)`.
         trio_main: The main task of such a program.  The machine continues it on the trio engine.
+        in_trio_run: Whether the main thread waits in `trio.run` for that task.
         process: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
         waiters: The threads and tasks that wait for a queue or a message, by the object that they wait for.
@@ -57,7 +58,7 @@ class ThreadEngine:
 
     def __init__(self, machine: Machine, program: Callable[[], object], loop: str) -> None:
         self.machine, self.world, self.clock = machine, machine.world, machine.clock
-        self.halted = self.poisoned = self.finished = self.deadlocked = False
+        self.halted = self.poisoned = self.finished = self.deadlocked = self.in_trio_run = False
         self.may_be_trio = loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
         self.process: Process | None = None
@@ -95,8 +96,19 @@ class ThreadEngine:
     def exit(self, error: BaseException | None) -> None:
         """End the process because of an uncaught exception, unless `error` is None."""
         if error is not None and not self.finished and not self.poisoned:
+            if self.process is not None:
+                self.process.suggest_reload(error)
             self._error = error
             self.finished = self.halted = True
+
+    def end_trio_run(self) -> None:
+        """Let the main thread return from `trio.run` in the next slice."""
+        self.finished = self.in_trio_run = False
+
+    @property
+    def may_run_trio(self) -> bool:
+        """Whether a trio loop may still get the locks that the program creates now."""
+        return self.may_be_trio or (self.process is not None and self.world.loop == "trio" and len(self.threads) == 1)
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Run a signal handler in the main thread, interrupting its wait."""

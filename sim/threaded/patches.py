@@ -20,14 +20,14 @@ from typing import Any
 
 import trio
 
-from ..interpose.unsupported import refuse_trio_run
 from ..interpose.uvloop_guard import UvloopGuard
 from ..kernel.socket import SimSocket
-from . import asyncio_api, deadlocks, locks, pipes, threading_api
+from . import asyncio_api, deadlocks, locks, loggers, pipes, real_pollers, threading_api
 from .context import dispatch
 from .epoll import ThreadEpoll
 from .thread import SimThread
 from .tls import TlsSocket
+from .trio_run import run_trio
 
 __all__ = ["ThreadPatches"]
 
@@ -49,7 +49,7 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
         *pipes.FUNCTIONS,
         *((module, name, partial(_on_pipe, getattr(module, name), function)) for module, name, function in pipes.DESCRIPTOR_FUNCTIONS),
         (select, "epoll", ThreadEpoll),
-        (trio, "run", refuse_trio_run),
+        (trio, "run", run_trio),
         (ssl.SSLContext, "wrap_socket", lambda _thread, *args, **kwargs: TlsSocket(*args, **kwargs)),
     )
     for owner, name, function in functions:
@@ -57,6 +57,7 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
             yield owner, name, dispatch(getattr(owner, name), function)
     if (selector := getattr(selectors, "EpollSelector", None)) is not None:
         yield selector, "_selector_cls", staticmethod(dispatch(selector._selector_cls, ThreadEpoll))
+    yield from loggers.REPLACED
     yield asyncio.BaseEventLoop, "create_future", asyncio_api.create_future
     yield asyncio.BaseEventLoop, "time", asyncio_api.loop_time
     yield asyncio.tasks, "Task", asyncio_api.Task
@@ -74,7 +75,8 @@ def _replacements() -> tuple[tuple[Any, str, object], ...]:
     return tuple(_list_replacements())
 
 
-_TYPE_DICTS = {kind: next(each for each in gc.get_referents(vars(kind)) if isinstance(each, dict)) for kind in locks.C_METHODS}
+_C_METHODS = locks.C_METHODS | real_pollers.C_METHODS
+_TYPE_DICTS = {kind: next(each for each in gc.get_referents(vars(kind)) if isinstance(each, dict)) for kind in _C_METHODS}
 """The writable namespaces of the C types."""
 
 
@@ -94,7 +96,7 @@ class ThreadPatches:
         self._before = [(owner, name, vars(owner).get(name, _ABSENT)) for owner, name, _ in _replacements()]
         for owner, name, replacement in _replacements():
             setattr(owner, name, replacement)
-        self._methods = {kind: _set_methods(kind, methods) for kind, methods in locks.C_METHODS.items()}
+        self._methods = {kind: _set_methods(kind, methods) for kind, methods in _C_METHODS.items()}
         self._uvloop = UvloopGuard()
 
     def restore(self) -> None:

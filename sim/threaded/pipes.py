@@ -14,6 +14,7 @@ from select import POLLERR, POLLHUP, POLLIN, POLLOUT
 from typing import Any, Self
 
 from ..fs.paths import fail
+from ..kernel.socket import SimSocket
 from ..kernel.tcp import would_block
 from ..kernel.waiting import SocketWaiters
 from .context import here
@@ -28,6 +29,8 @@ class PipeEnd:
     family, type, proto = socket.AF_UNIX, socket.SOCK_STREAM, 0
     bound, listening = None, False
     peer: PipeEnd
+    _files, _closing = 0, False
+    makefile, _decref_socketios = SimSocket.makefile, SimSocket._decref_socketios
 
     def __init__(self, thread: SimThread, *, reads: bool = True, writes: bool = True) -> None:
         machine = thread.engine.machine
@@ -104,7 +107,10 @@ class PipeEnd:
             self.peer._notify()
 
     def close(self, number: int | None = None) -> None:
-        """Close one descriptor, by default the first."""
+        """Close one descriptor, by default the first.  Without `number`, the objects from `makefile` keep it open."""
+        if number is None and self._files:
+            self._closing = True
+            return
         if self._numbers:
             number = self._numbers[0] if number is None else number
             self._numbers.remove(number)
@@ -150,6 +156,10 @@ class PipeEnd:
 
     set_inheritable = setsockopt
 
+    def getsockopt(self, level: int, option: int) -> int:
+        """Return the socket's type for `SO_TYPE`, and 0 for other options."""
+        return self.type if (level, option) == (socket.SOL_SOCKET, socket.SO_TYPE) else 0
+
     def __enter__(self) -> Self:
         return self
 
@@ -175,6 +185,25 @@ def _pipe(thread: SimThread, flags: int = 0) -> tuple[int, int]:
     return reader.fileno(), writer.fileno()
 
 
+def _read(end: Any, _number: int, size: int) -> bytes:
+    return bytes(end.recv(size))
+
+
+def _write(end: Any, _number: int, data: Any) -> int:
+    return int(end.send(data))
+
+
+def _close(end: Any, number: int) -> None:
+    if isinstance(end, PipeEnd):
+        end.close(number)
+    else:
+        end.close()
+
+
+def _set_inheritable(_end: Any, _number: int, _flag: bool) -> None:
+    """Do nothing, because a host has no child processes."""
+
+
 def _set_blocking(end: Any, _number: int, flag: bool) -> None:
     end.setblocking(flag)
 
@@ -197,16 +226,16 @@ FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
 """Functions that create ends, as (module, name, function that takes the calling thread first)."""
 
 DESCRIPTOR_FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
-    (os, "read", lambda end, _number, size: end.recv(size)),
-    (os, "write", lambda end, _number, data: end.send(data)),
-    (os, "close", PipeEnd.close),
+    (os, "read", _read),
+    (os, "write", _write),
+    (os, "close", _close),
     (os, "dup", lambda end, _number: end.duplicate()),
     (os, "set_blocking", _set_blocking),
     (os, "get_blocking", _get_blocking),
-    (os, "set_inheritable", PipeEnd.setsockopt),
+    (os, "set_inheritable", _set_inheritable),
     (fcntl, "fcntl", _fcntl),
 )
 """Functions that take a descriptor, as (module, name, function that takes the end and the descriptor first)."""
 
-SOCKET_FUNCTIONS = (_set_blocking, _get_blocking, _fcntl)
+SOCKET_FUNCTIONS = (_read, _write, _close, _set_inheritable, _set_blocking, _get_blocking, _fcntl)
 """The functions of `DESCRIPTOR_FUNCTIONS` that also apply to network sockets."""

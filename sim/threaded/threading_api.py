@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import _thread
 import threading
 import weakref
 from collections.abc import Callable
@@ -66,6 +67,13 @@ def _start(thread: SimThread, public: Any) -> None:
     thread.yield_to_others()
 
 
+def _start_raw(thread: SimThread, function: Callable[..., object], args: tuple[Any, ...], kwargs: dict[str, Any] | None = None) -> int:
+    """Simulate `_thread.start_new_thread`, whose threads do not keep the process alive."""
+    public = threading.Thread(target=function, args=args, kwargs=kwargs, daemon=True)
+    _start(thread, public)
+    return public.ident or 0
+
+
 def _join(thread: SimThread, public: Any, timeout: float | None = None) -> None:
     other: SimThread | None = getattr(public, "_simulated", None)
     if other is None:
@@ -115,10 +123,11 @@ IDENTITY = tuple((threading, name, dispatch(getattr(threading, name), function))
 """Replacements for functions of `threading`.  Programs often import these by name, so `interpose/patching.py` installs them."""
 
 METHODS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
+    (_thread, "start_new_thread", _start_raw),
     (threading.Thread, "start", _start),
     (threading.Thread, "join", _join),
     (threading.Thread, "is_alive", _is_alive),
     (ThreadPoolExecutor, "__init__", _create_pool),
     (ThreadPoolExecutor, "submit", _submit),
 )
-"""Replacements for methods, as (class, name, function that takes the calling thread first)."""
+"""Replacements for methods, as (owner, name, function that takes the calling thread first)."""

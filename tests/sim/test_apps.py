@@ -2,8 +2,11 @@
 
 from __future__ import annotations
 
-import importlib
+import importlib.metadata
+import logging
 import os
+import platform
+import socket
 import sys
 from pathlib import Path
 from textwrap import dedent
@@ -269,12 +272,6 @@ def test_a_library_that_requires_uvloop_fails_with_that_error_and_not_with_its_d
     assert crash.startswith(f"ModuleNotFoundError: uvloop cannot run on a simulated host ({script}:2)")
 
 
-def test_trio_run_is_refused_with_advice(write):
-    script = write("script.py", "import trio\ntrio.run(trio.sleep, 1)")
-    (crash,) = play({"a": app(script)})["a"]
-    assert f"trio.run cannot be called on a simulated host ({script}:2); make its `async def` function the program" in crash
-
-
 def test_the_code_digest_changes_when_a_module_of_the_app_is_edited(tmp_path):
     (tmp_path / "entry.py").write_text("import json\nimport digest_helper\n")
     scenario = type("Edited", (Scenario,), {"hosts": {"n1": app(str(tmp_path / "entry.py"))}})
@@ -283,3 +280,257 @@ def test_the_code_digest_changes_when_a_module_of_the_app_is_edited(tmp_path):
         (tmp_path / "digest_helper.py").write_text(f"VALUE = {value}\n")
         digests.add(scenario.code_digest())
     assert len(digests) == 2
+
+
+def test_an_event_loop_that_a_shared_package_created_stops_the_host(write):
+    source = """
+        import selectors
+
+        selector = selectors.DefaultSelector()
+
+        def run():
+            try:
+                selector.select(0)
+            except BaseException:
+                print("swallowed")
+    """
+    write("site-packages/reactor.py", source)
+    script = write("script.py", "import reactor\nreactor.run()\nprint('done')")
+    lines = play({"a": app(script), "b": app(script, reload=["reactor"])})
+    (crash,) = lines["a"]
+    assert crash.startswith("EscapeError: this event loop or selector was created outside the simulation")
+    assert crash.endswith('reload=["reactor"])')
+    assert lines["b"] == ["done"]
+    sys.modules["reactor"].selector.close()
+
+
+def test_a_package_that_remembers_an_earlier_start_is_named_in_the_crash(write):
+    write("site-packages/registry.py", "names = []\ndef add(name):\n  if name in names: raise ValueError('twice')\n  names.append(name)")
+    script = write("script.py", "import registry\nregistry.add('shop')")
+    advice = 'if registry remembers an earlier start of the program, pass reload=["registry"] to killpoint.app'
+    assert play({"a": app(script), "b": app(script)}) == {"a": [], "b": [f"ValueError: twice ({advice})"]}
+
+
+# -- source folders -----------------------------------------------------------------------------------
+
+
+def test_an_app_lists_and_reads_its_source_files_but_not_data_next_to_them(write):
+    for name in ("__init__.py", "migrations/__init__.py", "migrations/first.py", "old.db", "cache/old.json"):
+        write(f"shop/{name}", "")
+    write("shop/templates/shop/page.html", "hello")
+    source = """
+        import os, pkgutil
+        from pathlib import Path
+
+        def main():
+            here = Path(__file__).resolve().parent
+            print([module.name for module in pkgutil.iter_modules([str(here / "migrations")])])
+            print(sorted(os.listdir(here)), sorted(path.name for path in here.glob("*.py")))
+            print((here / "templates").is_dir(), (here / "templates/shop/page.html").read_text(), (here / "old.db").exists())
+    """
+    write("shop/cli.py", source)
+    names = "['__init__.py', 'cli.py', 'migrations', 'templates'] ['__init__.py', 'cli.py']"
+    assert play({"a": app("shop.cli:main")}) == {"a": ["['first']", names, "True hello False"]}
+
+
+def test_a_database_next_to_the_script_is_simulated_and_survives_a_power_loss(write, tmp_path):
+    source = """
+        import pathlib, sqlite3, time
+
+        db = sqlite3.connect(pathlib.Path(__file__).parent / "db.sqlite3", isolation_level=None)
+        db.executescript("pragma synchronous = extra; create table if not exists starts (n); insert into starts values (1)")
+        print(*db.execute("select count(*) from starts").fetchone())
+        time.sleep(5)
+    """
+    assert play({"a": app(write("script.py", source))}, restart_at=1, keep="none") == {"a": ["1", "2"]}
+    assert not (tmp_path / "db.sqlite3").exists()
+
+
+def test_installed_packages_have_metadata_and_data_files(write):
+    write("site-packages/vendor-1.2.dist-info/METADATA", "Name: vendor\nVersion: 1.2\n")
+    write("site-packages/vendor/__init__.py", "")
+    write("site-packages/vendor/table.dat", "")
+    source = """
+        import importlib.metadata, os, vendor
+
+        print(importlib.metadata.version("vendor"), "table.dat" in os.listdir(vendor.__path__[0]))
+    """
+    script = write("script.py", source)
+    assert play({"a": app(script)}) == {"a": ["1.2 True"]}
+    importlib.metadata.FastPath.__new__.cache_clear()
+    digests = []
+    for _ in range(2):  # the first run fills the cache of `importlib.metadata`
+        session = Session(type("Apps", (Scenario,), {"hosts": {"a": app(script)}}), judge=False)
+        session.world.advance(1)
+        digests.append(session.finish().digest)
+    assert digests[0] == digests[1]
+
+
+def test_an_edited_module_is_compiled_again(write):
+    for text in ("one", "three"):
+        write("edited.py", f"def main(): print({text!r})")
+        assert play({"a": app("edited:main")}) == {"a": [text]}
+
+
+# -- global state of the standard library -------------------------------------------------------------
+
+
+def test_streams_hooks_and_the_default_timeout_belong_to_one_incarnation(write):
+    source = """
+        import logging, socket, sys, time
+
+        class Prefixed:
+            def __init__(self, stream): self.stream = stream
+            def write(self, text): self.stream.write(text.replace("start", "> start"))
+
+        sys.stdout = Prefixed(sys.stdout)
+        print("start", socket.socket().gettimeout(), logging.getLogRecordFactory().__name__)
+        socket.setdefaulttimeout(3)
+        logging.setLogRecordFactory(lambda *args: logging.LogRecord(*args))
+        time.sleep(1)
+        print("start", socket.socket().gettimeout())
+    """
+    program, first, last = app(write("script.py", source)), "> start None LogRecord", "> start 3.0"
+    assert play({"a": program, "b": program}, restart_at=0.5) == {"a": [first, first, last], "b": [first, last]}
+    assert socket.getdefaulttimeout() is None
+
+
+def test_configuring_logging_disables_only_the_loggers_of_this_start(write):
+    source = """
+        import logging, logging.config, time
+
+        early = logging.getLogger("apps.early")
+        logging.config.dictConfig({"version": 1})
+        late = logging.getLogger("apps.late")
+        print(early.disabled, late.disabled, late.propagate, len(late.filters))
+        late.propagate = False
+        late.addFilter(lambda record: False)
+        time.sleep(1)
+    """
+    assert play({"a": app(write("script.py", source))}, restart_at=0.5) == {"a": ["True False True 0"] * 2}
+    assert not logging.getLogger("apps.early").disabled
+
+
+def test_the_platform_can_be_described(write):
+    source = """
+        import ctypes.util, platform
+
+        print(platform.uname_result(*"abcde").processor, platform.architecture()[0], ctypes.util.find_library("no-such-library"))
+    """
+    assert play({"a": app(write("script.py", source))}) == {"a": [f"{platform.processor()} {platform.architecture()[0]} None"]}
+
+
+def test_a_thread_can_wait_for_a_signal(write):
+    source = """
+        import os, signal, threading, time
+
+        signal.signal(signal.SIGALRM, lambda *_: print("alarm"))
+        signal.alarm(1)
+        signal.pause()
+        print(signal.sigtimedwait([signal.SIGTERM], 1))
+        threading.Timer(1, os.kill, (os.getpid(), signal.SIGTERM)).start()
+        print(signal.sigwait([signal.SIGINT, signal.SIGTERM]).name, round(time.time() % 60))
+    """
+    assert play({"a": app(write("script.py", source))}) == {"a": ["alarm", "None", "SIGTERM 3"]}
+
+
+def test_a_process_can_exit_while_its_daemon_waits_for_a_loopback_connection(write):
+    source = """
+        import select, socket, threading, time
+
+        listener = socket.create_server(("localhost", 80))
+        client = socket.create_connection(("localhost", 80))
+        accepted, _ = listener.accept()
+        threading.Thread(target=lambda: print(accepted.recv(1)), daemon=True).start()
+        client.close()
+        raise SystemExit(3)
+    """
+    assert play({"a": app(write("script.py", source))}) == {"a": ["SystemExit: 3"]}
+
+
+# -- trio.run -----------------------------------------------------------------------------------------
+
+
+def test_trio_run_returns_raises_and_can_be_killed(write):
+    source = """
+        import contextvars, threading, time, trio
+
+        name = contextvars.ContextVar("name")
+        name.set("shop")
+        time.sleep(0.1)
+        lock = threading.Lock()
+
+        def work():
+            with lock:
+                time.sleep(0.5)
+
+        async def main(suffix):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(trio.to_thread.run_sync, work)
+                nursery.start_soon(trio.to_thread.run_sync, work)
+            return name.get() + suffix
+
+        async def fail():
+            raise KeyError("lost")
+
+        try:
+            print(trio.run(main, "!"), round(time.time() % 60, 1))
+            trio.run(fail)
+        finally:
+            print("cleanup")
+    """
+    program, end = app(write("script.py", source)), ["cleanup", "KeyError: 'lost'"]
+    assert play({"a": program, "b": program}, restart_at=0.5) == {"a": ["shop! 1.6", *end], "b": ["shop! 1.1", *end]}
+
+
+@pytest.mark.parametrize(
+    ("call", "reason"),
+    [
+        ("threading.Timer(5, print).start(); trio.run(trio.sleep, 1)", "while it has other threads, such as Thread-1"),
+        ("threading.Thread(target=lambda: trio.run(trio.sleep, 1)).start()", "outside its main thread"),
+        ("trio.run(trio.sleep, 1, clock=trio.testing.MockClock())", "with `clock` or `strict_exception_groups=False`"),
+    ],
+)
+def test_trio_run_is_refused_if_it_cannot_be_simulated(write, call, reason):
+    script = write("script.py", f"import threading, trio, trio.testing\n{call}")
+    (crash,) = play({"a": app(script)})["a"]
+    assert crash.startswith(f"RuntimeError: a simulated host cannot call trio.run {reason} ({script}:2); ")
+
+
+# -- less common calls --------------------------------------------------------------------------------
+
+CONNECTED = """\
+import _thread, faulthandler, os, socket, sys, time
+listener = socket.create_server(("", 80))
+client = socket.create_connection(("a", 80), timeout=2)
+server, _ = listener.accept()
+"""
+
+
+@pytest.mark.parametrize(
+    ("source", "line"),
+    [
+        ("faulthandler.enable(); sys.stdout.reconfigure(line_buffering=True); print(client.timeout)", "2"),
+        ("print(socket.gethostbyname_ex('a'))", "('a', [], ['10.0.0.1'])"),
+        ("os.set_inheritable(client.fileno(), True); os.write(client.fileno(), b'x'); print(os.read(server.fileno(), 9))", "b'x'"),
+        ("os.close(client.detach()); print(server.recv(9))", "b''"),
+        ("new = socket.socket(fileno=client.detach()); client.close(); new.send(b'x'); print(server.recv(9), client.fileno())", "b'x' -1"),
+        ("a, b = socket.socketpair(); f = b.makefile('rb'); b.close(); a.send(b'x'); a.close(); print(f.read())", "b'x'"),
+        ("_thread.start_new_thread(lambda: print(time.sleep(3), round(time.time() % 60)), ()); time.sleep(4)", "None 3"),
+    ],
+)
+def test_less_common_calls_work(write, source, line):
+    assert play({"a": app(write("script.py", CONNECTED + source))}) == {"a": [line]}
+
+
+@pytest.mark.parametrize(
+    ("source", "advice"),
+    [
+        ("os.openpty()", "script.py:5); use os.pipe"),
+        ("socket.fromfd(client.fileno(), socket.AF_INET, socket.SOCK_STREAM)", "share the socket object"),
+        ("class Mine(socket.socket): pass\nMine()", "wrap a socket instead"),
+    ],
+)
+def test_calls_that_need_a_real_descriptor_fail_with_advice(write, source, advice):
+    (crash,) = play({"a": app(write("script.py", CONNECTED + source))})["a"]
+    assert advice in crash

@@ -1,0 +1,44 @@
+"""Run the functions of the standard library that describe the installation outside the simulation.
+
+Some start a helper program: `platform.platform` runs `uname`, and servers print its result at startup.  `importlib.metadata` lists folders
+and caches the result, so only the first run would have those disk operations.  The answers are the same in every run.
+"""
+
+from __future__ import annotations
+
+import ctypes.util
+import importlib.metadata
+import platform
+from collections.abc import Callable
+from functools import cache
+from typing import Any
+
+from ..threaded.context import as_real_thread
+from . import current as running
+
+__all__ = ["REPLACED"]
+
+
+def _from_outside(real: Callable[..., Any], *, cached: bool = True) -> Callable[..., Any]:
+    """Return a function that calls `real` outside the simulation.  With `cached`, hosts share its results."""
+    for_hosts = cache(real) if cached else real
+
+    def either(*args: Any, **kwargs: Any) -> Any:
+        if running.machine() is None:
+            return real(*args, **kwargs)
+        with as_real_thread(), running.outside():
+            return for_hosts(*args, **kwargs)
+
+    return either
+
+
+_PROCESSOR = platform._Processor  # type: ignore[attr-defined]
+_FOLDER = importlib.metadata.FastPath  # type: ignore[attr-defined]
+
+REPLACED: tuple[tuple[Any, str, Any], ...] = (
+    (_PROCESSOR, "get", staticmethod(_from_outside(_PROCESSOR.get))),
+    (platform, "architecture", _from_outside(platform.architecture)),
+    (ctypes.util, "find_library", _from_outside(ctypes.util.find_library)),
+    (_FOLDER, "search", _from_outside(_FOLDER.search, cached=False)),
+)
+"""The replacements, as (owner, name, replacement)."""
