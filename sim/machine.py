@@ -85,6 +85,7 @@ class Machine:
         self.last_uuid = 0
         self.files: HostFiles | None = None
         self.loggers: Loggers | None = None
+        self._trio_caller: ThreadEngine | None = None
         self.signals: Signals | None = None
         self.stack: NetworkStack | None = None
         self.powered = True
@@ -124,6 +125,7 @@ class Machine:
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
+        self._trio_caller = None
         self.batches = 0
         self.bound = -inf
         self.began = self.clock.wall()
@@ -144,21 +146,37 @@ class Machine:
         self.engine.equip(self.sockets)
 
     def continue_on_trio(self) -> bool:
-        """Switch to the trio engine if a plain function, such as `lambda host: serve(host, 1)`, has returned a coroutine."""
-        if not isinstance(self.engine, ThreadEngine) or self.engine.trio_main is None:
+        """Switch engines if the finished one has a successor, and return True if so.
+
+        The trio engine takes over when a plain function calls `trio.run` or returns a coroutine.  It hands back when `trio.run` ends.
+        """
+        engine = self.engine
+        if not isinstance(engine, ThreadEngine):
+            caller = self._trio_caller
+            if caller is None or engine is None or engine.error() is not None:
+                return False
+            self.world.retire(self, engine)
+            self.engine, self._trio_caller = caller, None
+            caller.end_trio_run()
+            use_threads(self.handle)
+            return True
+        if engine.trio_main is None:
             return False
-        start, self.engine.trio_main = self.engine.trio_main, None
+        start, engine.trio_main = engine.trio_main, None
+        if engine.in_trio_run:
+            self._trio_caller = engine
+            self.world.retire(self, engine)
 
         async def main() -> None:
             await start()
 
         use_trio(self.handle)
-        self._start_trio(main, self.engine.process)
+        self._start_trio(main, engine.process)
         return True
 
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
-        self.handle = self.files = self.loggers = self.signals = self.stack = None
+        self.handle = self.files = self.loggers = self.signals = self.stack = self._trio_caller = None
         self.held.clear()
         self.armed.clear()
 
