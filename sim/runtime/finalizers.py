@@ -44,13 +44,15 @@ _CODE = {GeneratorType: "gi_code", CoroutineType: "cr_code", AsyncGeneratorType:
 class FinalizerTracker:
     """Tracks the objects with finalizers that a world's hosts have created."""
 
-    __slots__ = ("_before", "_collections", "_made", "_marked", "threads")
+    __slots__ = ("_before", "_collections", "_made", "_marked", "callbacks", "threads")
 
     def __init__(self) -> None:
         self._collections = _collections()
         self._before = frozenset(_young())
         self._made: dict[int, weakref.ref[object]] = {}
         self._marked: list[weakref.ref[object]] = []
+        self.callbacks: list[weakref.finalize[Any, Any]] = []
+        """The hosts' calls of `weakref.finalize`.  Its registry would keep their functions, and so an app's modules, alive."""
         self.threads: dict[HostThread, None] = {}
         """The host threads with a blocked call, in the order in which they first blocked."""
 
@@ -96,6 +98,8 @@ class FinalizerTracker:
         # `note`.
         gc.collect(2 if now[1:] != before[1:] else int(now != before))
         self.mark(coroutines=True)
+        while self.callbacks:
+            self.callbacks.pop().detach()
         self._made.clear()
         self._marked.clear()
 
@@ -152,7 +156,10 @@ def _finalizable(things: Sequence[object]) -> list[object]:
 def _wrap_finalize_init(real: Callable[..., None]) -> Callable[..., None]:
     @wraps(real)
     def begin(call: weakref.finalize[Any, Any], thing: Any, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> None:
-        real(call, thing, function if running.machine() is None else _while_hosts_run(function), *args, **kwargs)
+        machine = running.machine()
+        real(call, thing, function if machine is None else _while_hosts_run(function), *args, **kwargs)
+        if machine is not None:
+            machine.world.estate.callbacks.append(call)
 
     return begin
 
