@@ -222,7 +222,7 @@ def _is_subclass(factory: object, base: type) -> bool:
     return isinstance(factory, type) and issubclass(factory, base)
 
 
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=16)  # small, because each class keeps the modules of one start of an app alive
 def _combine(factory: type, guarded: type) -> Any:
     """Return a subclass of the program's class in which `super()` reaches the guarded methods."""
     if issubclass(guarded, factory):

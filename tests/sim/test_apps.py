@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import importlib.metadata
 import logging
 import os
@@ -534,3 +535,21 @@ def test_less_common_calls_work(write, source, line):
 def test_calls_that_need_a_real_descriptor_fail_with_advice(write, source, advice):
     (crash,) = play({"a": app(write("script.py", CONNECTED + source))})["a"]
     assert advice in crash
+
+
+def test_finalize_callbacks_do_not_keep_the_modules_of_a_finished_run_alive(write):
+    write("site-packages/probe.py", "references = []")
+    source = """
+        import probe, weakref
+
+        def receiver(): pass
+        def disconnect(): return receiver
+
+        def main():
+            weakref.finalize(receiver, disconnect)
+            probe.references.append(weakref.ref(receiver))
+    """
+    write("signals.py", source)
+    play({"a": app("signals:main")})
+    gc.collect()
+    assert {reference() for reference in sys.modules["probe"].references} == {None}
