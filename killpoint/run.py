@@ -134,7 +134,8 @@ class Run:
         self.scenario = scenario
         varied = filed is not None and filed.schedule.mutant != record.schedule.mutant
         # The file's notes describe the run with the file's own mutant, so a variant is not compared with them.
-        self._filed, self._varies = (None, filed) if varied else (filed, None)
+        self._filed = None if varied else filed
+        self._varies = filed if varied else None
 
     # -- results ----------------------------------------------------------------------------------
 

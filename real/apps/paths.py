@@ -20,6 +20,7 @@ from ...sim.apps.imports import is_user_path
 from ...sim.fs.filesystem import DEVICES
 from ...sim.fs.paths import decode, fail
 from ...sim.interpose.files import is_code
+from .folders import ProcessSourceFolders
 
 __all__ = ["REAL_DEVICES", "HostRoot", "resolve_real"]
 
@@ -40,6 +41,7 @@ class HostRoot:
         self.path = str(folder.resolve())
         self._prefixes = f"{self.path}/", f"{folder}/"
         self._packages = packages
+        self.sources = ProcessSourceFolders(self.path)
 
     def contains(self, real: str) -> bool:
         """Return True if a real path starts with the folder."""
@@ -70,6 +72,8 @@ class HostRoot:
         text = decode(path)
         if not text:
             fail(errno.ENOENT, path)
+        if text.startswith("/") and not self.contains(text):
+            self.sources.prepare(text)
         absolute = _make_absolute(text, dir_fd)
         if not text.startswith("/") and not self.contains(absolute):
             return absolute  # relative to a directory of the code, where the guard refuses writes
@@ -89,7 +93,7 @@ class HostRoot:
         """Return True for the reads that a simulation also passes to the real disk."""
         if not path.startswith("/") or self.contains(path):
             return False
-        return is_code(path) or is_code(f"{path}/") or self._is_importing_library()
+        return is_code(path) or is_code(f"{path}/") or self.sources.has_file(path) or self._is_importing_library()
 
     def _is_importing_library(self) -> bool:
         """Return True if the innermost running module body is that of the standard library or an installed package."""

@@ -17,6 +17,7 @@ import tempfile
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial, wraps
+from itertools import chain
 from typing import Any, Self
 
 from ...sim.interpose.files import TEMPORARY
@@ -30,7 +31,7 @@ WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
 _ONE_PATH: tuple[tuple[tuple[str, ...], dict[str, bool]], ...] = (
     (("stat", "access"), {"reading": True, "device": True}),
     (("lstat",), {"reading": True, "device": True, "follow": False}),
-    (("listdir", "statvfs", "pathconf", "getxattr", "listxattr"), {"reading": True}),
+    (("statvfs", "pathconf", "getxattr", "listxattr"), {"reading": True}),
     (("chdir", "chmod", "chown", "chflags", "utime", "truncate", "setxattr", "removexattr"), {}),
     (("mkdir", "rmdir", "remove", "unlink", "mkfifo", "mknod", "lchmod", "lchown", "lchflags"), {"follow": False}),
 )
@@ -49,6 +50,7 @@ def redirect_files(root: HostRoot) -> None:
     calls = _Calls(root)
     functions: dict[str, Function] = {name: partial(calls.one_path, options) for names, options in _ONE_PATH for name in names}
     functions |= {"open": calls.open_descriptor, "scandir": calls.scandir, "readlink": calls.readlink, "symlink": calls.symlink}
+    functions["listdir"] = calls.listdir
     functions |= dict.fromkeys(("rename", "replace", "link"), calls.two_paths) | dict.fromkeys(("getcwd", "getcwdb"), calls.getcwd)
     pairs = [(getattr(os, name), function) for name, function in functions.items() if hasattr(os, name)]
     replaced: dict[Any, Any] = {real: _wrap(real, function) for real, function in (*pairs, (builtins.open, calls.open_file))}
@@ -153,7 +155,21 @@ class _Calls:
 
     def scandir(self, real: Function, /, path: Any = None) -> Any:
         entries = self.one_path({"reading": True}, real, path)
-        return entries if path is None or isinstance(path, int) else _Listing(entries, os.fspath(path))
+        if path is None or isinstance(path, int):
+            return entries
+        sources = self._list_sources(path)
+        more = [entry for entry in real(path) if entry.name in sources] if sources else []
+        return _Listing(entries, os.fspath(path), more)
+
+    def listdir(self, real: Function, /, path: Any = None) -> list[Any]:
+        names = self.one_path({"reading": True}, real, path)
+        return [*names, *(() if path is None or isinstance(path, int) else self._list_sources(path))]
+
+    def _list_sources(self, path: Any) -> list[str | bytes]:
+        """Return the names of the real source files and folders in a directory, except those that the host has."""
+        sources = self._root.sources.list_sources(os.fsdecode(path))
+        known = posix.listdir(self._root.to_real(path)) if sources else ()
+        return [_like(path, name) for name in sources if name not in known]
 
     def open_descriptor(self, real: Function, /, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
         follow = not flags & os.O_NOFOLLOW and not (flags & os.O_CREAT and flags & os.O_EXCL)
@@ -231,10 +247,10 @@ class _Entry:
 
 
 class _Listing:
-    """The iterator that `os.scandir` returns."""
+    """The iterator that `os.scandir` returns.  `sources` follow the host's own entries."""
 
-    def __init__(self, entries: Any, folder: str | bytes) -> None:
-        self._entries, self._folder = entries, folder
+    def __init__(self, entries: Any, folder: str | bytes, sources: list[os.DirEntry[Any]]) -> None:
+        self._entries, self._folder = chain(entries, sources), folder
         self.close = entries.close
 
     def __iter__(self) -> Self:

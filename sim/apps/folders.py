@@ -42,14 +42,19 @@ class SourceFolders:
         if folder not in _NOT_SOURCES and not f"{folder}/".startswith(self._prefixes):
             self._prefixes += (f"{folder}/",)
 
-    def create(self, files: HostFiles, path: str) -> None:
-        """Create the source folders along `path` that are not on the disk yet.  Like `files` of an app, they are durable at once."""
+    def find_deepest(self, path: str) -> str | None:
+        """Return the innermost source folder along `path`, or None."""
         if not self._covers(path):
-            return
+            return None
         folder = posixpath.normpath(path)
         while self._covers(folder) and not self._is_source(folder):
             folder = posixpath.dirname(folder)
-        if self._is_source(folder):
+        return folder if self._is_source(folder) else None
+
+    def create(self, files: HostFiles, path: str) -> None:
+        """Create the source folders along `path` that are not on the disk yet.  Like `files` of an app, they are durable at once."""
+        folder = self.find_deepest(path)
+        if folder is not None:
             directory = files.image.root
             for name in PurePosixPath(folder).parts[1:]:
                 node = directory.find(name)

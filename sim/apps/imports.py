@@ -26,7 +26,7 @@ from ..interpose import current as running
 from ..threaded.context import as_real_thread, here
 from .folders import SourceFolders
 
-__all__ = ["HostModules", "Swap", "is_user_path"]
+__all__ = ["HostModules", "Swap", "is_user_path", "user_folders"]
 
 Swap = tuple[dict[str, Any], str, object]
 """A namespace, a name in it, and the value that the name has while the host runs."""
@@ -62,6 +62,14 @@ def _locations(spec: Any) -> Iterable[str]:
 def _namespace(module: object) -> dict[str, Any]:
     """Return the globals of a module without triggering a lazy one."""
     return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
+
+
+def user_folders() -> Iterable[str]:
+    """Yield the folder of each of the user's modules in `sys.modules`."""
+    for name, module in list(sys.modules.items()):
+        file = _namespace(module).get("__file__")
+        if isinstance(file, str) and file.startswith("/") and is_user_path(file) and name.partition(".")[0] not in ("killpoint", "trio"):
+            yield file.rpartition("/")[0]
 
 
 class _CachingLoader(SourceFileLoader):

@@ -128,6 +128,11 @@ for path in (f"{base}/missing", f"{base}/missing/x", os.path.dirname(__file__) +
 with open(os.devnull, "w") as null, open("/dev/zero", "rb") as zero, open(__file__) as code:
     seen += [null.write("x"), len(zero.read(3)), "seen" in code.read(), sorted(os.listdir(base))]
 
+here = Path(__file__).parent
+seen += [(here / "templates/page.html").read_text(), os.listdir(here / "templates"), [path.name for path in here.glob("*/*.html")]]
+(here / "templates/own.txt").write_text("")
+seen.append(sorted(entry.name for entry in os.scandir(here / "templates")))
+
 from serving import serve
 serve(json.dumps(seen))
 """
@@ -145,10 +150,14 @@ def test_file_calls_give_the_results_of_a_simulation_and_stay_in_the_folder(writ
     write("serving.py", SERVE)
     write("calls.py", FILE_CALLS)
     write("real.txt", "not code, so the app cannot see it")
+    (tmp_path / "templates").mkdir()
+    write("templates/page.html", "hello")
     body = 'hosts = {"a": app("calls.py", env={"BASE": BASE}, files={f"{BASE}/etc/x.conf": "x", f"{BASE}/data/": ""})}'
     simulated, real = run_both_ways(load(tmp_path, body, ASK, 'return ask("a")'), (), tmp_path / "run")
     assert real == simulated
     assert not (tmp_path / "machine").exists()
+    assert real[-4:] == ["hello", ["page.html"], ["page.html"], ["own.txt", "page.html"]]
+    assert not (tmp_path / "templates/own.txt").exists()
     disk = tmp_path / "run/a/disk"
     assert (disk / "escaped").exists()
     assert sorted(os.listdir(f"{disk}{tmp_path}/machine")) == ["data", "etc", "moved", "one.db", "three.db", "two.db"]  # noqa: PTH208
@@ -246,7 +255,7 @@ def test_a_write_that_is_not_redirected_is_refused_with_its_line(write, tmp_path
                 call()
             except RuntimeError as error:
                 refused.append(str(error))
-        os.makedirs(os.path.dirname(new))
+        os.makedirs(os.path.dirname(new), exist_ok=True)
         with socket.socket(socket.AF_UNIX) as server, socket.socket(socket.AF_UNIX) as client:
             server.bind(new)
             server.listen()
