@@ -110,7 +110,7 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     tally = Tally()
     # The name of an entry in a fault mix may differ from the kind of its faults, so draw one fault to find out.
     kinds = [draw_from_mix(kind, Random(0), scenario.cast()).kind() for kind in scenario.faults]
-    functions = [spec.name for spec in scenario.operations().values() if spec.weight > 0 or spec.final]
+    functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
     hosts = () if issubclass(scenario, Script) else scenario.hosts  # a script is meant to return

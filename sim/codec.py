@@ -36,10 +36,10 @@ from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise
-from .schedule_validation import find_unknown_names
+from .schedule_validation import find_unknown_names, operations_of
 
 if TYPE_CHECKING:
-    from .scenario import Scenario
+    from .scenario import OperationSpec, Scenario
 
 __all__ = [
     "BEHAVIOUR",
@@ -243,7 +243,7 @@ class _Decoder:
         self._strange = strange
         self._source = source
         self._scenario = scenario
-        self._operations = scenario.operations() if scenario is not None else {}
+        self._operations: Mapping[str, OperationSpec] = {}
         self._places: dict[tuple[str, int], int] | None = None
 
     def fail(self, message: str, key: str = "", number: int = -1) -> ScheduleError:
@@ -267,6 +267,9 @@ class _Decoder:
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
             raise self.fail(f"a schedule has no field {unknown[:40]!r}; it has {', '.join(_FIELDS)}", unknown)
+        mutant = self._field(document, "mutant", str, "") or None
+        if self._scenario is not None:
+            self._operations = operations_of(self._scenario, mutant)
         schedule = Schedule(
             scenario=self._field(document, "scenario", str, None),
             seed=self._field(document, "seed", int, None),
@@ -274,7 +277,7 @@ class _Decoder:
             noise=self._field(document, "noise", Noise, Noise()),
             overrides=self._overrides(document),
             settings=self._settings(document),
-            mutant=self._field(document, "mutant", str, "") or None,
+            mutant=mutant,
             budget=self._field(document, "budget", str, "quorum-safe"),
             uptime=self._field(document, "uptime", int, 0),
             calm_at=self._field(document, "calm_at", float, 0.0),

@@ -15,9 +15,11 @@ from .faults.scripted import Split
 from .schedule import Action, Call, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise
 
 if TYPE_CHECKING:
-    from .scenario import Scenario
+    from .scenario import OperationSpec, Scenario
 
-__all__ = ["find_unknown_names"]
+    Operations = Mapping[str, OperationSpec]
+
+__all__ = ["find_unknown_names", "operations_of"]
 
 SEVERAL = ("minority", "majority", "all")
 """Targets that select several hosts.  See `Targeting.resolve_several`."""
@@ -31,8 +33,9 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         if name not in scenario.settings:
             yield "settings", -1, f"{scenario.label()} has no setting {name!r}{_list_choices(scenario.settings)}"
     hosts = dict.fromkeys((*scenario.hosts, *scenario.client_names(), *scenario.outsiders))
+    operations = operations_of(scenario, schedule.mutant)
     for place, action in enumerate(schedule.actions):
-        for message in _check_action(action, scenario, hosts):
+        for message in _check_action(action, scenario, hosts, operations):
             yield "actions", place, f"action {place}: {message}"
     for place, override in enumerate(schedule.overrides):
         for host in _hosts_of(override):
@@ -40,11 +43,15 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
                 yield "overrides", place, f"override {place}: there is no host {host!r}{_list_choices(hosts)}"
 
 
-def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, None]) -> Iterator[str]:
+def operations_of(scenario: type[Scenario], mutant: str | None) -> Operations:
+    """Return the operations of a scenario, with those that the mutant adds.  An unknown mutant adds none."""
+    return scenario.mutant(mutant if mutant in scenario.mutants else None).operations()
+
+
+def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, None], operations: Operations) -> Iterator[str]:
     if isinstance(action, Call):
         if action.client not in scenario.client_names():
             yield f"there is no client {action.client!r}{_list_choices(dict.fromkeys(scenario.client_names()))}"
-        operations = scenario.operations()
         spec = operations.get(action.operation)
         if spec is None:
             yield f"there is no operation {action.operation!r}{_list_choices(operations)}"

@@ -72,7 +72,8 @@ class Context:
         problem = first_scenario_problem(scenario)
         if problem is not None:
             raise ScenarioError(problem)
-        operations = [spec for spec in scenario.operations().values() if spec.weight > 0]
+        self._operations = scenario.mutant(mutant).operations()  # a planted bug may add the operation that shows it
+        operations = [spec for spec in self._operations.values() if spec.weight > 0]
         if not operations:
             raise ScenarioError(f"{scenario.__name__} has no operations: mark at least one async method with @operation")
         self.random = random
@@ -177,7 +178,7 @@ class Context:
         Raises:
             ScenarioError: The scenario has no such operation.
         """
-        operations = self.scenario.operations()
+        operations = self._operations
         if operation is None:
             call = self.calls.any_call(round(at, 4), self.random)
         elif operation in operations:

@@ -84,6 +84,7 @@ class _Editor:
 
     def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> None:
         self._scenario = scenario
+        self._with_mutant = scenario.mutant(record.schedule.mutant)
         self._crossings = crossings
         self._random = random
         self._header = record.schedule
@@ -101,7 +102,7 @@ class _Editor:
         ]  # fmt: skip
         for vary in self._random.choices(variations, k=max(self._random.choice([0, 1, 1, 2, 3]), least)):
             vary()
-        return self._header.replace(actions=without_repeats(sorted(self._actions, key=time_of), self._scenario))
+        return self._header.replace(actions=without_repeats(sorted(self._actions, key=time_of), self._with_mutant))
 
     # -- reductions -------------------------------------------------------------------------------
 
@@ -179,7 +180,7 @@ class _Editor:
     def insert_call(self) -> None:
         """Insert a call of a random operation.  Its arguments usually repeat values from earlier calls."""
         random = self._random
-        specs = [spec for spec in self._scenario.operations().values() if spec.weight > 0]
+        specs = [spec for spec in self._with_mutant.operations().values() if spec.weight > 0]
         if not specs or not self._actions:
             return
         spec, place = random.choice(specs), random.randint(1, len(self._actions))

@@ -81,4 +81,5 @@ def outage(clues: Clues, scenario: type[Scenario], asked: Mapping[str, Sequence[
     for place in range(CALLS_AFTER):
         at = round(end + GAP * (place + random.random()), 3)
         actions.append(replace(decisive, at=at, client=clients[place % len(clients)]))
-    return without_noise(clues.schedule).replace(seed=number, actions=without_repeats(sorted(actions, key=time_of), scenario))
+    distinct = without_repeats(sorted(actions, key=time_of), scenario.mutant(clues.schedule.mutant))
+    return without_noise(clues.schedule).replace(seed=number, actions=distinct)

@@ -208,7 +208,8 @@ def _draw_from_template(clues: Clues, scenario: type[Scenario], number: int, tem
     noise = clues.schedule.noise
     if noise:
         noise = random.choice([noise, noise, REORDERING_NOISE, Noise(), Noise(), Noise()])
-    return clues.schedule.replace(seed=number, settings=settings, noise=noise, overrides=(), actions=without_repeats(actions, scenario))
+    distinct = without_repeats(actions, scenario.mutant(clues.schedule.mutant))
+    return clues.schedule.replace(seed=number, settings=settings, noise=noise, overrides=(), actions=distinct)
 
 
 class _Resampler:

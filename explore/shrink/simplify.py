@@ -79,7 +79,7 @@ def simpler_actions(action: Action) -> Iterator[Action]:
 def renumber_unique(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the schedule with its `unique` arguments renumbered from 1 in call order."""
     numbers = count(1)
-    specs = scenario.operations()
+    specs = scenario.mutant(schedule.mutant).operations()
     actions = tuple(_with_unique(action, specs, lambda _: next(numbers)) for action in schedule.actions)
     return schedule.replace(actions=actions)
 

@@ -79,7 +79,7 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     With `largest`, each argument of a call takes the last of its listed values instead of a random one.
     """
     if isinstance(action, Call):
-        described = scenario.operations()[action.operation].arguments
+        described = scenario.mutant(schedule.mutant).operations()[action.operation].arguments
         free = {name: description for name, description in described.items() if description is not unique}
         arguments = {name: _last(description, action.arguments[name]) for name, description in free.items()}
         if not largest:

@@ -104,7 +104,7 @@ def _lines(record: Record, folder: Path | None, scenario: type[Scenario]) -> lis
     struck = format_count(sum(strike.struck for strike in record.strikes), "fault")
     lines = [f"{schedule.scenario}{mutant}, {where}: {record.ended:.1f} s, {messages}, {struck} injected"]
     ends = Counter((operation.function, operation.outcome) for operation in record.history.operations)
-    for function in scenario.operations():
+    for function in scenario.mutant(schedule.mutant).operations():
         told = ", ".join(f"{ends[function, outcome]} {outcome.value}" for outcome in Outcome if ends[function, outcome])
         lines += [f"    {function}: {told}"] if told else []
     lines += ["", f"Schedule ({schedule.budget}; seed {schedule.seed}):", *run_lines(record), ""]

@@ -6,11 +6,13 @@ These are the shortest known triggers.  benchmarks/track_record.py shows that ex
 from __future__ import annotations
 
 from collections.abc import Mapping
+from pathlib import Path
 from typing import NamedTuple
 
 import pytest
 
 from killpoint import Boundary, Call, Inject, Schedule
+from killpoint.cli import main
 from killpoint.explore.campaign import search
 from killpoint.model.statehouse.scenario import LostFiles, RottingDisk, SharedConnection, StatehouseScenario
 from killpoint.model.wal.scenario import MissingFile
@@ -125,3 +127,12 @@ def test_every_mutant_documents_its_bug_and_minimal_trigger() -> None:
 @pytest.mark.parametrize("scenario", [LostFiles, SharedConnection])
 def test_exploring_the_variants_finds_nothing(scenario: type[StatehouseScenario]) -> None:
     assert search(scenario, seed=1, examples=10) is None
+
+
+@pytest.mark.slow
+def test_a_bug_that_needs_the_mutants_own_operation_is_found_shrunk_and_replayed(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.chdir(tmp_path)
+    assert main(["explore", "statehouse", "--mutant", "commit-never-split", "--seed", "1", "--examples", "30", "--jobs", "1"]) == 1
+    (saved,) = tmp_path.glob(".killpoint/*.json")
+    assert "replay_twice" in saved.read_text()
+    assert main(["replay", str(saved)]) == 1
