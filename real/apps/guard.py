@@ -14,9 +14,8 @@ from typing import Any
 
 from ...sim.apps.imports import is_user_path
 from ...sim.frames import is_program
-from ...sim.interpose.escapes import EscapeError
+from ...sim.interpose.escapes import WRITING, EscapeError
 from .paths import REAL_DEVICES, HostRoot, resolve_real
-from .redirect import WRITING
 
 __all__ = ["guard_writes"]
 

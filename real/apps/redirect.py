@@ -20,13 +20,11 @@ from functools import partial, wraps
 from itertools import chain
 from typing import Any, Self
 
+from ...sim.interpose.escapes import WRITING
 from ...sim.interpose.files import TEMPORARY
 from .paths import HostRoot
 
-__all__ = ["WRITING", "redirect_files"]
-
-WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
-"""The flags of `os.open` that can change a file."""
+__all__ = ["redirect_files"]
 
 _ONE_PATH: tuple[tuple[tuple[str, ...], dict[str, bool]], ...] = (
     (("stat", "access"), {"reading": True, "device": True}),
