@@ -82,8 +82,8 @@ class ClusterMachine(BaseMachine):
             raise ScenarioError(f"--killpoint-nemesis cannot apply to {cls.__name__}, whose steps Hypothesis draws; deselect this test")
         tally = super().expected()
         tally.nemeses.clear()
-        for name in cls.scenario.operations():
-            if getattr(cls, f"call_{name}", True) is None and not cls.scenario.operations()[name].final:
+        for name, spec in cls.scenario.mutant(cls.mutant).operations().items():
+            if getattr(cls, f"call_{name}", True) is None and not spec.final:
                 tally.operations.pop(name, None)
         return tally
 
@@ -222,7 +222,7 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     rules = [
         initialize(budget=budgets, noisy=st.booleans(), settings=settings, variant=uniform_integers())(base.start),
         rule(seconds=st.sampled_from(DURATIONS))(base.advance),
-        *(_call_rule(spec) for spec in scenario.operations().values() if spec.weight > 0),
+        *(_call_rule(spec) for spec in scenario.mutant(cls.mutant).operations().values() if spec.weight > 0),
     ]
     if "kill" in kinds:
         points = st.deferred(lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in crossings(scenario))]))))

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from killpoint import Boundary, Call, Inject, Schedule
+from killpoint import Boundary, Call, ClusterMachine, Inject, Schedule
 from killpoint.cli import main
 from killpoint.explore.campaign import search
 from killpoint.model.statehouse.scenario import LostFiles, RottingDisk, SharedConnection, StatehouseScenario
@@ -136,3 +136,11 @@ def test_a_bug_that_needs_the_mutants_own_operation_is_found_shrunk_and_replayed
     (saved,) = tmp_path.glob(".killpoint/*.json")
     assert "replay_twice" in saved.read_text()
     assert main(["replay", str(saved)]) == 1
+
+
+def test_a_cluster_machine_has_a_rule_for_the_mutants_own_operation() -> None:
+    class Machine(ClusterMachine):
+        scenario = StatehouseScenario
+        mutant = "commit-never-split"
+
+    assert hasattr(Machine, "call_replay_twice")
