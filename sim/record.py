@@ -32,6 +32,7 @@ class Strike(msgspec.Struct, frozen=True):
         hosts: The affected hosts.
         ended: When the fault ended.  It equals `time` for an instantaneous fault, such as a flipped bit.  It is None if the fault did
             nothing or was still active when the run stopped.
+        effective: False if the fault was injected but changed nothing, such as a partition that held back no message.
     """
 
     action: int
@@ -43,6 +44,7 @@ class Strike(msgspec.Struct, frozen=True):
     hosts: tuple[str, ...] = ()
     detail: str = ""
     ended: float | None = None
+    effective: bool = True
 
     @property
     def struck(self) -> bool:
