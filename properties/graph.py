@@ -419,7 +419,7 @@ def causal_words(past: HistoryGraph) -> list[str]:
     return [f"{operation.invoked_at:12.6f} s  {operation.describe()}" for operation in operations_of(past)]
 
 
-HIDDEN = frozenset({"boundary", "traceback", "incarnation", "sent"})
+HIDDEN = frozenset({"boundary", "traceback", "incarnation", "segment", "sent"})
 
 
 def event_words(event: TraceEventLike) -> str:

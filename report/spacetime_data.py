@@ -217,6 +217,7 @@ def _intern(known: dict[_Word, int], what: _Word) -> int:
 def _visible_details(event: TraceEvent, caused: bool, strike: Strike | None) -> dict[str, str]:
     """Return the details of an event that the page shows.  For a delivery or a drop, the script reads the message from the send."""
     skipped: tuple[str, ...] = ("sender", "body", "sent") if caused and event.kind in ("deliver", "drop") else ()
+    skipped += ("segment",)
     skipped += ("effect", "why") if strike is not None else ()
     detail = {clean(key, 60): _lines(key, value) for key, value in event.detail.items() if key not in skipped}
     if "body" in detail and (label := http_label(event.detail["body"])) is not None:

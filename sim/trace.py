@@ -15,7 +15,32 @@ import msgspec
 
 from ..properties.history import Value
 
-__all__ = ["TraceEvent"]
+__all__ = ["TRACED_BYTES", "TraceEvent", "TracedSegment"]
+
+TRACED_BYTES = 512
+"""The most bytes of a segment's data that a trace keeps."""
+
+
+class TracedSegment(msgspec.Struct, frozen=True):
+    """A TCP segment or UDP datagram in a trace.
+
+    Attributes:
+        kind: `data`, `datagram`, `syn`, `syn-ack`, `ack`, `fin`, `rst` or `unreachable`.
+        source: The sender's port.
+        target: The receiver's port.
+        sequence: The offset of the data in its TCP stream.
+        size: The length of the data, in bytes.
+        data: The first `TRACED_BYTES` of the data.
+        encrypted: Whether the data is TLS.  It differs between identical runs, so `sequence`, `size` and `data` are left empty.
+    """
+
+    kind: str
+    source: int
+    target: int
+    sequence: int = 0
+    size: int = 0
+    data: bytes = b""
+    encrypted: bool = False
 
 
 class TraceEvent(msgspec.Struct, frozen=True):
@@ -43,6 +68,8 @@ class TraceEvent(msgspec.Struct, frozen=True):
     cut heal      `links`: pairs (from, to); cause: the strike
     calm          faults ended; from here on progress is demanded
     ============  ======================================================================================
+
+    For TCP and UDP, the `body` of a send, delivery or drop is a line of text, and `segment` is a `TracedSegment`.
     """
 
     index: int
