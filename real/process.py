@@ -23,6 +23,7 @@ from typing import Any, NoReturn
 import trio
 
 from ..explore.catalog import find_scenario
+from ..sim.threaded.wrappers import advise_async_def
 from .apps.start import AppStarter
 from .blocking_sockets import gate_sockets
 from .bridge import ThreadedHost, TrioBridge, in_trio
@@ -143,10 +144,9 @@ def _call_main(program: Callable[[Any], Any], host: ThreadedHost, loop: str) -> 
     try:
         result = program(host)
     except RuntimeError as error:
-        is_app = host.app_runner is not None and host.app_runner.started
-        if loop != "trio" or is_app or str(error) != "must be called from async context":
-            raise
-        return partial(program, host)  # it calls trio before it returns its coroutine
+        if loop == "trio":
+            advise_async_def(error)
+        raise
 
     async def wait() -> None:
         await result

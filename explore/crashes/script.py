@@ -178,7 +178,7 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
         _scenario_of(host).working = True
         if host.incarnation > 1 and functions[1] in on_trio:
             return trio_host(host)
-        calling_thread().engine.may_be_trio = False  # or a stray call into trio would run the function a second time
+        calling_thread().engine.may_be_trio = False  # so that its locks are those of a threaded host
         try:
             result = call(host)
             if inspect.isawaitable(result):

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-__all__ = ["adapt_numpy"]
+__all__ = ["adapt_numpy", "restore_numpy"]
 
 _MODULES = ("numpy.lib.format", "numpy.lib._format_impl")
 """The modules that define `isfileobj`, in older and in newer versions of NumPy."""
@@ -31,3 +31,12 @@ def adapt_numpy(simulated: type) -> None:
         real = getattr(module, "isfileobj", None)
         if real is not None and not isinstance(real, partial):
             module.isfileobj = partial(_is_real_file, real, simulated)
+
+
+def restore_numpy() -> None:
+    """Undo `adapt_numpy`."""
+    for name in _MODULES:
+        module: Any = sys.modules.get(name)
+        adapted = getattr(module, "isfileobj", None)
+        if isinstance(adapted, partial):
+            module.isfileobj = adapted.args[0]

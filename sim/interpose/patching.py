@@ -21,7 +21,7 @@ import uuid
 from abc import ABCMeta
 from collections.abc import Callable, Iterator
 from functools import wraps
-from types import BuiltinFunctionType, ModuleType
+from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 from ..kernel.socket import SimSocket, refuse_duplicate
@@ -36,6 +36,8 @@ from . import current as running
 from . import dns as names
 from . import file_locks as locks
 from . import unsupported as refusals
+from .imported_names import Replacements, restore_originals, search_modules
+from .numpy_files import adapt_numpy, restore_numpy
 from .signals import Handlers
 
 if TYPE_CHECKING:
@@ -69,6 +71,9 @@ class _SocketClass(type):
 
     def __instancecheck__(cls, instance: object) -> bool:
         return isinstance(instance, (_REAL_SOCKET, SimSocket, PipeEnd))
+
+    def __subclasscheck__(cls, kind: type) -> bool:
+        return kind is cls or issubclass(kind, (_REAL_SOCKET, SimSocket, PipeEnd))
 
     def __getattr__(cls, name: str) -> Any:
         return getattr(_REAL_SOCKET, name)
@@ -160,7 +165,24 @@ _SUPPORTS = {
 }
 """`shutil` and others look functions up in these sets of `os` before they pass an option."""
 
+
+def _list_captured_functions() -> Iterator[tuple[Any, str, Any]]:
+    """Yield replacements for the functions of `os` that classes of the standard library captured at import."""
+    closer = tempfile._TemporaryFileCloser  # type: ignore[attr-defined]
+    for name, method in vars(closer).items():
+        if os.unlink in (getattr(method, "__defaults__", None) or ()):
+            defaults = tuple(_OS["unlink"] if value is os.unlink else value for value in method.__defaults__)
+            yield closer, name, FunctionType(method.__code__, method.__globals__, name, defaults, method.__closure__)
+    for globber in (kind for kind in vars(glob).values() if isinstance(kind, type)):
+        for name in ("scandir", "lstat"):
+            # Python 3.14 has its own methods here, which look up the function of `os` on each call.
+            if getattr(vars(globber).get(name), "__func__", None) is getattr(os, name):
+                yield globber, name, _OS[name]
+
+
 _REPLACED: tuple[tuple[Any, str, Any], ...] = (
+    *_list_captured_functions(),
+    *randomness.REPLACED,
     (socket, "socket", _Socket),
     *((socket, name, _dispatch(getattr(socket, name), getattr(names, name))) for name in names.__all__),
     *((random, name, _dispatch(getattr(random, name), _host_random_function(name))) for name in randomness.FUNCTIONS),
@@ -210,57 +232,28 @@ _OF_MODULES = tuple(_of_modules())
 
 platform.uname()  # `platform` caches this, so fill the cache with real values
 
-
-def _rebind_captured_functions() -> None:
-    """Patch the references to `os` functions that classes of the standard library captured at import."""
-    for method in vars(tempfile._TemporaryFileCloser).values():  # type: ignore[attr-defined]
-        if getattr(method, "__defaults__", None):
-            unlink = _dispatch_with_real(os.unlink, posix.FUNCTIONS["unlink"])
-            method.__defaults__ = tuple(unlink if value is os.unlink else value for value in method.__defaults__)
-    for globber in (kind for kind in vars(glob).values() if isinstance(kind, type)):
-        for name in ("scandir", "lstat"):
-            # Python 3.14 has its own methods here, which look up the function of `os` on each call.
-            if getattr(vars(globber).get(name), "__func__", None) is getattr(os, name):
-                setattr(globber, name, _OS[name])
-
-
-_rebind_captured_functions()
-
 _NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES, c_calls.HOOKS)
 
-
-_BY_IDENTITY = {
-    id(getattr(module, name)): (getattr(module, name), replacement)
-    for module, name, replacement in _REPLACED
-    if not isinstance(module, type) and (module in (io, mmap) or not isinstance(getattr(module, name), type))
-}
-_EARLY = ("tarfile", "bz2", "tokenize")
-"""Modules of the standard library that keep their own reference to `open`."""
+_IMPORTED = Replacements(_REPLACED)
 _seen: set[str] = set()
 
 
 def rebind_imported_names() -> None:
-    """Replace references such as `from os import rename`, which patching `os` does not reach.
-
-    Each module is patched once and permanently.  Callers outside hosts still get the real function.
-    """
+    """Prepare the modules that were imported since the last call: find their references to functions that hosts must not reach."""
+    search_modules()
     if len(sys.modules) == len(_seen):
         return
     dated = False
     for name in [name for name in sys.modules if name not in _seen]:
         _seen.add(name)
         top = name.partition(".")[0]
-        if (top in sys.stdlib_module_names and name not in _EARLY) or top in ("killpoint", "trio"):
+        if top in sys.stdlib_module_names or top in ("killpoint", "trio"):
             continue
         names = getattr(sys.modules[name], "__dict__", None)
         if type(names) is dict:
             dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
             foreign.guard_all(list(names.values()))
             c_calls.guard_cffi(names)
-            for key, value in list(names.items()):
-                found = _BY_IDENTITY.get(id(value))
-                if found is not None and found[0] is value:
-                    names[key] = found[1]
     if dated:
         times.rebind()
 
@@ -292,6 +285,9 @@ class Interposition:
             setattr(kind, name, replacement)
         for native in _NATIVES:
             native.replace()
+        if not running.nested():
+            _IMPORTED.install()
+            adapt_numpy(files.HostFile)
 
     def __exit__(self, *_: object) -> None:
         self._handlers.__exit__()
@@ -299,6 +295,8 @@ class Interposition:
         if not running.nested():
             for native in _NATIVES:
                 native.restore()
+            restore_originals()
+            restore_numpy()
         for (present, replaced), before in zip(_OF_MODULES, self._of_modules, strict=True):
             present.update(zip(replaced, before, strict=True))
         for (kind, name, _), value in zip(_OF_CLASSES, self._of_classes, strict=True):

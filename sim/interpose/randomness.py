@@ -19,7 +19,7 @@ from .native import Native
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["FUNCTIONS", "NATIVES", "getnode", "uuid1"]
+__all__ = ["FUNCTIONS", "NATIVES", "REPLACED", "getnode", "uuid1"]
 
 Real: TypeAlias = Callable[..., Any]
 
@@ -81,7 +81,7 @@ def _seeded_by_host(real: Callable[..., None]) -> Callable[..., None]:
     return seed
 
 
-random.Random.seed = _seeded_by_host(random.Random.seed)  # type: ignore[method-assign]  # permanent; it checks its caller
+REPLACED = ((random.Random, "seed", _seeded_by_host(random.Random.seed)),)
 
 
 def getnode(machine: Machine) -> int:

@@ -20,6 +20,7 @@ from ..runtime.trio_driver import LivelockError, close_coroutine
 from .carriers import GreenletCarrier, choose_carrier
 from .preemption import Preemptor
 from .thread import SimThread
+from .wrappers import advise_async_def
 
 if TYPE_CHECKING:
     from ..apps.process import Process
@@ -125,10 +126,9 @@ class ThreadEngine:
         try:
             result = program()
         except RuntimeError as error:
-            if not self.may_be_trio or str(error) != "must be called from async context":
-                raise
-            self.trio_main = program  # a wrapper that calls trio before it returns its coroutine
-            return
+            if self.may_be_trio:
+                advise_async_def(error)
+            raise
         if not inspect.isawaitable(result):
             return
         if loop == "asyncio":

@@ -20,6 +20,7 @@ from typing import Any
 
 import trio
 
+from ..interpose.imported_names import Replacements
 from ..interpose.uvloop_guard import UvloopGuard
 from ..kernel.socket import SimSocket
 from . import asyncio_api, deadlocks, locks, loggers, pipes, real_pollers, threading_api
@@ -75,6 +76,12 @@ def _replacements() -> tuple[tuple[Any, str, object], ...]:
     return tuple(_list_replacements())
 
 
+@cache
+def _imported() -> Replacements:
+    """Return the replacements for names that modules have imported.  They stay in place until the ordinary patches are removed."""
+    return Replacements(_replacements())
+
+
 _C_METHODS = locks.C_METHODS | real_pollers.C_METHODS
 _TYPE_DICTS = {kind: next(each for each in gc.get_referents(vars(kind)) if isinstance(each, dict)) for kind in _C_METHODS}
 """The writable namespaces of the C types."""
@@ -93,6 +100,7 @@ class ThreadPatches:
     """The installed patches.  Creating this object installs them, and `restore` removes them."""
 
     def __init__(self) -> None:
+        _imported().install()
         self._before = [(owner, name, vars(owner).get(name, _ABSENT)) for owner, name, _ in _replacements()]
         for owner, name, replacement in _replacements():
             setattr(owner, name, replacement)

@@ -1,0 +1,139 @@
+"""Replace references such as `from os import rename`, which patching `os` does not reach.
+
+Each module is searched once for globals and class attributes that hold a replaced function or class.  These references get the replacement
+while a world is driven, and the original afterwards.  A module that is first imported during a run starts with the replacements, and gets
+the originals too.
+
+Cost: about 0.3 microseconds per reference each time that driving starts and stops.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import selectors
+import sys
+from collections.abc import Iterable, Mapping
+from types import ModuleType
+from typing import Any
+
+__all__ = ["Replacements", "restore_originals", "search_modules"]
+
+_EARLY = ("tarfile", "bz2", "tokenize")
+"""Modules of the standard library that keep their own reference to `open`."""
+
+_KEPT = (asyncio.Task, selectors.DefaultSelector)
+"""Classes that work in a host as they are, and whose replacements would fail `isinstance`."""
+
+_originals: dict[int, Any] = {}
+"""The original of each replacement, by the replacement's address.  Both live as long as the process."""
+_wanted: set[int] = set()
+"""The addresses of all originals and replacements."""
+_references: dict[tuple[int, str], tuple[Any, Mapping[str, Any], str]] = {}
+"""Each reference, as (module or class, its namespace, name)."""
+_patched: set[tuple[int, str]] = set()
+"""The attributes that are patched directly, and are therefore not references."""
+_searched: dict[str, object] = {}
+_last_state: list[object] = []
+
+
+class Replacements:
+    """A set of replacements, given as (owner, name, replacement).  Create it before the owners are patched with them.
+
+    A replaced object may itself be a replacement from an earlier set.
+    """
+
+    def __init__(self, entries: Iterable[tuple[Any, str, Any]]) -> None:
+        self._pairs: list[tuple[Any, Any]] = []  # keeps the addresses valid
+        for owner, name, replacement in entries:
+            if isinstance(owner, ModuleType):
+                _patched.add((id(vars(owner)), name))
+                self._pairs.append((getattr(owner, name), replacement))
+        self._by_original: dict[int, Any] = {}
+        for replaced, replacement in self._pairs:
+            original = _originals.get(id(replaced), replaced)
+            _originals[id(replacement)] = original
+            _wanted.add(id(replacement))
+            if original not in _KEPT:
+                self._by_original[id(original)] = replacement
+                _wanted.add(id(original))
+        # The new originals can be in modules that were searched already.
+        for name in [name for name, module in _searched.items() if not _is_standard(name, _namespace(module))]:
+            del _searched[name]
+        _last_state.clear()
+
+    def install(self) -> None:
+        """Give every reference to one of the originals its replacement."""
+        search_modules()
+        for owner, namespace, name in _references.values():
+            value = namespace.get(name)
+            replacement = self._by_original.get(id(_originals.get(id(value), value)))
+            if replacement is not None:
+                _assign(owner, name, replacement)
+
+
+def restore_originals() -> None:
+    """Give every reference its original, unless the program has assigned something else to it."""
+    search_modules()
+    for owner, namespace, name in _references.values():
+        original = _originals.get(id(namespace.get(name)))
+        if original is not None:
+            _assign(owner, name, original)
+
+
+def _assign(owner: Any, name: str, value: object) -> None:
+    if type(owner) is dict:
+        owner[name] = value
+    else:
+        type.__setattr__(owner, name, value)
+
+
+def search_modules() -> None:
+    """Find the references in the modules that were imported since the last call."""
+    modules = sys.modules
+    main = _namespace(modules.get("__main__"))
+    state = [len(modules), next(reversed(modules.values())), len(main)]
+    if state == _last_state:
+        return
+    _last_state[:] = state
+    _searched.pop("__main__", None)  # a script or a notebook can import more names between two runs
+    for name, module in list(modules.items()):
+        if _searched.get(name) is not module:
+            _searched[name] = module
+            _search_module(name, _namespace(module))
+
+
+def _namespace(module: object) -> dict[str, Any]:
+    """Return the globals of a module without triggering a lazy one."""
+    return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
+
+
+def _packages(name: str, namespace: dict[str, Any]) -> set[str]:
+    """Return the top-level package of a module by both its names.  Packages such as `six` enter other modules under new names."""
+    return {name.partition(".")[0], str(namespace.get("__name__")).partition(".")[0]}
+
+
+def _is_standard(name: str, namespace: dict[str, Any]) -> bool:
+    """Return True for a module that uses the originals on purpose, or is patched directly."""
+    packages = _packages(name, namespace)
+    return "trio" in packages or (name not in _EARLY and not packages.isdisjoint(sys.stdlib_module_names))
+
+
+def _search_module(name: str, namespace: dict[str, Any]) -> None:
+    if "killpoint" in _packages(name, namespace):
+        return
+    # The standard library has a replacement only if it was imported during a run.
+    wanted = _originals.keys() if _is_standard(name, namespace) else _wanted
+    _search(namespace, namespace, wanted)
+    for value in list(namespace.values()):
+        if issubclass(type(value), type):
+            attributes = type.__getattribute__(value, "__dict__")
+            if attributes.get("__module__") == name:
+                _search(value, attributes, wanted)
+
+
+def _search(owner: Any, namespace: Mapping[str, Any], wanted: Any) -> None:
+    if wanted.isdisjoint(map(id, namespace.values())):
+        return
+    for name, value in list(namespace.items()):
+        if id(value) in wanted and (id(owner), name) not in _patched:
+            _references[id(owner), name] = owner, namespace, name
