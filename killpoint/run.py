@@ -22,6 +22,7 @@ from .moment import FileState, HostState, Moment, UnknownHostError, capture
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
+from .properties.graph_events import merge_events
 from .properties.history import History
 from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
@@ -293,7 +294,7 @@ class Run:
     @property
     def graph(self) -> HistoryGraph:
         """The networkx graph of operations and events.  It is rebuilt on each access, and the first takes about half a second."""
-        return history_graph(self.history.operations, self.trace)
+        return history_graph(self.history.operations, merge_events(self.history, self.trace))
 
     @property
     def graph_check(self) -> GraphCheck | None:

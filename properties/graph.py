@@ -23,14 +23,13 @@ Checkers of long histories use arrays instead.  networkx is imported when the fi
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from pathlib import Path
-from typing import TYPE_CHECKING, Literal, NamedTuple, Protocol, TypeAlias
-
-import msgspec
+from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from ._support.atomic_write import write_atomically
-from .history import History, Incident, Invoke, Observe, Operation, Value, clients_of, render
+from .graph_events import TraceEventLike, history_events
+from .history import History, Operation, Value, render
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -62,40 +61,6 @@ HistoryGraph: TypeAlias = "nx.MultiDiGraph[Node]"
 """The type of graph that `history_graph` returns."""
 
 HAPPENED_BEFORE = frozenset({"process", "program", "cause", "invoke", "complete"})
-
-
-class TraceEventLike(Protocol):
-    """The interface of an event in a full trace, such as `sim.trace.TraceEvent`."""
-
-    @property
-    def index(self) -> int:
-        """The global event index."""
-        ...
-
-    @property
-    def time(self) -> float:
-        """The time of the event, in virtual seconds."""
-        ...
-
-    @property
-    def kind(self) -> str:
-        """The event type, such as `send`, `deliver`, `disk`, `invoke`, `complete` or `kill`."""
-        ...
-
-    @property
-    def host(self) -> str | None:
-        """The host on which the event happened, if any."""
-        ...
-
-    @property
-    def cause(self) -> int | None:
-        """The index of the event that caused this one, if any."""
-        ...
-
-    @property
-    def detail(self) -> Mapping[str, Value]:
-        """Further fields, which depend on `kind`."""
-        ...
 
 
 class Cycle(NamedTuple):
@@ -154,31 +119,7 @@ def graph_of(history: History, *, events: bool = False) -> HistoryGraph:
         events: Also add a node for each invocation, completion, observation and incident.  A history has no messages and no disk
             operations.  Those are in `Run.graph` only.
     """
-    return history_graph(history.operations, _as_trace(history) if events else ())
-
-
-class _HistoryEvent(msgspec.Struct, frozen=True):
-    """An event of a history in the form of a trace event."""
-
-    index: int
-    time: float
-    kind: str
-    host: str | None
-    cause: int | None
-    detail: Mapping[str, Value]
-
-
-def _as_trace(history: History) -> Iterator[_HistoryEvent]:
-    clients = clients_of(history.operations)
-    for event in history:
-        if isinstance(event, Observe):
-            yield _HistoryEvent(event.index, event.time, "observe", event.host, None, event.values)
-        elif isinstance(event, Incident):
-            yield _HistoryEvent(event.index, event.time, event.kind, event.host, None, event.detail)
-        else:
-            detail = {name: value for name, value in msgspec.structs.asdict(event).items() if name not in ("index", "time")}
-            kind, cause = ("invoke", None) if isinstance(event, Invoke) else ("complete", history.operation(event.operation).invoked)
-            yield _HistoryEvent(event.index, event.time, kind, clients.get(event.process, event.process), cause, detail)
+    return history_graph(history.operations, history_events(history) if events else ())
 
 
 def subgraph_of(graph: HistoryGraph, nodes: Iterable[Node]) -> HistoryGraph:
@@ -256,7 +197,11 @@ def operations_of(graph: HistoryGraph) -> list[Operation]:
 
 
 def events_of(graph: HistoryGraph) -> list[TraceEventLike]:
-    """Return the events of a graph in the order in which they happened."""
+    """Return the events of a graph in the order in which they happened.
+
+    The events of the history are instances of `Invoke`, `Complete`, `Observe` and `Incident`, as a monitor gets them.  The other events of
+    `Run.graph`, such as messages, are `TraceEvent`s.  All have the attributes of `TraceEventLike`.
+    """
     return sorted((data["event"] for _node, data in graph.nodes(data=True) if "event" in data), key=lambda event: event.index)
 
 

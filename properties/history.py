@@ -118,6 +118,21 @@ class Observe(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="obse
     incarnation: int
     values: Mapping[str, Value]
 
+    @property
+    def kind(self) -> str:
+        """Always `observe`, as in a trace."""
+        return "observe"
+
+    @property
+    def cause(self) -> int | None:
+        """Always None, as in a trace."""
+        return None
+
+    @property
+    def detail(self) -> Mapping[str, Value]:
+        """`values`, under the name that a trace uses."""
+        return self.values
+
 
 class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="incident"):
     """A fault or lifecycle event of a run.
@@ -133,6 +148,11 @@ class Incident(msgspec.Struct, frozen=True, forbid_unknown_fields=True, tag="inc
     kind: str
     host: str | None = None
     detail: Mapping[str, Value] = {}
+
+    @property
+    def cause(self) -> int | None:
+        """Always None, because only a trace records causes.  An incident in `Run.graph` has the cause from the trace."""
+        return None
 
 
 Event: TypeAlias = Invoke | Complete | Observe | Incident
