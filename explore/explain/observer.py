@@ -158,7 +158,7 @@ class CrashObserver(Observer):
 
     def _current_operation(self, machine: Machine, index: int) -> ObservedDiskOperation | None:
         """Return the disk operation that the host is in.  Its arguments are read from the stack, so that ordinary runs record nothing."""
-        frames = list(calling_frames())
+        frames = calling_frames()
         frame = next((frame for frame in frames if frame.f_code in _ENTRANCES), None)
         if frame is None or machine.world.running is not machine:
             return None

@@ -6,7 +6,6 @@ import inspect
 import re
 import sys
 import traceback
-from collections.abc import Iterator
 from itertools import takewhile
 from pathlib import Path
 from types import FrameType
@@ -32,12 +31,18 @@ _OURS = tuple(f"{root.as_posix()}/{name}/" for root in _ROOTS for name in ("expl
 """Killpoint's folders that `is_program` accepts.  The bundled systems are not among them, because they are programs under test."""
 
 
-def calling_frames() -> Iterator[FrameType]:
-    """Yield the frames of this thread, the innermost first."""
-    frame = sys._getframe().f_back
+def calling_frames() -> list[FrameType]:
+    """Return the frames of this thread above the caller's, the innermost first.
+
+    The caller's own frame is left out.  Stored in one of its variables, it would form a reference cycle that outlives the call.  The cycle
+    would keep the program's frames and their objects alive until the end of the run, and so change the run.
+    """
+    frames = []
+    frame = sys._getframe(1).f_back
     while frame is not None:
-        yield frame
+        frames.append(frame)
         frame = frame.f_back
+    return frames
 
 
 def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | None:
