@@ -22,9 +22,12 @@ __all__ = ["Confirmation", "confirm", "foreign_environment", "fresh_environment"
 PATIENCE = 300.0
 """The timeout of the fresh process, in seconds of real time."""
 
+_SPIN = "crash:NeverYields"
+"""The failure of a host that the watchdog interrupted.  How far its loop got depends on real time, so the digests may differ."""
+
 
 class Confirmation(msgspec.Struct, frozen=True):
-    """The result of a replay in a fresh process.  `same` is True if the run was identical, and `words` describes the result."""
+    """The result of a replay in a fresh process.  `same` is True if the failure was repeated, and `words` describes the result."""
 
     same: bool
     words: str
@@ -63,9 +66,13 @@ def confirm(path: Path, record: Record) -> Confirmation:
     failure = seen["failure"]
     if failure is None:
         return Confirmation(False, "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)")
-    if (failure["property"], failure["kind"]) != record.failure.signature:
+    name, kind = record.failure.signature
+    if failure["property"] != name:
         other = failure["property"]
         return Confirmation(False, f"NOT confirmed: in a fresh process {other} fails instead (see `killpoint determinism`)")
-    if seen["digest"] != record.digest:
+    if failure["kind"] != kind:
+        how = f"{name} fails with {failure['kind']} instead of {kind}"
+        return Confirmation(False, f"NOT confirmed: in a fresh process {how} (see `killpoint determinism`)")
+    if seen["digest"] != record.digest and kind != _SPIN:
         return Confirmation(False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)")
     return Confirmation(True, "confirmed in a fresh process")

@@ -141,6 +141,11 @@ class Watchdog:
         """True while this world is being watched."""
         return world in self._watches
 
+    def has_interrupted(self, world: World) -> bool:
+        """Return True if the world's current slice was interrupted.  Errors in the rest of that slice may be effects of the interrupt."""
+        watch = self._watches.get(world)
+        return watch is not None and watch.alarm is not None
+
     @contextlib.contextmanager
     def following(self, thread: int) -> Iterator[None]:
         """Direct the current thread's interrupts to `thread` inside the block."""
@@ -182,7 +187,8 @@ class Watchdog:
     def complaint(self) -> str:
         """Return the error message for an interrupted host."""
         how = "the environment variable KILLPOINT_WATCHDOG sets another limit in seconds, 0 none"
-        return f"the host computed for {self.limit:g} s of real time without awaiting anything; {how}"
+        why = "it spins in a loop that never waits, or that awaits only things that are ready"
+        return f"the host computed for {self.limit:g} s of real time without yielding: {why}; {how}"
 
     def _patrol(self) -> None:
         while True:

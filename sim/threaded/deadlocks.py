@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..frames import await_chain
 from ..runtime.wait_cycles import Wait, calls_release, find_cycle, is_plain_lock, report_cycle
+from ..runtime.watchdog import watchdog
 from .context import here
 
 if TYPE_CHECKING:
@@ -40,7 +41,7 @@ def check_new_wait(thread: SimThread) -> None:
         cycle.append(blocker)
         blocker = _certain_blocker(blocker)
     if blocker is thread and not thread.engine.poisoned:
-        own: list[FrameType] = [sys._getframe()]
+        own: list[FrameType] = [sys._getframe(1)]  # not this frame, which would then refer to itself
         while own[-1].f_back is not None:
             own.append(own[-1].f_back)
         waits = [_thread_wait(each, own[::-1] if each is thread else each.frames()) for each in cycle]
@@ -168,6 +169,7 @@ def _tasks_with_timeouts(tasks: Sequence[Any]) -> list[Any]:
 
 
 def _report(engine: ThreadEngine, cycle: Sequence[Wait]) -> None:
-    if not engine.deadlocked:
+    # The watchdog's exception can arrive between taking a lock and entering its `with` block.  That lock is never released.
+    if not engine.deadlocked and not watchdog.has_interrupted(engine.world):
         engine.deadlocked = True
         report_cycle(engine.machine, cycle)

@@ -102,7 +102,8 @@ def test_the_watchdog_message_names_the_limit_and_its_variable(impatient):
         world.advance(1)
         (crash,) = [event for event in world.history if isinstance(event, Incident) and event.kind == "crash"]
     assert crash.detail["message"] == (
-        "the host computed for 0.1 s of real time without awaiting anything; "
+        "the host computed for 0.1 s of real time without yielding: "
+        "it spins in a loop that never waits, or that awaits only things that are ready; "
         "the environment variable KILLPOINT_WATCHDOG sets another limit in seconds, 0 none"
     )
 
