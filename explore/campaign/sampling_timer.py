@@ -9,7 +9,7 @@ from __future__ import annotations
 import signal
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from types import FrameType
 
 __all__ = ["TICK", "sample_main_thread"]
@@ -35,10 +35,12 @@ def sample_main_thread(*looks: Callable[[FrameType | None], None]) -> Iterator[N
     depth = callback_depth()
 
     def look(_number: int, frame: FrameType | None) -> None:
-        if callback_depth() > depth or running.stopped_by_debugger():
-            return  # a debugger is at its prompt, where progress lines and time limits would disturb
-        for one in looks:
-            one(frame)
+        # The interrupted code may have used up the stack, and a closed terminal takes no progress lines.  Neither may end a run.
+        with suppress(RecursionError, OSError):
+            if callback_depth() > depth or running.stopped_by_debugger():
+                return  # a debugger is at its prompt, where progress lines and time limits would disturb
+            for one in looks:
+                one(frame)
 
     signal.signal(signal.SIGALRM, look)
     signal.setitimer(signal.ITIMER_REAL, TICK, TICK)

@@ -22,6 +22,7 @@ __all__ = ["begin", "current", "driven", "end", "in_debugger", "in_main_thread",
 __all__ += ["stopped_by_debugger"]
 
 _driven: list[tuple[World | None, int, Probe]] = []
+"""The open blocks of all threads.  A signal handler in the main thread can open one while a host's real thread runs."""
 
 
 def begin(world: World) -> None:
@@ -56,7 +57,10 @@ def machine(own_callbacks: int = 0) -> Machine | None:
     """
     if not _driven:
         return None
-    world, thread, probe = _driven[-1]
+    try:
+        world, thread, probe = _driven[-1]
+    except IndexError:  # another thread has just stopped driving
+        return None
     if thread != get_ident():
         found = current()
         if found is None:
@@ -74,7 +78,7 @@ def machine(own_callbacks: int = 0) -> Machine | None:
 def current() -> tuple[World, Probe] | None:
     """Return the world that this thread works for, and the thread's probe.  Return None if there is no such world."""
     here = get_ident()
-    for world, thread, probe in reversed(_driven):
+    for world, thread, probe in _driven[::-1]:
         if thread == here:
             return None if world is None else (world, probe)
     return None
@@ -82,10 +86,12 @@ def current() -> tuple[World, Probe] | None:
 
 def in_debugger() -> bool:
     """Return True if the caller is a debugger that has stopped a world in this thread."""
-    if _driven:
+    try:
         _, thread, probe = _driven[-1]
-        if probe.depth.value == probe.idle and thread == get_ident():
-            return False
+    except IndexError:
+        return False
+    if probe.depth.value == probe.idle and thread == get_ident():
+        return False
     found = current()
     return found is not None and found[1].is_active(sys._getframe())
 
@@ -105,18 +111,21 @@ def _is_preempting(top: FrameType | None) -> bool:
 @contextmanager
 def in_thread(thread: int, probe: Probe) -> Iterator[None]:
     """Attribute `thread` to the current world inside the block, while the caller waits for it.  `probe` must belong to that thread."""
-    _driven.append((_driven[-1][0], thread, probe))
+    found = current()
+    entry = None if found is None else found[0], thread, probe
+    _driven.append(entry)
     try:
         yield
     finally:
-        _driven.pop()
+        _driven.remove(entry)
 
 
 @contextmanager
 def outside() -> Iterator[None]:
     """Treat the code inside the block as outside every host, so that it gets the real standard library."""
-    _driven.append((None, get_ident(), Probe()))
+    entry = None, get_ident(), Probe()
+    _driven.append(entry)
     try:
         yield
     finally:
-        _driven.pop()
+        _driven.remove(entry)

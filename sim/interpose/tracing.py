@@ -45,16 +45,24 @@ _OFFSET = _find_counter()
 
 
 class _Counters(threading.local):
-    def __init__(self) -> None:
-        self.depth = ctypes.c_int.from_address(_thread_state() + _OFFSET)
+    # There is no `__init__`, because a signal handler could interrupt it and then find the attribute missing.
+    depth: ctypes.c_int | None = None
 
 
 _counters = _Counters()
 
 
+def _get_counter() -> ctypes.c_int:
+    """Return a live view of the current thread's counter."""
+    depth = _counters.depth
+    if depth is None:
+        depth = _counters.depth = ctypes.c_int.from_address(_thread_state() + _OFFSET)
+    return depth
+
+
 def callback_depth() -> int:
     """Return the number of trace, profile, monitoring and audit callbacks that the current thread is inside."""
-    return _counters.depth.value
+    return _get_counter().value
 
 
 class Probe:
@@ -67,7 +75,7 @@ class Probe:
     __slots__ = ("_base", "_call", "depth", "idle")
 
     def __init__(self) -> None:
-        self.depth = _counters.depth
+        self.depth = _get_counter()
         self.idle = self._base = self.depth.value
         # The frame is known by its address: a reference would keep the program's objects alive and delay their finalizers.
         self._call: tuple[int, CodeType, int | None] | None = None
