@@ -19,6 +19,7 @@ from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, UnknownHost
 from ..noise import keyed_integer
 from ..payload import SEGMENT, encode
+from ..trace import TRACED_BYTES, TracedSegment
 from . import broadcasts
 from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
@@ -151,7 +152,7 @@ class Network:
         world.note((1, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
         message = Delivery(machine.name, target.name, segment, SEGMENT, 0, index, world.now)
         if log.trace is not None:
-            log.traced(index, "send", machine.name, None, {"to": target.name, "body": repr(segment), "boundary": machine.sends})
+            log.traced(index, "send", machine.name, None, {"to": target.name, **_segment_detail(segment), "boundary": machine.sends})
         if machine is target:
             machine.kernel().looped.append(message)
             world.schedule_delivery(world.now + LOOPBACK, machine.index, machine.sends, message, target)
@@ -294,7 +295,7 @@ class Network:
         log.index = index = log.index + 1
         world.note((2, world.now, message.index, target.index))
         if log.trace is not None:
-            detail = {"sender": message.sender, "body": repr(segment), "sent": message.sent, "boundary": target.deliveries}
+            detail = {"sender": message.sender, **_segment_detail(segment), "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.index, detail)
         target.kernel().arrive(segment)
 
@@ -305,7 +306,17 @@ class Network:
         log.index = index = log.index + 1
         world.note((3, world.now, message.index, why))
         if log.trace is not None:
-            body = repr(message.body) if message.form == SEGMENT else message.body
-            log.traced(index, "drop", message.to, message.index, {"sender": message.sender, "body": body, "why": why})
+            content = _segment_detail(message.body) if message.form == SEGMENT else {"body": message.body}
+            log.traced(index, "drop", message.to, message.index, {"sender": message.sender, **content, "why": why})
         if message.form == SEGMENT:
             message.body.stack.lost(message.body)
+
+
+def _segment_detail(segment: Segment) -> dict[str, Value]:
+    """Return the details of a trace event that describe a segment."""
+    source, target = segment.source[1], segment.target[1]
+    if segment.secret:
+        traced = TracedSegment(segment.kind, source, target, encrypted=True)
+    else:
+        traced = TracedSegment(segment.kind, source, target, segment.sequence, len(segment.data), bytes(segment.data[:TRACED_BYTES]))
+    return {"body": repr(segment), "segment": traced}
