@@ -52,6 +52,7 @@ class RealMachine:
         self.role = role
         self.folder = folder
         self.spoiled = False
+        self.external_cuts = 0
         self.paused = False
         self.incarnation = 0
         self.version = ""

@@ -16,6 +16,7 @@ import trio
 from ..properties.history import Value
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.fault_ends import FaultEnds
+from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.injection import bind_end, inject_fault, outcome_detail
 from ..sim.membership import REMOVED, SPARE, Membership
 from .control_channel import BoundaryHit, HostEvent
@@ -36,6 +37,7 @@ FLUSH_INTERVAL = 0.01
 """The seconds between attempts to flush queued messages to the processes."""
 
 _NOT_FOR_REAL = FaultOutcome("nothing", detail="cannot be done to real processes")
+_CLIENT_SOCKETS = "cuts the messages of clients, but not sockets that they open themselves"
 
 
 class RealWorld(Membership[RealMachine]):
@@ -47,6 +49,7 @@ class RealWorld(Membership[RealMachine]):
         super().__init__()
         self.machines = dict(machines)
         self.system = tuple(name for name, machine in machines.items() if machine.role == "system")
+        self.clients = scenario.client_names()
         self.seed = seed
         self.tolerates = tolerates
         self.scenario: Scenario | None = scenario
@@ -178,6 +181,8 @@ class RealWorld(Membership[RealMachine]):
         index = self.strike_index = self.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
         self.strike_action, self.striking = number, fault
         result = inject_fault(fault, number, self.as_world()) if fault.for_real else _NOT_FOR_REAL
+        if result.effect == "struck" and isinstance(fault, Partition | Flap | Swizzle) and fault.clients:
+            result = FaultOutcome(result.effect, result.hosts, _CLIENT_SOCKETS)
         self.diary.amend(index, outcome_detail(result))
         self.strike_index, self.strike_action, self.striking = outer
         return index, result
@@ -200,6 +205,10 @@ class RealWorld(Membership[RealMachine]):
         else:
             self._ends += 1
             self._pending[self._ends] = self.fault_ends.track(self, guarded)
+
+    def watch_effect(self, _action: int, _count: Callable[[], int]) -> Callable[[], None]:
+        """Watch nothing.  The supervisor cannot see what a fault changes inside a process, so every injected fault counts as effective."""
+        return lambda: None
 
     @property
     def troubled(self) -> bool:

@@ -57,6 +57,13 @@ _SHAPES = {
     "bridge": "partition the system in two, {} still reaches both sides",
     "majorities-ring": "partition the system, every host still reaches a majority",
 }
+_SHAPES_WITH_GROUPS = {
+    "isolate": "partition {} from {}",
+    "inbound": "partition {}, dropping messages to it from {}",
+    "outbound": "partition {}, dropping messages from it to {}",
+    "halves": "partition a minority with {} from {}",
+}
+_GROUPS = {"system": "the other hosts", "outsiders": "the outsiders", "clients": "the clients"}
 _KEPT = {
     "none": "loses all unsynced changes",
     "all": "keeps all unsynced changes",
@@ -165,8 +172,15 @@ def _describe_fault(fault: Fault) -> str:
         target = "on any host" if fault.target == "any" else fault.target
         return f"power-loss {target}, {_KEPT.get(fault.keep) or _KEPT[form + colon].format(which)}"
     if isinstance(fault, Partition):
-        return _SHAPES[fault.shape].format(fault.target)
+        return _describe_partition(fault)
     return fault.describe()
+
+
+def _describe_partition(fault: Partition) -> str:
+    if fault.groups() == ("system",):
+        return _SHAPES[fault.shape].format(fault.target)
+    rest = " and ".join(_GROUPS[group] for group in fault.groups())
+    return _SHAPES_WITH_GROUPS[fault.shape].format(fault.target, rest)
 
 
 def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) -> str:

@@ -49,7 +49,7 @@ class MachineClock:
 
     __slots__ = (
         *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
-        *("ahead", "blocked", "drifts", "offset", "rate", "true"),
+        *("ahead", "blocked", "drifts", "offset", "rate", "true", "wall_readings"),
     )
 
     def __init__(self, machine: Machine) -> None:
@@ -69,6 +69,7 @@ class MachineClock:
         self.drifts = False
         self.offset = 0.0
         self.rate = 1.0
+        self.wall_readings = 0
         self.true = True
         """True while trio's clock equals the world's time."""
 
@@ -104,7 +105,12 @@ class MachineClock:
         return self._machine.world.now + self.ahead + (self._monotonic - self._start)
 
     def wall(self) -> float:
-        """Return this machine's Unix time in seconds."""
+        """Return this machine's Unix time in seconds, and count the reading as the program's."""
+        self.wall_readings += 1
+        return self.timestamp()
+
+    def timestamp(self) -> float:
+        """Return this machine's Unix time in seconds, for the simulator's own use."""
         return EPOCH + (self._elapsed() if self._frozen is None else self._frozen) + self.offset
 
     def processor(self) -> float:

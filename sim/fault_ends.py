@@ -1,7 +1,12 @@
-"""Record when each injected fault ends.
+"""Record when each injected fault ends, and whether it changed anything.
 
 A fault ends through callbacks that it registers with the world, and one callback may register more (a rolling restart does).  The fault is
-over when the last of them has run.  This is bookkeeping only: it adds no event and nothing to the digest.
+over when the last of them has run.
+
+A fault that may change nothing watches a counter, such as the number of messages that its links have dropped.  It is effective if the
+counter grows while it is active.  A fault that watches nothing is effective whenever it is injected.
+
+This is bookkeeping only: it adds no event and nothing to the digest.
 """
 
 from __future__ import annotations
@@ -26,12 +31,33 @@ class _World(Protocol):
     def now(self) -> float: ...
 
 
+class _Watch:
+    """A counter that is watched from now until `stop` is called."""
+
+    def __init__(self, count: Callable[[], int]) -> None:
+        self._count: Callable[[], int] | None = count
+        self._before = count()
+        self._grew = False
+
+    def stop(self) -> None:
+        """Ignore later changes of the counter."""
+        self._grew = self.has_grown()
+        self._count = None
+
+    def has_grown(self) -> bool:
+        """Return True if the counter grew while it was watched."""
+        if self._count is None:
+            return self._grew
+        return self._count() > self._before
+
+
 class FaultEnds:
-    """The end times of one run's faults, by the position of their action in the schedule."""
+    """The end times and effects of one run's faults, by the position of their action in the schedule."""
 
     def __init__(self) -> None:
         self._pending: dict[int, int] = {}
         self._times: dict[int, float] = {}
+        self._watches: dict[int, list[_Watch]] = {}
         self._ending: tuple[int | None, Fault | None] = None, None
         """The action whose callback is running, and the fault that was being injected when the callback began."""
 
@@ -54,11 +80,22 @@ class FaultEnds:
         finally:
             self._ending = outer
 
+    def watch(self, action: int, count: Callable[[], int]) -> Callable[[], None]:
+        """Watch a counter for the fault of action number `action`.  Return a function that stops watching."""
+        watch = _Watch(count)
+        self._watches.setdefault(action, []).append(watch)
+        return watch.stop
+
     def annotate(self, strikes: Iterable[Strike]) -> tuple[Strike, ...]:
-        """Return the strikes with `ended` set for each fault that took effect and is over."""
-        return tuple(
-            msgspec.structs.replace(strike, ended=self._times.get(strike.action, strike.time))
-            if strike.struck and not self._pending.get(strike.action)
-            else strike
-            for strike in strikes
-        )
+        """Return the strikes with `effective` set for each injected fault, and `ended` for each that is over."""
+        return tuple(map(self._annotate, strikes))
+
+    def _annotate(self, strike: Strike) -> Strike:
+        if not strike.struck:
+            return strike
+        watches = self._watches.get(strike.action)
+        if watches and not any(watch.has_grown() for watch in watches):
+            strike = msgspec.structs.replace(strike, effective=False)
+        if self._pending.get(strike.action):
+            return strike
+        return msgspec.structs.replace(strike, ended=self._times.get(strike.action, strike.time))

@@ -13,8 +13,8 @@ from __future__ import annotations
 import inspect
 import os
 from binascii import crc32
-from collections import deque
-from collections.abc import Callable, Sequence
+from collections import Counter, deque
+from collections.abc import Callable, Collection, Sequence
 from errno import EIO, ENOSPC, errorcode
 from functools import cached_property, partial
 from math import inf
@@ -79,6 +79,7 @@ class Machine:
         self.disk: DiskImage = DiskImage(world.persistence)
         self.disk_troubles = ActiveDiskEffects()
         self.spoiled = False  # whether a fault has destroyed data that was, or seemed, durable
+        self.external_cuts = 0  # how many active partitions cut it off from outsiders or clients
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
         self.clock = MachineClock(self)
@@ -97,6 +98,8 @@ class Machine:
         self.observed: dict[str, Value] = {}
         self.held: deque[Delivery] = deque()
         self.crossings: dict[str, int] = {}
+        self.affected: Counter[str] = Counter()
+        """How often something met a fault, by name: `delayed`, `memory-limit`, `slow-disk`, `disk-full`, or a disk operation."""
         self.armed: dict[str, list[ArmedFault]] = {}
         self.wake_at = inf
         self.bound = -inf  # a lower bound on its next deadline, by its own clock
@@ -128,7 +131,7 @@ class Machine:
         self._trio_caller = None
         self.batches = 0
         self.bound = -inf
-        self.began = self.clock.wall()
+        self.began = self.clock.timestamp()
         self.observed = {}
         handle = self.handle = self.handle_type(self)
         self.clock.begin(switched_on=not self.powered)
@@ -213,6 +216,10 @@ class Machine:
         """Count a crossing of a named boundary (kill points and disk operations by name)."""
         self.crossings[event] = self.crossings.get(event, 0) + 1
 
+    def count_affected(self, names: Collection[str]) -> int:
+        """Return the sum of the named counters in `affected`."""
+        return sum(self.affected[name] for name in names)
+
 
 class Delivery(msgspec.Struct):
     """A message in flight.  `receive` returns the same object after delivery."""
@@ -280,7 +287,10 @@ class SimHost:
     @property
     def memory_limit(self) -> int | None:
         """Bytes that programs may use here now; see the Host protocol."""
-        return self._machine.memory_limits.smallest
+        limit = self._machine.memory_limits.smallest
+        if limit is not None:
+            self._machine.affected["memory-limit"] += 1
+        return limit
 
     @property
     def fenced(self) -> bool:
@@ -431,6 +441,8 @@ class SimDisk:
         """Draw the latency of the next operation, in seconds."""
         machine = self._machine
         machine.disk_begun += 1
+        if machine.disk_troubles.slow:
+            machine.affected["slow-disk"] += 1
         return machine.world.noise.disk(machine.name, machine.disk_begun) + machine.disk_troubles.slow
 
     async def _sleep(self, seconds: float) -> None:
@@ -460,7 +472,7 @@ class SimDisk:
     def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None, reports: int | None = None) -> int:
         """Note that the operation takes effect now, or raise the disk's error.  Return how many bytes of `data` have room."""
         machine, image, troubles = self._machine, self._image, self._machine.disk_troubles
-        image.now, image.boundary = machine.clock.wall(), machine.disk_operations
+        image.now, image.boundary = machine.clock.timestamp(), machine.disk_operations
         wanted = fits = len(data)
         failed, name = troubles.error(operation) if troubles.there else None, ""
         if failed is None and operation in GROWING and (troubles.full or not image.has_room(max(wanted, offset))):
@@ -472,6 +484,10 @@ class SimDisk:
                     fits += self._last_free_bytes(file, wanted - fits)
             elif not image.has_room(max(offset - size, 0)):
                 failed = ENOSPC
+        if troubles.there:
+            machine.affected[operation] += 1
+            if failed == ENOSPC or fits != wanted:
+                machine.affected["disk-full"] += 1
         if failed is not None or fits != wanted or reports is not None:
             name = errorcode[failed or reports or ENOSPC]
         machine.world.event_log.disk_operation(machine, operation, path, wanted, offset, crc32(data), name)

@@ -21,11 +21,14 @@ from typing import TypeAlias
 
 from .schedule import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise
 
-__all__ = ["Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
+__all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
 _CALM = (0.0, False, None)
 Fate: TypeAlias = tuple[float, bool, float | None]
 """The fate of a message: its extra delay in seconds, whether it is lost, and the seconds until a duplicate (None for no duplicate)."""
+
+LEAST_REORDERING = 2.0
+"""The shortest extra delay of a reordered message, as a multiple of the base latency."""
 
 _WORDS = struct.Struct("<4Q")
 _UNIT = 2.0**-64
@@ -59,6 +62,12 @@ class ForcedPreemption:
     seconds: float
     hit: int
     seen: int = 0
+
+    def count_preemptions(self) -> int:
+        """Return how many hits it has preempted."""
+        if self.hit:
+            return int(self.seen >= self.hit)
+        return self.seen
 
 
 class NoiseSource:
@@ -137,7 +146,7 @@ class NoiseSource:
         late *= _UNIT
         if late < reorder:
             # Delay the message by many base latencies, so that later messages overtake it.
-            delay += base * (2.0 + 48.0 * (late / reorder) ** 2)
+            delay += base * (LEAST_REORDERING + 48.0 * (late / reorder) ** 2)
         twice *= _UNIT
         duplicate = base * (1.0 + 20.0 * twice / duplicates) if twice < duplicates else None
         drop = lose * _UNIT < loss

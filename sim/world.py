@@ -176,6 +176,7 @@ class World:
         self.persistence: str = persistence
         self.network: Network = Network(self)
         self.system: tuple[str, ...] = tuple(programs)
+        self.clients: tuple[str, ...] = tuple(clients or ())
         self.slices = self.collections = 0
         self.heap: list[Entry] = []
         """The pending events."""
@@ -340,6 +341,10 @@ class World:
         else:
             self._at_calm.append((self.strike_action, self.fault_ends.track(self, guarded)))
 
+    def watch_effect(self, action: int, count: Callable[[], int]) -> Callable[[], None]:
+        """Count the fault of action number `action` as effective only if `count()` grows.  Return a function that stops watching."""
+        return self.fault_ends.watch(action, count)
+
     def tell(self, host: str, body: Value) -> None:
         """Send a host a message from outside the simulation.  It arrives without delay."""
         machine = self.machines[host]
@@ -396,6 +401,7 @@ class World:
         """Run one slice of a host and schedule its next wake-up."""
         engine = machine.engine
         if engine is None or machine.paused:
+            machine.affected["delayed"] += machine.paused
             return
         if self.running is not None:
             # Slices do not nest.  If another host is running, run this one right after it.
@@ -472,6 +478,7 @@ class World:
         machine.wake_at = inf
         engine = machine.engine
         if engine is None or machine.paused:
+            machine.affected["delayed"] += machine.paused
             return
         deadline = engine.next_deadline()
         if deadline > -inf:
@@ -549,6 +556,7 @@ class World:
         machine.paused = True
         if self.running is machine and machine.engine is not None:
             machine.engine.suspend(self.trap)
+            machine.affected["delayed"] += 1
         self.event_log.emit("pause", machine.name, cause, {})
 
     def resume(self, machine: Machine, cause: int | None = None) -> None:
@@ -598,6 +606,7 @@ class World:
         for machine in self.machines.values():
             machine.dissolve()
         self.network.dissolve()
+        self.fault_ends = FaultEnds()
         self.event_log.world = self.targeting.world = self.membership.owner = weakref.proxy(self)
         self.on_death = lambda _machine: None
         self.trap = TaskTrap(lambda _batch: None)

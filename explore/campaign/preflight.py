@@ -8,7 +8,6 @@ from ...sim.scenario import Scenario
 __all__ = ["preflight_warnings"]
 
 ALONE = {
-    "partition": "a partition separates hosts; use flap or swizzle to cut a host off from its clients",
     "disk-swap": "there is no other disk to swap with; use disk-loss to give the host an empty disk",
     "remove-host": "no host would be left; use kill or power-loss to stop the host for a while",
 }

@@ -9,9 +9,10 @@ from typing import TypeAlias
 import msgspec
 
 from ...sim.fault import Fault
+from ...sim.faults import Partition
 from ...sim.mix import Cast, Draw, draw_from_mix
 
-__all__ = ["Kind", "aim", "tags_of", "with_tag"]
+__all__ = ["Kind", "aim", "cut_from_peers", "tags_of", "with_tag"]
 
 Kind: TypeAlias = tuple[str, Draw]
 """An entry of a `FaultMix`: a name and the function that draws such a fault."""
@@ -38,3 +39,13 @@ def aim(fault: Fault, target: str, duration: float, can_retarget: Callable[[Faul
     """Return the fault with a new duration in seconds, and with a new target if `can_retarget` allows that."""
     changes = {"target": target} if can_retarget(fault) else {}
     return msgspec.structs.replace(fault, duration=duration, **changes)
+
+
+def cut_from_peers(fault: Fault, cast: Cast) -> Fault:
+    """Return a partition that cuts its target off from the other system hosts and lets clients reach it.  Leave other faults unchanged.
+
+    A nemesis that replaces a leader needs this: the peers must miss the old leader, and clients must see what it still answers.
+    """
+    if isinstance(fault, Partition) and len(cast.hosts) > 1:
+        return msgspec.structs.replace(fault, system=True, clients=False)
+    return fault

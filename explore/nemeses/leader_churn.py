@@ -24,7 +24,7 @@ from ...sim.schedule import Action, Boundary, Call, Inject
 from ..calibration import FailoverMeasurement, InjectionPoint, log_uniform
 from .base import built_in
 from .context import Context
-from .kinds import Kind, aim, with_tag
+from .kinds import Kind, aim, cut_from_peers, with_tag
 
 __all__ = ["LeaderChurn", "leader_churn", "prefer_killpoints", "single_failover"]
 
@@ -116,7 +116,8 @@ class LeaderChurn:
             actions = []
             if self._halt is not None:
                 lasting = round(self._failover * random.uniform(0.7, 1.5), 4)
-                actions.append(Inject(at, aim(draw_from_mix(self._halt, random, self._cast), self._leader, lasting, self._can_retarget)))
+                halt = cut_from_peers(draw_from_mix(self._halt, random, self._cast), self._cast)
+                actions.append(Inject(at, aim(halt, self._leader, lasting, self._can_retarget)))
             elif not self._pauses_all or random.random() < 0.7:
                 lasting = round(self._failover * log_uniform(random, 0.3, 3.0), 4)
                 actions.append(Inject(at, self._crash(self._leader, lasting, random)))

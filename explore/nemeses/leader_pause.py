@@ -16,7 +16,7 @@ from ...sim.schedule import Action, Boundary, Call, Inject
 from ..calibration import InjectionPoint, choose, log_uniform
 from .base import built_in
 from .context import Context
-from .kinds import Kind, aim
+from .kinds import Kind, aim, cut_from_peers
 
 __all__ = ["LeaderPause", "leader_pause"]
 
@@ -69,7 +69,8 @@ class LeaderPause:
     def next(self, at: float, random: Random) -> list[Action]:
         """Draw the round that starts at `at` seconds, in order of time."""
         lasting = self._failover * random.uniform(1.1, 3.0)
-        fault = aim(draw_from_mix(random.choice(self._halts), random, self._cast), self._leader, round(lasting, 4), self._can_retarget)
+        halt = cut_from_peers(draw_from_mix(random.choice(self._halts), random, self._cast), self._cast)
+        fault = aim(halt, self._leader, round(lasting, 4), self._can_retarget)
         boundary = None
         if self._places and random.random() < 0.8:
             boundary = Boundary(self._leader, random.choice(self._places), 1 + min(int(random.expovariate(1.5)), 10))

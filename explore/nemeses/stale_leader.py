@@ -26,7 +26,7 @@ from ...sim.schedule import Action, Boundary, Inject
 from ..calibration import FailoverMeasurement, log_uniform
 from .base import built_in
 from .context import Context
-from .kinds import Kind, aim, with_tag
+from .kinds import Kind, aim, cut_from_peers, with_tag
 from .plans import Intent, Plan, draw_intents, sort_steps
 
 __all__ = ["StaleLeader", "stale_leader"]
@@ -131,4 +131,4 @@ class StaleLeader:
         fault = draw_from_mix(random.choice(kinds if kinds and random.random() < 0.8 else self._kinds), random, self._cast)
         if isinstance(fault, Partition) and random.random() < 0.8:
             fault = msgspec.structs.replace(fault, shape="isolate")
-        return aim(fault, target, round(lasting * self._failover, 4), self._can_retarget)
+        return aim(cut_from_peers(fault, self._cast), target, round(lasting * self._failover, 4), self._can_retarget)

@@ -14,7 +14,7 @@ from typing import TypeAlias
 import msgspec
 
 from ...sim.fault import Fault
-from ...sim.faults import Kill, PowerLoss
+from ...sim.faults import Flap, Kill, Partition, PowerLoss, Swizzle
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule
 
@@ -81,6 +81,8 @@ def _parameters(fault: Fault) -> int:
     if isinstance(fault, PowerLoss):
         return {"none": 1, "all": 2}.get(fault.keep, 3)
     plain = {field.name: field.default for field in msgspec.structs.fields(fault)} | ({"rate": 1.0} if hasattr(fault, "rate") else {})
+    if isinstance(fault, Partition | Flap | Swizzle):
+        plain["system"] = fault.system and len(fault.groups()) == 1  # a cut from fewer groups is simpler, whichever they are
     return 1 + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
 
 

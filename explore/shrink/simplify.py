@@ -10,7 +10,7 @@ import msgspec
 
 from ...properties.history import Value
 from ...sim.fault import ANY, Fault
-from ...sim.faults import Delay, Duplicate, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder
+from ...sim.faults import Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule
@@ -171,6 +171,9 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             yield msgspec.structs.replace(fault, keep="all")
     if isinstance(fault, Partition) and fault.shape != "isolate":
         yield msgspec.structs.replace(fault, shape="isolate")
+    if isinstance(fault, Partition | Flap | Swizzle) and len(fault.groups()) > 1:
+        for group in reversed(fault.groups()):
+            yield msgspec.structs.replace(fault, **{group: False})
     if isinstance(fault, Delay) and fault.jitter:
         yield msgspec.structs.replace(fault, jitter=0.0)
     if isinstance(fault, Duplicate | Reorder | PartialBroadcast) and fault.seconds:

@@ -6,6 +6,7 @@ Every safety property that does not depend on clocks must still hold.  These fau
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from math import isfinite
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
@@ -59,7 +60,13 @@ class ClockSkew(_Seconds, frozen=True):
     def disturb(self, world: World, machine: Machine) -> None:
         """Shift the clock, and shift it back after `duration`."""
         machine.clock.offset += self.seconds
-        world.end_later(self.duration, lambda: _shift_wall_clock(machine, -self.seconds))
+        stop_watching = _watch_wall_clock(world, machine)
+
+        def end() -> None:
+            stop_watching()
+            _shift_wall_clock(machine, -self.seconds)
+
+        world.end_later(self.duration, end)
 
 
 class ClockJump(_Seconds, frozen=True):
@@ -68,8 +75,9 @@ class ClockJump(_Seconds, frozen=True):
     `duration` is ignored.
     """
 
-    def disturb(self, world: World, machine: Machine) -> None:  # noqa: ARG002  # the interface of these kinds
+    def disturb(self, world: World, machine: Machine) -> None:
         """Shift the clock permanently."""
+        _watch_wall_clock(world, machine)
         _shift_wall_clock(machine, self.seconds)
 
 
@@ -87,6 +95,7 @@ class ClockStrobe(_Seconds, frozen=True):
         """Toggle the shift until the fault ends."""
         wrong = [False]
         over = [False]
+        stop_watching = _watch_wall_clock(world, machine)
 
         def flip() -> None:
             if not over[0]:
@@ -96,6 +105,7 @@ class ClockStrobe(_Seconds, frozen=True):
 
         def end() -> None:
             over[0] = True
+            stop_watching()
             if wrong[0]:
                 _shift_wall_clock(machine, -self.seconds)
 
@@ -109,7 +119,13 @@ class ClockFreeze(_Clock, frozen=True):
     def disturb(self, world: World, machine: Machine) -> None:
         """Freeze the wall clock for `duration`."""
         machine.clock.freeze()
-        world.end_later(self.duration, machine.clock.thaw)
+        stop_watching = _watch_wall_clock(world, machine)
+
+        def end() -> None:
+            stop_watching()
+            machine.clock.thaw()
+
+        world.end_later(self.duration, end)
 
 
 class ClockDrift(_Clock, frozen=True):
@@ -133,6 +149,11 @@ class ClockDrift(_Clock, frozen=True):
         """Change the rate for `duration`.  If drifts overlap, the latest change applies."""
         set_clock_rate(world, machine, self.rate)
         world.end_later(self.duration, lambda: set_clock_rate(world, machine, 1.0))
+
+
+def _watch_wall_clock(world: World, machine: Machine) -> Callable[[], None]:
+    """Count the fault being injected as effective only if the program reads its wall clock.  Return a function that stops watching."""
+    return world.watch_effect(world.strike_action, lambda: machine.clock.wall_readings)
 
 
 def _shift_wall_clock(machine: Machine, seconds: float) -> None:

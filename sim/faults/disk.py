@@ -20,6 +20,7 @@ from ..disk import SECTOR, DiskImage
 from ..disk.errors import DiskEffect
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
+from .effects import watch_machine
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -32,6 +33,8 @@ __all__ += ["bit_rot", "disk_errors", "fsync_errors", "full_disks", "lost_fsyncs
 class _Disk(Fault, frozen=True):
     """The base class of disk faults that last for `duration` seconds."""
 
+    affects: ClassVar[Collection[str]]
+    """The counters in `Machine.affected` of which one must grow for the fault to be effective."""
     target: str
 
     def trouble(self) -> DiskEffect:
@@ -45,7 +48,8 @@ class _Disk(Fault, frozen=True):
         def begin(machine: Machine) -> None:
             machine.spoiled = machine.spoiled or trouble.lies or trouble.fails == "fsync" or trouble.astray > 0
             machine.disk_troubles.add(trouble)
-            world.end_later(self.duration, partial(machine.disk_troubles.remove, trouble))
+            undo = partial(machine.disk_troubles.remove, trouble)
+            world.end_later(self.duration, watch_machine(world, machine, self.affects, undo))
 
         return strike_hosts(world, world.resolve_several(self.target, world.strike_action), begin)
 
@@ -99,6 +103,7 @@ class SlowDisk(_Disk, frozen=True):
     """
 
     tags: ClassVar[Collection[str]] = ("delay",)
+    affects: ClassVar[Collection[str]] = ("slow-disk",)
     seconds: float = 0.1
 
     def __post_init__(self) -> None:
@@ -120,6 +125,8 @@ class DiskFull(_Disk, frozen=True):
     Acknowledged data must survive, and data that was not written must not be acknowledged.
     """
 
+    affects: ClassVar[Collection[str]] = ("disk-full",)
+
     def trouble(self) -> DiskEffect:
         """Return an effect that fails operations which need space."""
         return DiskEffect(fails="full")
@@ -131,6 +138,8 @@ class ReadError(_Disk, frozen=True):
     The data is intact, so a program must not treat an unreadable file as missing.
     """
 
+    affects: ClassVar[Collection[str]] = ("read",)
+
     def trouble(self) -> DiskEffect:
         """Return an effect that fails reads."""
         return DiskEffect(fails="read")
@@ -138,6 +147,8 @@ class ReadError(_Disk, frozen=True):
 
 class WriteError(_Disk, frozen=True):
     """`write`, `append` and `truncate` raise EIO and change nothing."""
+
+    affects: ClassVar[Collection[str]] = ("write", "append", "truncate")
 
     def trouble(self) -> DiskEffect:
         """Return an effect that fails writes."""
@@ -152,6 +163,8 @@ class FsyncError(_Disk, frozen=True):
     gets the error once, at its next `fsync`.
     """
 
+    affects: ClassVar[Collection[str]] = ("fsync", "fsync_directory")
+
     def trouble(self) -> DiskEffect:
         """Return an effect that fails syncs."""
         return DiskEffect(fails="fsync")
@@ -162,6 +175,8 @@ class LostFsync(_Disk, frozen=True):
 
     A single host cannot defend against this.  Only data that is stored on a majority can be expected to survive.
     """
+
+    affects: ClassVar[Collection[str]] = ("fsync", "fsync_directory")
 
     def trouble(self) -> DiskEffect:
         """Return an effect that ignores syncs."""
@@ -194,6 +209,8 @@ class MisdirectedWrite(_Disk, frozen=True):
     The intended sector keeps its old data, and its neighbour is overwritten.  A checksum that does not cover the position cannot detect
     this.
     """
+
+    affects: ClassVar[Collection[str]] = ("write", "append")
 
     def trouble(self) -> DiskEffect:
         """Return an effect that shifts writes by one sector."""

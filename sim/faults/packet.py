@@ -34,6 +34,8 @@ def _check_positive(name: str, value: float) -> None:
 class _Packets(Fault, frozen=True):
     """The base class of faults that affect a host's links for `duration` seconds."""
 
+    affects: ClassVar[str] = "sent"
+    """What must happen to a message for the fault to be effective.  See `Network.count_affected`."""
     target: str
 
     def trouble(self) -> LinkEffect:
@@ -55,7 +57,13 @@ class _Packets(Fault, frozen=True):
             return FaultOutcome("nothing")
         links, trouble = self._links(world, targets), self.trouble()
         world.network.trouble(links, trouble)
-        world.end_later(self.duration, lambda: world.network.calm(links, trouble))
+        stop_watching = world.watch_effect(world.strike_action, lambda: world.network.count_affected(self.affects, links))
+
+        def end() -> None:
+            stop_watching()
+            world.network.calm(links, trouble)
+
+        world.end_later(self.duration, end)
         return FaultOutcome("struck", tuple(targets))
 
     def _links(self, world: World, targets: list[str]) -> list[Link]:
@@ -102,6 +110,8 @@ class _Share(_Packets, frozen=True):
 class Loss(_Share, frozen=True):
     """A fraction `rate` of the messages is lost (a bad cable, a full queue)."""
 
+    affects: ClassVar[str] = "lost"
+
     def trouble(self) -> LinkEffect:
         """Return an effect that drops messages."""
         return LinkEffect(noise=Noise(loss=self.rate))
@@ -127,6 +137,8 @@ class Duplicate(_Late, frozen=True):
     The copy arrives 1 to 21 ms after the original, plus `seconds`.
     """
 
+    affects: ClassVar[str] = "duplicated"
+
     def trouble(self) -> LinkEffect:
         """Return an effect that duplicates messages."""
         return LinkEffect(noise=Noise(duplicate=self.rate), copy_delay=self.seconds)
@@ -138,6 +150,7 @@ class Reorder(_Late, frozen=True):
     The delay is `seconds`, or 2 to 50 ms if `seconds` is 0.
     """
 
+    affects: ClassVar[str] = "late"
     tags: ClassVar[Collection[str]] = ("delay",)
 
     def trouble(self) -> LinkEffect:
@@ -156,6 +169,7 @@ class PartialBroadcast(_Late, frozen=True):
     quorums themselves.
     """
 
+    affects: ClassVar[str] = "partial broadcast"
     rate: float = 1.0
 
     def _describe_parameters(self) -> str:
@@ -177,6 +191,8 @@ class Corrupt(_Share, frozen=True):
     TCP segments and UDP datagrams have checksums, so a corrupt one is dropped.  A message from `host.send` has none and is delivered
     corrupt.  A system that does not verify its messages can violate any property.
     """
+
+    affects: ClassVar[str] = "corrupt"
 
     def trouble(self) -> LinkEffect:
         """Return an effect that corrupts messages."""

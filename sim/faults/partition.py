@@ -1,18 +1,21 @@
-"""Faults that cut links between system hosts.  Clients can still reach every host.
+"""Faults that cut system hosts off from each other, from outsiders or from clients.
 
 All safety properties must still hold.  A connected majority, if there is one, must still make progress.
 """
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
 
-from ..budget import impaired
+import msgspec
+
+from ..budget import affords
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
+from ..noise import keyed_integer
 
 if TYPE_CHECKING:
     from ..world import World
@@ -22,51 +25,110 @@ __all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "cut_off", "flaps", "partit
 Link = tuple[str, str]
 
 SHAPES = ("isolate", "inbound", "outbound", "halves", "bridge", "majorities-ring")
+GROUPS = ("system", "outsiders", "clients")
+
+_Kind = TypeVar("_Kind", bound="_Cut")
 
 
-class Partition(Fault, frozen=True):
+class _Links(NamedTuple):
+    """The links of one cut, the hosts on its smaller side, and whether it separates those hosts from outsiders or clients."""
+
+    links: tuple[Link, ...]
+    inside: tuple[str, ...]
+    external: bool
+
+    @property
+    def cut_off(self) -> tuple[str, ...]:
+        """The hosts that lose a link to an outsider or a client."""
+        return self.inside if self.external else ()
+
+
+class _Cut(Fault, frozen=True, kw_only=True):
+    """The base class of faults that cut hosts off.  `system`, `outsiders` and `clients` select the groups that those hosts lose."""
+
+    for_real: ClassVar[bool] = True
+    system: bool = True
+    outsiders: bool = False
+    clients: bool = False
+
+    def __post_init__(self) -> None:
+        if not (self.system or self.outsiders or self.clients):
+            raise ValueError(f"this {self.kind()} cuts no link: set at least one of system, outsiders and clients")
+
+    def groups(self) -> tuple[str, ...]:
+        """Return the names of the selected groups of hosts."""
+        return tuple(group for group in GROUPS if getattr(self, group))
+
+    def _describe_groups(self) -> str:
+        """Return a suffix such as ` from outsiders and clients`, or "" if only links within the system are cut."""
+        if self.groups() == ("system",):
+            return ""
+        return f" from {' and '.join(self.groups())}"
+
+    def _plan(self, world: World, shape: str, name: str) -> _Links:
+        """Return the links that `shape` cuts around the host `name`."""
+        links, inside = _links(shape, world.system, name)
+        if not self.system:
+            links = []
+        others: list[str] = []
+        if self.outsiders:
+            others += [machine.name for machine in world.machines.values() if machine.role == "outsider"]
+        if self.clients:
+            others += world.clients
+        return _Links((*links, *_between(shape, inside, others)), tuple(inside), external=bool(others))
+
+
+class Partition(_Cut, frozen=True):
     """The links between some hosts and the rest drop all messages (a dead switch, a firewall rule).
 
     `shape` selects the links:
 
-    - `isolate`: between the target and all other system hosts.
+    - `isolate`: between the target and the rest.
     - `inbound`, `outbound`: only those to the target, or only those from it.
     - `halves`: between a minority and the rest.  The minority is the target and the hosts declared after it.
     - `bridge`: between two halves of the other hosts, both of which still reach the target.
     - `majorities-ring`: each host hears from a majority, but no two hosts hear from the same one.
+
+    The rest consists of the other system hosts if `system` is true, the outsiders if `outsiders` is true, and the clients if `clients`
+    is true.  `bridge` and `majorities-ring` cut only links within the system.
     """
 
     tags: ClassVar[Collection[str]] = ("halt", "cut")
-    for_real: ClassVar[bool] = True
     target: str
     shape: str = "isolate"
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if self.shape not in SHAPES:
             raise ValueError(f"{self.shape!r} is not a partition shape; use {', '.join(SHAPES[:-1])} or {SHAPES[-1]}")
+        if self.shape in ("bridge", "majorities-ring") and (self.outsiders or self.clients):
+            raise ValueError(f"the shape {self.shape} cuts only links within the system; use isolate to cut off outsiders or clients")
+
+    def describe(self) -> str:
+        """Return a description such as `partition n1 isolate` or `partition n1 isolate from clients`."""
+        return f"{self.kind()} {self.target} {self.shape}{self._describe_groups()}"
 
     def strike(self, world: World) -> FaultOutcome:
         """Cut the links for `duration` seconds."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
             return FaultOutcome("nothing")
-        links, inside = _links(self.shape, world.system, machine.name)
-        return _cut_for(world, links, inside, self.duration)
+        return _cut_for(world, self._plan(world, self.shape, machine.name), self.duration)
 
 
 def cut_off(world: World, inside: Sequence[str], duration: float) -> FaultOutcome:
     """Cut all links between these hosts and the rest of the system for `duration` seconds."""
-    return _cut_for(world, _both_ways(inside, [host for host in world.system if host not in inside]), inside, duration)
+    links = _between("isolate", inside, [host for host in world.system if host not in inside])
+    return _cut_for(world, _Links(tuple(links), tuple(inside), external=False), duration)
 
 
-def _cut_for(world: World, links: Sequence[Link], inside: Sequence[str], duration: float) -> FaultOutcome:
-    if all(world.network.is_cut(*link) for link in links):
+def _cut_for(world: World, plan: _Links, duration: float) -> FaultOutcome:
+    if all(world.network.is_cut(*link) for link in plan.links):
         return FaultOutcome("nothing")
-    if not _affords_cut(world, links):
+    if not _affords_cut(world, plan):
         return FaultOutcome("over-budget")
-    cut = _cut(world, links, inside)
-    world.end_later(duration, lambda: _heal(world, links, cut))
-    return FaultOutcome("struck", tuple(inside))
+    world.end_later(duration, _cut(world, plan, world.strike_action))
+    return FaultOutcome("struck", plan.inside)
 
 
 def _links(shape: str, system: Sequence[str], name: str) -> tuple[list[Link], list[str]]:
@@ -78,94 +140,109 @@ def _links(shape: str, system: Sequence[str], name: str) -> tuple[list[Link], li
         return [(peer, host) for host in ring for peer in ring if peer not in seen[host]], [name]
     if shape == "bridge":
         one, other = ring[1 : 1 + (count - 1) // 2], ring[1 + (count - 1) // 2 :]
-        return _both_ways(one, other), one
+        return _between(shape, one, other), one
     inside = ring[: max((count - 1) // 2, 1)] if shape == "halves" else [name]
-    outside = [host for host in system if host not in inside]
+    return _between(shape, inside, [host for host in system if host not in inside]), inside
+
+
+def _between(shape: str, inside: Sequence[str], outside: Sequence[str]) -> list[Link]:
+    """Return the links between two sides, in the directions that `shape` cuts."""
     inward = [(b, a) for a in inside for b in outside]
     outward = [(a, b) for a in inside for b in outside]
-    return {"inbound": inward, "outbound": outward}.get(shape, inward + outward), inside
+    return {"inbound": inward, "outbound": outward}.get(shape, inward + outward)
 
 
-def _both_ways(inside: Sequence[str], outside: Sequence[str]) -> list[Link]:
-    return [(b, a) for a in inside for b in outside] + [(a, b) for a in inside for b in outside]
-
-
-def _affords_cut(world: World, links: Sequence[Link]) -> bool:
+def _affords_cut(world: World, plan: _Links) -> bool:
     """Return True if the budget allows cutting these links too."""
     if world.tolerates is None:
         return True
-    world.network.cut(links)
+    world.network.cut(plan.links)
     try:
-        return len(impaired(world)) <= world.tolerates
+        return affords(world, plan.cut_off)
     finally:
-        world.network.heal(links)
+        world.network.heal(plan.links)
 
 
-def _cut(world: World, links: Sequence[Link], inside: Sequence[str]) -> int:
-    world.network.cut(links)
-    return world.incident("cut", None, world.strike_index, links=tuple(links), inside=tuple(inside))
+def _cut(world: World, plan: _Links, action: int) -> Callable[[], None]:
+    """Cut the links for the fault of action number `action`.  Return the function that heals them."""
+    world.network.cut(plan.links)
+    for name in plan.cut_off:
+        world.machines[name].external_cuts += 1
+    stop_watching = world.watch_effect(action, lambda: world.network.count_affected("cut", plan.links))
+    cause = world.incident("cut", None, world.strike_index, links=plan.links, inside=plan.inside)
+
+    def heal() -> None:
+        stop_watching()
+        world.network.heal(plan.links)
+        for name in plan.cut_off:
+            world.machines[name].external_cuts -= 1
+        world.incident("heal", None, cause, links=plan.links)
+
+    return heal
 
 
-def _heal(world: World, links: Sequence[Link], cause: int) -> None:
-    world.network.heal(links)
-    world.incident("heal", None, cause, links=tuple(links))
+class Flap(_Cut, frozen=True):
+    """A host is alternately cut off and reconnected, every `period` seconds (a loose cable, a routing loop).
 
-
-class Flap(Fault, frozen=True):
-    """A host is alternately cut off and reconnected, every `period` seconds (a loose cable, a routing loop)."""
+    `system`, `outsiders` and `clients` select the hosts that it loses, as for a partition.
+    """
 
     tags: ClassVar[Collection[str]] = ("cut",)
-    for_real: ClassVar[bool] = True
     target: str
     period: float = 0.2
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if not 0.001 <= self.period < float("inf"):
             raise ValueError(f"period is {self.period!r}: it must be at least 0.001, and finite")
+
+    def describe(self) -> str:
+        """Return a description such as `flap n1 0.2`."""
+        return f"{self.kind()} {self.target} {self.period}{self._describe_groups()}"
 
     def strike(self, world: World) -> FaultOutcome:
         """Alternate between cutting and healing for `duration` seconds."""
         machine = world.resolve(self.target)
         if machine is None or machine.name not in world.system:
             return FaultOutcome("nothing")
-        links, inside = _links("isolate", world.system, machine.name)
-        if not _affords_cut(world, links):
+        plan, action = self._plan(world, "isolate", machine.name), world.strike_action
+        if not _affords_cut(world, plan):
             return FaultOutcome("over-budget")
-        cuts: list[int] = []
+        heals: list[Callable[[], None]] = []
         over = [False]
 
         def turn() -> None:
             if over[0]:
                 return
-            if cuts:
-                _heal(world, links, cuts.pop())
-            elif _affords_cut(world, links):
-                cuts.append(_cut(world, links, inside))
+            if heals:
+                heals.pop()()
+            elif _affords_cut(world, plan):
+                heals.append(_cut(world, plan, action))
             world.schedule_timer(world.now + self.period, machine, turn)
 
         def end() -> None:
             over[0] = True
-            if cuts:
-                _heal(world, links, cuts.pop())
+            if heals:
+                heals.pop()()
 
         turn()
         world.end_later(self.duration, end)
-        return FaultOutcome("struck", tuple(inside))
+        return FaultOutcome("struck", plan.inside)
 
 
-class Swizzle(Fault, frozen=True):
+class Swizzle(_Cut, frozen=True):
     """Hosts are cut off one by one, `gap` seconds apart, and reconnected in another order ("swizzle-clogging").
 
     This finds bugs that depend on the order in which peers leave and return.  `targets` are host names.  A host is skipped if cutting it
-    off would exceed the budget.
+    off would exceed the budget.  `system`, `outsiders` and `clients` select the hosts that each target loses, as for a partition.
     """
 
     tags: ClassVar[Collection[str]] = ("cut",)
-    for_real: ClassVar[bool] = True
     targets: tuple[str, ...]
     gap: float = 0.1
 
     def __post_init__(self) -> None:
+        super().__post_init__()
         if not self.targets:
             raise ValueError("targets is empty: a swizzle needs hosts")
         if not 0.001 <= self.gap < float("inf"):
@@ -173,33 +250,32 @@ class Swizzle(Fault, frozen=True):
 
     def describe(self) -> str:
         """Return a description such as `swizzle n1 n3`."""
-        return f"{self.kind()} {' '.join(self.targets)}"
+        return f"{self.kind()} {' '.join(self.targets)}{self._describe_groups()}"
 
     def strike(self, world: World) -> FaultOutcome:
         """Cut the hosts off in order.  After `duration`, reconnect the second half of them and then the first."""
         hosts = [name for name in self.targets if name in world.system]
         if not hosts:
             return FaultOutcome("nothing")
-        links, inside = _links("isolate", world.system, hosts[0])
-        if not _affords_cut(world, links):
+        first, action = self._plan(world, "isolate", hosts[0]), world.strike_action
+        if not _affords_cut(world, first):
             return FaultOutcome("over-budget")
-        cuts = {hosts[0]: (links, _cut(world, links, inside))}
+        heals = {hosts[0]: _cut(world, first, action)}
         over = [False]
 
         def clog(name: str) -> None:
-            links, inside = _links("isolate", world.system, name)
-            if not over[0] and name not in cuts and _affords_cut(world, links):
-                cuts[name] = links, _cut(world, links, inside)
+            plan = self._plan(world, "isolate", name)
+            if not over[0] and name not in heals and _affords_cut(world, plan):
+                heals[name] = _cut(world, plan, action)
 
         def heal(name: str) -> None:
-            if name in cuts:
-                links, cause = cuts.pop(name)
-                _heal(world, links, cause)
+            if name in heals:
+                heals.pop(name)()
 
         def end() -> None:
             over[0] = True
             if not self.duration:
-                for name in list(cuts):
+                for name in list(heals):
                     heal(name)
                 return
             for place, name in enumerate(hosts[len(hosts) // 2 :] + hosts[: len(hosts) // 2]):
@@ -215,12 +291,26 @@ class Swizzle(Fault, frozen=True):
 # -- mixes ------------------------------------------------------------------------------------------
 
 
+def _draw_groups(fault: _Kind, cast: Cast) -> _Kind:
+    """Return the fault with drawn groups.  The fault's other values seed the choice, so that it does not shift a schedule's later draws."""
+    random = Random(keyed_integer(0, "groups", fault.describe(), fault.duration))
+    outsiders = random.random() < 0.6 and bool(cast.outsiders)
+    clients = random.random() < 0.2
+    if len(cast.hosts) == 1:
+        return msgspec.structs.replace(fault, system=False, outsiders=outsiders, clients=clients or not outsiders)
+    system = random.random() < 0.6 or not (outsiders or clients)
+    return msgspec.structs.replace(fault, system=system, outsiders=outsiders, clients=clients)
+
+
 def partitions() -> FaultMix:
-    """Return a mix of `Partition` faults with the shapes `isolate`, `inbound`, `outbound` and `halves`."""
+    """Return a mix of `Partition` faults with the shapes `isolate`, `inbound`, `outbound` and `halves`.
+
+    They cut hosts off from the rest of the system, from outsiders, from clients, or from several of these groups.
+    """
 
     def draw(random: Random, cast: Cast) -> Fault:
         shape = random.choice(["isolate", "isolate", "inbound", "outbound", "halves"])
-        return Partition(target=target_of(random, cast), shape=shape, duration=duration_of(random))
+        return _draw_groups(Partition(target=target_of(random, cast), shape=shape, duration=duration_of(random)), cast)
 
     return FaultMix([("partition", draw)])
 
@@ -240,7 +330,7 @@ def flaps() -> FaultMix:
 
     def draw(random: Random, cast: Cast) -> Fault:
         period = round(0.005 * 100.0 ** random.random(), 4)
-        return Flap(target=target_of(random, cast), period=period, duration=duration_of(random, least=0.2))
+        return _draw_groups(Flap(target=target_of(random, cast), period=period, duration=duration_of(random, least=0.2)), cast)
 
     return FaultMix([("flap", draw)])
 
@@ -251,6 +341,6 @@ def swizzles() -> FaultMix:
     def draw(random: Random, cast: Cast) -> Fault:
         targets = tuple(random.sample(cast.hosts, random.randint(1, len(cast.hosts))))
         gap = round(0.01 * 30.0 ** random.random(), 3)
-        return Swizzle(targets=targets, gap=gap, duration=duration_of(random, least=0.2))
+        return _draw_groups(Swizzle(targets=targets, gap=gap, duration=duration_of(random, least=0.2)), cast)
 
     return FaultMix([("swizzle", draw)])

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 from ..budget import strike_hosts
 from ..fault import Fault, FaultOutcome
 from ..mix import FaultMix, duration_of, target_of
+from .effects import watch_machine
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -32,8 +33,9 @@ class Pause(Fault, frozen=True):
         """Pause for `duration` seconds."""
 
         def pause(machine: Machine) -> None:
+            end = watch_machine(world, machine, ["delayed"], partial(_resume, world, machine, machine.incarnation))
             world.pause(machine, world.strike_index)
-            world.end_later(self.duration, partial(_resume, world, machine, machine.incarnation))
+            world.end_later(self.duration, end)
 
         machines = world.resolve_several(self.target, world.strike_action)
         return strike_hosts(world, [machine for machine in machines if not machine.paused], pause)

@@ -38,6 +38,7 @@ class Preemption(Fault, frozen=True):
         for host in hosts:
             forced = ForcedPreemption(host, self.file, self.line, self.seconds, self.hit)
             world.noise.force(forced)
+            world.watch_effect(world.strike_action, forced.count_preemptions)
             world.end_later(self.duration, partial(world.noise.forced.remove, forced))
         return FaultOutcome("struck" if hosts else "nothing", hosts)
 

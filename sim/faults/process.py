@@ -11,6 +11,7 @@ from ..budget import affords, strike_hosts
 from ..disk import DiskImage
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, downtime_of, duration_of, target_of
+from .effects import watch_machine
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -96,7 +97,8 @@ class SlowCpu(Fault, frozen=True):
 
         def slow_down(machine: Machine) -> None:
             machine.slow += self.seconds
-            world.end_later(self.duration, partial(_end_slowdown, machine, self.seconds))
+            undo = partial(_end_slowdown, machine, self.seconds)
+            world.end_later(self.duration, watch_machine(world, machine, ["delayed"], undo))
 
         return strike_hosts(world, world.resolve_several(self.target, world.strike_action), slow_down)
 
@@ -129,7 +131,8 @@ class MemoryLimit(Fault, frozen=True):
 
         def limit(machine: Machine) -> None:
             machine.memory_limits.add(self.bytes)
-            world.end_later(self.duration, partial(machine.memory_limits.remove, self.bytes))
+            undo = partial(machine.memory_limits.remove, self.bytes)
+            world.end_later(self.duration, watch_machine(world, machine, ["memory-limit"], undo))
 
         return strike_hosts(world, world.resolve_several(self.target, world.strike_action), limit)
 

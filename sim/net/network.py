@@ -9,6 +9,7 @@ Without noise or faults, every link has the same latency, loses nothing and pres
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from heapq import heappush
 from typing import TYPE_CHECKING, NamedTuple
@@ -17,7 +18,7 @@ from weakref import proxy
 from ...properties.history import Value
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, UnknownHost
-from ..noise import keyed_integer
+from ..noise import LEAST_REORDERING, keyed_integer
 from ..payload import SEGMENT, encode
 from ..trace import TRACED_BYTES, TracedSegment
 from . import broadcasts
@@ -63,6 +64,7 @@ class Network:
         self._arrive = self.arrive  # bound once, and not for every message
         self._cuts: dict[Link, int] = {}
         self._troubles: dict[Link, ActiveLinkEffects] = {}
+        self._affected: Counter[tuple[str, str, str]] = Counter()
         self.latency = LATENCY
         self.sent = 0
         self.delivered = 0
@@ -72,6 +74,17 @@ class Network:
         """Break the reference cycles to itself and its world.  See `World.dissolve`."""
         self._world = proxy(self._world)
         del self._arrive
+
+    def count_affected(self, how: str, links: Iterable[Link]) -> int:
+        """Return how many messages on these links were affected so far.
+
+        `how` is the reason for a drop, such as `cut` or `lost`.  On a link with an active fault it can also be `sent`, `duplicated`,
+        `late`, `corrupt` or `partial broadcast`.
+        """
+        return sum(self._affected[how, sender, to] for sender, to in links)
+
+    def _note_affected(self, how: str, message: Delivery) -> None:
+        self._affected[how, message.sender, message.to] += 1
 
     # -- cuts -------------------------------------------------------------------------------------
 
@@ -170,9 +183,11 @@ class Network:
         if troubled is None and noise.quiet:
             heappush(world.heap, (now + self.latency, ARRIVAL, machine.index, machine.sends, self.arrive, (message, target)))
             return
-        if troubled is not None and troubled.hold:
-            troubled.held.append((message, target, machine.index, machine.sends))
-            return
+        if troubled is not None:
+            self._note_affected("sent", message)
+            if troubled.hold:
+                troubled.held.append((message, target, machine.index, machine.sends))
+                return
         if machine.send_time != now:
             machine.send_time = now
             machine.send_ordinals = {to: 1}
@@ -190,8 +205,12 @@ class Network:
             arrives += troubled.lag(now, size)
             if troubled.stragglers and self._is_late(message, ordinal, troubled.stragglers):
                 arrives += troubled.straggler_delay
+                self._note_affected("late", message)
+            elif delay >= LEAST_REORDERING * self.latency:
+                self._note_affected("late", message)
             if duplicate is not None:
                 duplicate += troubled.copy_delay
+                self._note_affected("duplicated", message)
             if troubled.corrupt and not self._corrupt(message, ordinal, troubled.corrupt):
                 return
         if troubled is not None and troubled.partial and target.role == "system":
@@ -214,6 +233,7 @@ class Network:
         if message.to in missed:
             self._drop(message, "partial broadcast")
         elif delay := lateness * undecided.longest:
+            self._note_affected("partial broadcast", message)
             world.schedule_delivery(world.now + delay, sender.index, undecided.sends, message, undecided.target)
         else:
             self.arrive((message, undecided.target))
@@ -231,6 +251,7 @@ class Network:
             self._drop(message, "corrupt")
             return False
         message.body = corrupt_value(message.body, number >> 32)
+        self._note_affected("corrupt", message)
         return True
 
     def arrive(self, item: tuple[Delivery, Machine], *, held: bool = False) -> None:
@@ -252,6 +273,7 @@ class Network:
             return
         if target.paused:
             target.held.append(message)
+            target.affected["delayed"] += 1
             return
         target.deliveries += 1
         if target.armed:
@@ -302,6 +324,7 @@ class Network:
     def _drop(self, message: Delivery, why: str) -> None:
         world = self._world
         self.dropped += 1
+        self._note_affected(why, message)
         log = world.event_log
         log.index = index = log.index + 1
         world.note((3, world.now, message.index, why))
