@@ -8,7 +8,7 @@ events.  Lines are therefore chosen by their weight and by their distance from t
 3. client operations
 4. messages to and from clients, and lost messages
 5. other messages with new content, and changes of role or phase
-6. everything else: heartbeats and their replies, disk operations, kill points
+6. everything else: heartbeats and their replies, TCP handshakes, disk operations, kill points
 
 A line's distance is the number of events between it and the violation, or the next event that the verdict names.  Heavier lines have their
 distance divided by a larger factor (`_REACH`).  So a heartbeat just before the violation displaces the election at the start of the run,
@@ -16,6 +16,9 @@ but not the fault there.
 
 Irregular deliveries (`messages.py`) get their own lines, and rank below only the first weight.  Any other message is shown as its delivery.
 Repeats on a link share one line with a count, until a line of the first three weights intervenes.
+
+By default the listing does not open with heartbeats.  They are left out until both a fault or operation and another message have been
+listed.  A heartbeat stays if it was lost or irregular after a fault, or if it is one of a few irregular deliveries.
 
 Faults are listed although most are not causes in Lamport's sense: they act by preventing events.
 
@@ -26,22 +29,27 @@ from __future__ import annotations
 
 import re
 from bisect import bisect_left
+from collections import Counter
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from ..sim.record import Record
 from ..sim.trace import TraceEvent
-from .formatting import detail_text, event_text, instant, value_text
+from .formatting import detail_text, event_text, format_count, instant, value_text
 from .messages import Arrow, arrows
+from .segments import segment_of
 
 __all__ = ["fault_events", "past_lines"]
 
 _FAULTS = frozenset({"strike", "kill", "power-loss", "restart", "pause", "resume", "cut", "heal", "crash", "exit", "calm"})
 NUMBER = re.compile(r"\d+(?:\.\d+)?(?:e-?\d+)?")
+_HANDSHAKE = ("syn", "syn-ack", "ack")
 _STATE_KEYS = frozenset({"role", "phase"})
 _OWN, _FAULT, _OPERATION, _NOTABLE, _NEW, _REST = range(6)
 _REACH = {_FAULT: 1024, _OPERATION: 64, _NOTABLE: 16, _NEW: 4, _REST: 1}
 """The divisor of a line's distance, by weight."""
+_FEW_IRREGULAR = 5
+"""The most irregular deliveries in a past for which each may be the cause.  More of them, before any fault, are the network's noise."""
 _HORIZON = 2
 """Lines of the two lightest weights are dropped beyond a weighted distance of this many times the limit, even if there is room."""
 
@@ -71,6 +79,7 @@ class _Line:
     irregular: bool = False
     last: int = 0
     """The index of the last event merged into this line."""
+    arrow: Arrow | None = None
 
     def __str__(self) -> str:
         like = "" if self.alike else ", and the like"
@@ -88,7 +97,7 @@ def past_lines(
         past: indices of the events of the past.
         own: indices of the events that the verdict names.
         limit: the maximum number of lines, or None for no limit.
-        all_irregular: list every irregular delivery, and do not count these lines against the limit.
+        all_irregular: list irregular deliveries without counting them against the limit, and leave out the opening heartbeats.
 
     Raises:
         ValueError: `limit` is less than 1.
@@ -96,13 +105,49 @@ def past_lines(
     if limit is not None and limit < 1:
         raise ValueError(f"a causal past cannot be shown in {limit} lines: give a limit of at least 1, or None for no limit")
     assert record.trace is not None
-    lines = _LineBuilder(record.trace, past, own).lines
-    chosen = lines if limit is None else _choose(lines, sorted(past), sorted(own), limit, all_irregular)
+    builder = _LineBuilder(record.trace, past, own)
+    lines = builder.lines
+    candidates = _skip_opening_heartbeats(lines, builder.heartbeats) if all_irregular else lines
+    chosen = lines if limit is None else _choose(candidates, sorted(past), sorted(own), limit, all_irregular)
     left = sum(line.events for line in lines) - sum(line.events for line in chosen)
     hidden = sum(line.irregular for line in lines) - sum(line.irregular for line in chosen)
     warning = f", among them {hidden} late, duplicated or delivered across a pause: raise the limit" if hidden else ""
     told = [str(line) for line in sorted(chosen, key=lambda line: line.event.index)]
-    return [*([f"({left} events of less weight left out{warning})"] if left else []), *told]
+    return [*([f"({format_count(left, 'event')} of less weight left out{warning})"] if left else []), *told]
+
+
+def _skip_opening_heartbeats(lines: Sequence[_Line], heartbeats: Collection[tuple[str, str, str]]) -> list[_Line]:
+    """Return the lines without the heartbeats at the start.  `heartbeats` holds the sender, receiver and type of each series."""
+    kept: list[_Line] = []
+    noisy = sum(line.irregular for line in lines) > _FEW_IRREGULAR
+    faulted = acted = spoke = False
+    for place, line in enumerate(lines):
+        if line.weight == _OWN and line.event.kind not in ("invoke", "complete"):
+            # The message just before an observation or a crash may be its cause, even if it is a heartbeat.
+            start = place - 1 if place and lines[place - 1] not in kept else place
+            return [*kept, *lines[start:]]
+        if acted and spoke:
+            return [*kept, *lines[place:]]
+        arrow = line.arrow
+        if arrow is None:
+            faulted = faulted or line.weight == _FAULT
+            acted = acted or line.weight <= _OPERATION
+        elif (arrow.sender, arrow.to, arrow.type) not in heartbeats:
+            spoke = True
+        elif line.irregular:
+            if noisy and not faulted:
+                continue
+        elif not (faulted and arrow.why):
+            continue
+        kept.append(line)
+    return kept
+
+
+def _find_heartbeats(flights: Sequence[Arrow]) -> set[tuple[str, str, str]]:
+    """Return the sender, receiver and type of each series of messages that are mostly routine."""
+    total = Counter((arrow.sender, arrow.to, arrow.type) for arrow in flights)
+    routine = Counter((arrow.sender, arrow.to, arrow.type) for arrow in flights if arrow.routine)
+    return {series for series, count in routine.items() if 2 * count > total[series]}
 
 
 def _choose(lines: Sequence[_Line], past: Sequence[int], own: Sequence[int], limit: int, all_irregular: bool) -> list[_Line]:
@@ -133,6 +178,7 @@ class _LineBuilder:
         self._lost = _unsynced_at_power_loss(trace)
         self._clients = {event.host for event in trace if event.kind == "invoke"}
         flights = arrows(trace)
+        self.heartbeats = _find_heartbeats(flights)
         self._flights = {trace[arrow.end].index: arrow for arrow in flights if arrow.end is not None}
         self._sends = {trace[arrow.start].index: arrow for arrow in reversed(flights)}
         # Show a message by its delivery or drop, if that event is in the past.
@@ -151,7 +197,7 @@ class _LineBuilder:
         irregular = arrow.irregular if arrow is not None and event.kind == "deliver" else ""
         if irregular:
             weight = _OWN if event.index in self._own else _NOTABLE
-            line = _Line(event, weight, f"{_words(event)}   ({irregular})", irregular=True)
+            line = _Line(event, weight, f"{_words(event)}   ({irregular})", irregular=True, arrow=arrow)
             # A merged line is placed at its first message, so later repeats would seem to precede this delivery.
             self._open = {key: shared for key, shared in self._open.items() if key[:2] != (event.detail.get("sender"), event.host)}
         elif event.index in self._own:
@@ -175,7 +221,7 @@ class _LineBuilder:
         key = (*link, arrow.type if arrow.routine else pattern, arrow.routine)
         line = self._open.get(key)
         if line is None:
-            self._open[key] = line = _Line(event, self._message_weight(event, arrow), words, events=0, count=0)
+            self._open[key] = line = _Line(event, self._message_weight(event, arrow), words, events=0, count=0, arrow=arrow)
             self.lines.append(line)
         line.events, line.count, line.until = line.events + 1, line.count + 1, event.time
         line.last = event.index
@@ -186,6 +232,9 @@ class _LineBuilder:
         if arrow.routine:
             return _REST
         lost = bool(arrow.why) or event.kind == "drop"
+        segment = segment_of(event.detail)
+        if segment is not None and segment.kind in _HANDSHAKE and not lost:
+            return _REST
         if lost or arrow.sender in self._clients or arrow.to in self._clients:
             return _NOTABLE
         # A message that was delivered outside the causal past did not influence the violation.

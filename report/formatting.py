@@ -11,7 +11,7 @@ from collections.abc import Mapping
 
 from ..properties.history import Value, render
 from ..sim.trace import TraceEvent
-from .http_labels import http_label
+from .segments import label_segment, segment_of
 
 __all__ = [
     "NAMELESS",
@@ -141,8 +141,11 @@ def _pairs(detail: Mapping[str, Value]) -> str:
 
 
 def _body(detail: Mapping[str, Value]) -> str:
-    label = http_label(detail.get("body"))
-    return value_text(detail.get("body"), 160) if label is None else clean(f"{label.text}  (ports {label.segment})")
+    segment = segment_of(detail)
+    if segment is None:
+        return value_text(detail.get("body"), 160)
+    label = label_segment(segment)
+    return f"{short(label.text, 120)}  ({label.route})"
 
 
 def _send(detail: Mapping[str, Value]) -> str:

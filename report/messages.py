@@ -4,6 +4,9 @@ A message between two hosts of the system is *routine* if it repeats the previou
 client since.  One integer may differ, unless it is a term.  This finds heartbeats, their replies and idle polling without knowing the
 protocol, so the diagram can dim and fold them.
 
+A TCP segment or UDP datagram is compared by its content (`payloads.py`) with the previous message of the same type on its link.  Timestamps
+may differ too.  A repeat that keeps a steady period is routine even if the sender has heard from a client.
+
 A delivery is *irregular* if it is a duplicate, if the receiver was paused during its flight, or if it is late.  Late means that a later
 message on the same link arrived first, or that the flight took far longer than usual for the run.  A routine message can be delivered
 irregularly, and many bugs depend on that.
@@ -13,9 +16,9 @@ A body without a type name, such as a number, is labelled as the reply to the la
 
 from __future__ import annotations
 
-import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Mapping, Sequence
+from operator import ne
 from statistics import median
 
 import msgspec
@@ -25,11 +28,17 @@ from ..sim.net.network import LATENCY
 from ..sim.trace import TraceEvent
 from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS
-from .http_labels import http_label
+from .payloads import Payload
+from .segments import is_bare, read_messages, segment_of
 
 __all__ = ["Arrow", "arrows", "message_types"]
 
-_ID_IN_PATH = re.compile(r"/(?!v\d+(?:/|$))[^/]*\d[^/]*")
+_TIMESTAMPS = frozenset({"at", "now", "sent", "sent_at", "time", "timestamp", "ts"})
+"""Names of integer fields that differ in every heartbeat."""
+_COUNTER_BYTES = 2
+"""The most bytes in which a binary message may differ from the one that it repeats."""
+_PERIOD_TOLERANCE = 0.25
+"""The share by which two intervals may differ and still come from one timer."""
 _DEVIATIONS = 10
 """A flight is late if it exceeds the median of the run by this many median absolute deviations."""
 _SLOW = 20 * LATENCY
@@ -71,6 +80,8 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
     asked: dict[tuple[str, str], str] = {}
     heard: dict[str | None, int] = {}
     irregular = _irregular_deliveries(events, position)
+    messages = read_messages(events)
+    series: defaultdict[tuple[str, str, str], _Series] = defaultdict(_Series)
     found: list[Arrow] = []
     for place, event in enumerate(events):
         if event.kind == "deliver" and event.detail.get("sender") in clients:
@@ -79,15 +90,22 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             continue
         to, body = value_text(event.detail.get("to")), event.detail.get("body")
         link = (event.host, to)
-        last, before = previous.get(link, (-1, None))
-        quiet = clients.isdisjoint(link) and heard.get(event.host, -1) < last
-        routine = quiet and _repeats(before, body)
-        previous[link] = place, body
-        label = http_label(body)
-        name = message_name(body) if label is None else _http_type(label.text)
-        if name in NAMELESS:
-            name = f"{asked[to, event.host]} reply" if (to, event.host) in asked else name
+        segment = segment_of(event.detail)
+        if segment is None:
+            last, before = previous.get(link, (-1, None))
+            routine = heard.get(event.host, -1) < last and _repeats(before, body)
+            previous[link] = place, body
+            name = message_name(body)
+            nameless = name in NAMELESS
         else:
+            start, payload = messages[place]
+            routine = series[*link, payload.name].add(start, event.time, payload, heard.get(event.host, -1))
+            name = clean(payload.name) or segment.kind
+            nameless = not payload.name
+        routine = routine and clients.isdisjoint(link)
+        if nameless:
+            name = f"{asked[to, event.host]} reply" if (to, event.host) in asked else name
+        elif segment is None or not is_bare(segment):
             asked[link] = name
         for copy, end in enumerate(ends.get(place, [None])):
             why = value_text(events[end].detail.get("why", "")) if end is not None and events[end].kind == "drop" else ""
@@ -96,9 +114,51 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
     return found
 
 
-def _http_type(label: str) -> str:
-    """Return the message type for an HTTP label.  Requests that differ only in their query or in ids share a type."""
-    return clean(_ID_IN_PATH.sub("/*", label.partition("?")[0]))
+class _Series:
+    """The TCP or UDP messages of one type on one link."""
+
+    def __init__(self) -> None:
+        self._start = -1
+        self._payload: Payload | None = None
+        self._time = 0.0
+        self._interval = 0.0
+        self._routine = False
+
+    def add(self, start: int, time: float, payload: Payload, heard: int) -> bool:
+        """Add a segment, and return True if its message is routine.
+
+        `start` is the position of the message's first segment, and `heard` that of the sender's last delivery from a client.
+        """
+        if start != self._start:
+            interval = time - self._time
+            periodic = abs(interval - self._interval) < _PERIOD_TOLERANCE * interval
+            repeats = self._payload is not None and _repeats_payload(self._payload, payload)
+            self._routine = repeats and (periodic or heard < self._start)
+            self._start, self._payload, self._time, self._interval = start, payload, time, interval
+        return self._routine
+
+
+def _repeats_payload(before: Payload, payload: Payload) -> bool:
+    """Return True if the payloads are equal, except for timestamps and at most one counter that is not a term."""
+    if len(before.fields) != len(payload.fields):
+        return False
+    counters = 0
+    for (old_name, old), (name, new) in zip(before.fields, payload.fields, strict=True):
+        if old_name != name:
+            return False
+        if old == new or name in _TIMESTAMPS or type(old) is type(new) is float:
+            continue
+        if name in TERMS or not _is_counter(old, new):
+            return False
+        counters += 1
+    return counters <= 1
+
+
+def _is_counter(old: Value, new: Value) -> bool:
+    """Return True if two different values may be two readings of a counter."""
+    if isinstance(old, bytes) and isinstance(new, bytes) and len(old) == len(new):
+        return old[:1] == new[:1] and sum(map(ne, old, new)) <= _COUNTER_BYTES
+    return type(old) is type(new) is int
 
 
 def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, int]) -> dict[int | None, str]:

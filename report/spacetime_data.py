@@ -29,9 +29,9 @@ from ..sim.record import Record, Strike
 from ..sim.trace import TraceEvent
 from .formatting import call_text, clean, result_text, value_text
 from .hosts import LaneSpan, cuts, spans
-from .http_labels import http_label
 from .layout import DiagramLayout
 from .messages import Arrow, message_types
+from .segments import label_segment, segment_of
 from .text import action_text, strike_text
 
 __all__ = ["Item", "SpacetimeTable", "evidence_items", "table"]
@@ -217,11 +217,14 @@ def _intern(known: dict[_Word, int], what: _Word) -> int:
 def _visible_details(event: TraceEvent, caused: bool, strike: Strike | None) -> dict[str, str]:
     """Return the details of an event that the page shows.  For a delivery or a drop, the script reads the message from the send."""
     skipped: tuple[str, ...] = ("sender", "body", "sent") if caused and event.kind in ("deliver", "drop") else ()
-    skipped += ("segment",)
+    segment = segment_of(event.detail)
+    skipped += ("segment",) if segment is not None else ()
     skipped += ("effect", "why") if strike is not None else ()
     detail = {clean(key, 60): _lines(key, value) for key, value in event.detail.items() if key not in skipped}
-    if "body" in detail and (label := http_label(event.detail["body"])) is not None:
-        detail |= {"body": clean(label.text), "segment": detail["body"]}
+    if "body" in detail and segment is not None:
+        label = label_segment(segment)
+        # The script gives the labels of TCP data priority over the arrows of the handshake.
+        detail |= {"body": clean(label.text), "segment" if segment.kind == "data" else "route": label.route}
     if strike is not None:
         detail["what became of it"] = strike_text(strike)
     return {key: text for key, text in detail.items() if text not in ("", "None")}

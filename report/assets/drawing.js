@@ -165,10 +165,10 @@ const makeDrawing = (run, svg) => {
     const spots = (width) => shares(width).map((share) => (
       [x1 + share * (x2 - x1), y1 + share * (y2 - y1) - 3 - Math.min(slope * width * 0.4, 12), "middle"]));
     const told = fit(run.brief(from), Math.min(span - 26, 280), 9.5);
-    const http = run.field(from, "segment");      // a request shares its slope with the handshake's ACK, so it may cover an arrow
-    const full = http || (told.length > type.length + 4 && view.scale >= 0.8 && slope < 0.14);
+    const data = run.field(from, "segment");      // TCP data shares its slope with the handshake's ACK, so it may cover an arrow
+    const full = data || (told.length > type.length + 4 && view.scale >= 0.8 && slope < 0.14);
     for (const text of full ? [told, type] : [type]) {
-      const width = wide(text, 9.5), options = { style: `name t${run.type[from] % 8}`, size: 9.5, own: end, clear: !http };
+      const width = wide(text, 9.5), options = { style: `name t${run.type[from] % 8}`, size: 9.5, own: end, clear: !data };
       if (width <= span - 14 && room.label(parent, text, spots(width), options)) return;
     }
   };

@@ -62,8 +62,7 @@ const readRun = (table) => {
   const typeName = (i) => table.types[type[i]];
   const body = (i) => {                           // a send's body, formatted as a call: issue(7), AppendReply(term=1)
     const name = typeName(i), text = field(i, "body");
-    if (text === name || field(i, "segment") || text.startsWith(name + "(")) return text;
-    if (/^[a-z-]+ \d+ > \d+/.test(text)) return text;  // a segment starts with its type
+    if (text === name || field(i, "segment") || field(i, "route") || text.startsWith(name + "(")) return text;
     if (text === `('${name}')`) return name;
     if (text.startsWith(`('${name}', `)) return `${name}(${text.slice(name.length + 5)}`;
     return text.startsWith(`'${name}`) ? text : `${name} ${text}`;

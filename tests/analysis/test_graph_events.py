@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from typing import ClassVar
+
 import pytest
 
 from killpoint import Scenario, faults, operation
@@ -21,7 +23,7 @@ async def counter(host):
 
 
 class Counter(Scenario):
-    hosts = {"n1": counter}
+    hosts: ClassVar = {"n1": counter}
     faults = faults.kills()
     tolerates = 1
 

@@ -11,7 +11,6 @@ import pytest
 
 import killpoint as api
 from killpoint import Call, Inject, Schedule, faults
-from killpoint.report.http_labels import http_label
 from killpoint.sim import codec
 
 SOURCE = """
@@ -116,18 +115,3 @@ def test_explain_and_the_diagram_name_requests_and_responses():
     assert "from c1  GET /x/1  (ports" in str(run.explain())
     assert "from srv  200 OK  (ports" in str(run.explain())
     assert "GET /x/*" in run.timeline().html().replace("\\/", "/")
-
-
-@pytest.mark.parametrize(
-    ("shown", "label"),
-    [
-        (r"'POST /a?b=c HTTP/1.1\r\nHost: s'...", "POST /a?b=c"),
-        (r"'GET /a/long/pa'...", "GET /a/long/pa..."),
-        (r"'HTTP/1.0 404 Not Found\r\n\r\n'", "404 Not Found"),
-        (r"'GET /key\r\n'", None),
-        (r"'GET /key now'", None),
-    ],
-)
-def test_only_http_gets_a_label(shown, label):
-    found = http_label(f"data 1 > 2, 99 bytes from 0: {shown}")
-    assert (found and found.text) == label

@@ -5,6 +5,7 @@ import sqlite3
 import threading
 import time
 from pathlib import Path
+from typing import ClassVar
 
 import pytest
 import trio
@@ -31,7 +32,7 @@ class Witness:
 def write(host):
     witness = Witness(host)
     Path("state").write_text("ready")
-    print("written")  # noqa: T201
+    print("written")
     witness.host.observe(written=True)
 
 
@@ -85,7 +86,7 @@ def in_a_thread(host):
 
 
 class Base(Scenario):
-    hosts = {"a": on_trio}
+    hosts: ClassVar = {"a": on_trio}
     faults = faults.kills()
     tolerates = 1
 

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import threading
+from typing import ClassVar
 
 import pytest
 
@@ -80,7 +81,7 @@ async def reports_while_it_spins(host):
 
 class Spin(Scenario):
     loop = "asyncio"
-    hosts = {"a": reports_while_it_spins}
+    hosts: ClassVar = {"a": reports_while_it_spins}
 
     @operation()
     async def idle(self, client):

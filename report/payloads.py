@@ -1,0 +1,176 @@
+"""Guess what the data of a TCP segment or UDP datagram says, without knowing the program's protocol.
+
+The forms are tried in this order: HTTP/1, the Redis protocol, JSON, MessagePack, pickle and plain text.  A length prefix is skipped.  Other
+data is shown in hexadecimal.  A pickle is only scanned for its strings and numbers, and never loaded.
+"""
+
+from __future__ import annotations
+
+import json
+import pickletools
+import re
+from collections.abc import Iterator
+from contextlib import suppress
+from functools import lru_cache
+from typing import Any, NamedTuple
+
+import msgspec
+
+from ..properties.history import Value
+
+__all__ = ["Payload", "read_payload"]
+
+_TYPE_KEYS = ("type", "kind", "op", "cmd", "command", "method", "action", "rpc", "msg_type", "t", "msg")
+"""The keys that usually hold a message's type, the most likely first."""
+
+_NAME = r"[A-Za-z][A-Za-z0-9_.-]{0,31}"
+_TYPE_FIELD = re.compile(rf"""["'](?:{'|'.join(_TYPE_KEYS)})["']\s*:\s*["']({_NAME})["']""")
+_FIRST_WORD = re.compile(r"""[\[("'+\-\s]*(?:\d+[ :|,])?([A-Za-z][A-Za-z_-]{0,23})(?![A-Za-z0-9_-])(?!["']\s*:)""")
+_TOKEN = re.compile(r"(?:([A-Za-z_]+)[\"']?\s*[=:]\s*)?(?:(\d+\.\d+)|(\d+))|[A-Za-z_]+")
+_HTTP_REQUEST = re.compile(r"((?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (?:/|\*|http://)\S*) HTTP/1\.")
+_HTTP_RESPONSE = re.compile(r"HTTP/1\.[01] (\d{3}(?: [^\r\n]*)?)")
+_ID_IN_PATH = re.compile(r"/(?!v\d+(?:/|$))[^/]*\d[^/]*")
+_REDIS_ARRAY = re.compile(r"\*\d+\r\n\$\d+\r\n")
+_REDIS_LENGTH = re.compile(r"[*$]\d+\r\n")
+_DECIMAL_PREFIX = re.compile(rb"\d{1,10}[:\n ]?(?=[\[{])")
+_SHOWN_BYTES = 16
+
+Fields = tuple[tuple[str, Value], ...]
+
+
+class Payload(NamedTuple):
+    """The meaning of some data.
+
+    Attributes:
+        name: The message type, such as `heartbeat` or `GET /users/*`, or "" if the data shows none.
+        text: The data for a reader, such as `accept(slot=1, value=2)`.  It may hold any character.
+        fields: The names and values in the data, for comparing two messages.  A value without a name has the name "".
+        complete: Whether the data ends where a message ends.
+    """
+
+    name: str
+    text: str
+    fields: Fields
+    complete: bool
+
+
+@lru_cache(maxsize=4096)
+def read_payload(data: bytes) -> Payload:
+    """Return the most likely meaning of `data`, which may be only the start of a message."""
+    for body in _strip_prefixes(data):
+        payload = _read_structured(body) or _read_text(body)
+        if payload is not None:
+            return payload
+    more = " ..." if len(data) > _SHOWN_BYTES else ""
+    return Payload("", data[:_SHOWN_BYTES].hex(" ") + more, (("", data),), complete=False)
+
+
+def _strip_prefixes(data: bytes) -> Iterator[bytes]:
+    """Yield the data without each length prefix that it may have, the most certain first."""
+    for size in (4, 2, 8, 1):
+        lengths = int.from_bytes(data[:size], "big"), int.from_bytes(data[:size], "little")
+        if len(data) > size and len(data) - size in lengths and not data[:size].decode("latin-1").isprintable():
+            yield data[size:]
+    if prefix := _DECIMAL_PREFIX.match(data):
+        yield data[prefix.end() :]
+    yield data
+    # The length does not match if the message is cut off, or if the header also has a checksum.
+    for size in (4, 2, 8):
+        if len(data) > size + 2:
+            yield data[size:]
+
+
+# -- structured data --------------------------------------------------------------------------------
+
+
+def _read_structured(data: bytes) -> Payload | None:
+    if data[:1] == b"\x80" and data[1:2] in (b"\x02", b"\x03", b"\x04", b"\x05"):
+        return _read_pickle(data)
+    decode = json.loads if data[:1] in (b"{", b"[") else msgspec.msgpack.decode
+    try:
+        value = decode(data)
+    except (ValueError, TypeError, OverflowError, RecursionError):
+        return None
+    if isinstance(value, dict) and value and all(isinstance(key, str) for key in value):
+        return _describe_object(value)
+    if isinstance(value, list) and value and _is_name(value[0]):
+        return _describe_call(value[0], [("", item) for item in value[1:]])
+    return None
+
+
+def _is_name(value: object) -> bool:
+    return isinstance(value, str) and re.fullmatch(_NAME, value) is not None
+
+
+def _describe_object(value: dict[str, Any]) -> Payload:
+    """Describe a mapping.  Its type may also be one level down, as in Maelstrom's `{"src": ..., "body": {"type": ...}}`."""
+    for inner in (value, *(item for item in value.values() if isinstance(item, dict))):
+        key = next((key for key in _TYPE_KEYS if _is_name(inner.get(key))), None)
+        if key is not None:
+            own = [(str(name), item) for name, item in inner.items() if name != key]
+            outer = [(name, item) for name, item in value.items() if inner is not value and item is not inner]
+            return _describe_call(inner[key], own + outer)
+    return _describe_call("", list(value.items()))
+
+
+def _describe_call(name: str, fields: list[tuple[str, Any]]) -> Payload:
+    arguments = ", ".join(f"{key}={value!r}" if key else repr(value) for key, value in fields)
+    if not name:
+        text = f"{{{arguments}}}"
+    elif fields:
+        text = f"{name}({arguments})"
+    else:
+        text = name
+    return Payload(name, text, tuple(fields), complete=True)
+
+
+def _read_pickle(data: bytes) -> Payload | None:
+    values = []
+    with suppress(ValueError):  # the pickle is cut off
+        for opcode, argument, _ in pickletools.genops(data):
+            if argument is not None and opcode.name not in ("PROTO", "FRAME") and not opcode.name.endswith(("PUT", "GET")):
+                values.append(argument)
+    places = [place + 1 for place, value in enumerate(values[:-1]) if value in _TYPE_KEYS] or range(len(values))
+    place = next((place for place in places if _is_name(values[place]) and values[place] != "__main__"), None)
+    if place is None:
+        return None
+    return _describe_call(values[place], [("", value) for value in values[place + 1 :]])
+
+
+# -- text -------------------------------------------------------------------------------------------
+
+
+def _read_text(data: bytes) -> Payload | None:
+    text = data.decode(errors="replace")
+    if request := _HTTP_REQUEST.match(text):
+        return Payload(_ID_IN_PATH.sub("/*", request[1].partition("?")[0]), request[1], _http_fields(request[1], text), complete=False)
+    if response := _HTTP_RESPONSE.match(text):
+        status = response[1].rstrip()
+        return Payload(status, status, _http_fields(status, text), complete=False)
+    complete = text.endswith("\n")
+    if _REDIS_ARRAY.match(text):
+        text = _REDIS_LENGTH.sub("", text).replace("\r\n", " ")
+    text = text.rstrip("\ufffd")  # the last character may be cut off
+    if not text or "\ufffd" in text or not "".join(text.split()).isprintable():
+        return None
+    name = _TYPE_FIELD.search(text) or _FIRST_WORD.match(text)
+    return Payload(name[1] if name else "", text.strip() or repr(text), _tokenize(text), complete)
+
+
+def _http_fields(first_line: str, text: str) -> Fields:
+    """Return the fields of an HTTP message.  Its headers are left out, because dates and lengths say nothing new."""
+    return ("", first_line), *_tokenize(text.partition("\r\n\r\n")[2])
+
+
+def _tokenize(text: str) -> Fields:
+    """Split text into its words and numbers.  The number in `term=3` has the name `term`."""
+    fields: list[tuple[str, Value]] = []
+    for token in _TOKEN.finditer(text):
+        name, decimal, integer = token.groups("")
+        if decimal:
+            fields.append((name, float(decimal)))
+        elif integer:
+            fields.append((name, int(integer)))
+        else:
+            fields.append(("", token[0]))
+    return tuple(fields)

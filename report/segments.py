@@ -1,0 +1,73 @@
+"""Label TCP segments and UDP datagrams by their content."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from ..properties.history import Value
+from ..sim.trace import TRACED_BYTES, TracedSegment, TraceEvent
+from .payloads import Payload, read_payload
+
+__all__ = ["SegmentLabel", "is_bare", "label_segment", "read_messages", "segment_of"]
+
+_WITH_DATA = ("data", "datagram")
+
+
+class SegmentLabel(NamedTuple):
+    """The content of a segment, such as `GET /x` or `accept(slot=1)`, and its route, such as `ports 32768 > 80, 41 bytes`."""
+
+    text: str
+    route: str
+
+
+def segment_of(detail: Mapping[str, Value]) -> TracedSegment | None:
+    """Return the segment in the details of a send, delivery or drop, or None for a message of `host.send`."""
+    segment = detail.get("segment")
+    return segment if isinstance(segment, TracedSegment) else None
+
+
+def is_bare(segment: TracedSegment) -> bool:
+    """Return True for a segment that opens, closes or refuses a connection, and carries no data."""
+    return segment.kind not in _WITH_DATA
+
+
+def label_segment(segment: TracedSegment) -> SegmentLabel:
+    """Return the label of a segment.  Its text may hold any character."""
+    route = f"ports {segment.source} > {segment.target}"
+    if segment.size:
+        route += f", {segment.size} byte{'' if segment.size == 1 else 's'}"
+    return SegmentLabel(_read(segment, segment.data).text, route)
+
+
+def _read(segment: TracedSegment, data: bytes) -> Payload:
+    if is_bare(segment):
+        return Payload(segment.kind, segment.kind, (), complete=True)
+    if segment.encrypted:
+        return Payload("encrypted", "encrypted data", (), complete=True)
+    if not data:
+        return Payload("", "empty datagram", (), complete=True)
+    return read_payload(data)
+
+
+def read_messages(events: Sequence[TraceEvent]) -> dict[int, tuple[int, Payload]]:
+    """For the position of each sent segment, return the position at which its message starts, and the meaning of that message.
+
+    A message may take several TCP segments, such as a header and a body.  A segment continues the previous one of its stream if both were
+    sent at the same instant, and the data so far is not a complete message.
+    """
+    starts: dict[int, int] = {}
+    messages: dict[int, tuple[TracedSegment, bytes]] = {}
+    unfinished: dict[tuple[object, ...], int] = {}
+    for place, event in enumerate(events):
+        segment = segment_of(event.detail) if event.kind == "send" else None
+        if segment is None:
+            continue
+        stream = event.host, event.detail["to"], segment.kind, segment.source, segment.target, event.time
+        start = starts[place] = unfinished.pop((*stream, segment.sequence), place)
+        _, before = messages.get(start, (segment, b""))
+        data = (before + segment.data)[:TRACED_BYTES]
+        messages[start] = segment, data
+        if segment.kind == "data" and not _read(segment, data).complete:
+            unfinished[*stream, segment.sequence + segment.size] = start
+    return {place: (start, _read(*messages[start])) for place, start in starts.items()}
