@@ -75,6 +75,12 @@ class Administration:
                 return lambda: self.revoke(key)
             case ("revoke", str(key), int() | float() as since):
                 return lambda: self.revoke(key, float(since))
+            case ("suspect", str(key), int(index)):
+                return lambda: self._log(f"suspect {key!r} from {index}", ("suspect/3", key, index))
+            case ("reserve-name", str(key)):
+                return lambda: self.reserve_name(key)
+            case ("reserved-names",):
+                return lambda: self._read(lambda ledger: ("names", ledger.reserved_names()))
             case ("replace-key", str(key), int() | float() as since, str(new), bytes(secret)):
                 return lambda: self.replace_key(key, float(since), new, secret)
             case ("register", str(issuer), str(key), bytes(secret)):
@@ -111,6 +117,13 @@ class Administration:
         if since is None:
             return await self._log(f"revoke {key!r}", (name, key))
         return await self.reject_future(since) or await self._log(f"revoke {key!r} since {since}", (name, key, since))
+
+    async def reserve_name(self, key: str) -> Value:
+        """Revoke a name that no key has, so that no key can ever get it."""
+        await self._node.read_barrier()
+        if self._node.ledger.key(key) is not None:
+            return "rejected", f"there is a key {key}"
+        return await self._log(f"reserve {key!r}", ("revoke/2", key))
 
     def command_name(self, name: str, key: str) -> str:
         """Return the log command for `name`, which is `revoke` or `replace`.
@@ -222,6 +235,6 @@ class Administration:
 
 
 def _dated_documents(ledger: Ledger, key: str) -> Value:
-    """Return the rows of `Ledger.documents`, each followed by the ledger's time at its index."""
+    """Return the rows of `Ledger.documents`, each followed by the ledger's time at its index and whether that is known to have stalled."""
     times = {entry.index: entry.time for entry in ledger.entries}
-    return tuple((*row, times[row[3]]) for row in ledger.documents(key))
+    return tuple((*row, times[row[3]], row[3] in ledger.stalled) for row in ledger.documents(key))

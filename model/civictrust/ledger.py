@@ -8,7 +8,8 @@ Commands are tuples of plain values.  `key` is a key id, and the id of an issuer
 ``("abort", request, digest)``
     Prevent the request from being issued, unless it already was.
 ``("revoke", key)`` or ``("revoke", key, since)``
-    Reject the key's signatures in all later entries.  Its documents from the time `since` on become suspect.
+    Reject the key's signatures in all later entries.  Its documents from the time `since` on become suspect.  The short form also takes a
+    name that no key has, and no later key can then get that name.
 ``("register", key, issuer, public, sealed, at)``
     Add a key for an issuer that has no active key.
 ``("rotate", issuer, key, public, sealed, overlap, at)``
@@ -17,6 +18,8 @@ Commands are tuples of plain values.  `key` is a key id, and the id of an issuer
     Do `revoke` and `register` in one entry.
 ``("revoke/2", ...)`` and ``("replace/2", ...)``
     Like `revoke` and `replace`, but never reactivate an older key.  See below.
+``("suspect/3", key, index)``
+    Make a revoked key's documents from a log index on suspect.  This separates two documents that have the same time.
 ``("clock", at)``
     Advance the ledger's time.
 ``("anchored", ((digest, leaf), ...))`` and ``("anchor-failed", digest, why)``
@@ -50,10 +53,13 @@ from .document import DocumentVerdict, Signed
 from .keys import verify
 from .timeline import Key, Timeline
 
-__all__ = ["COMMANDS_VERSION", "Entry", "KeyUse", "Ledger"]
+__all__ = ["COMMANDS_VERSION", "NEWEST_COMMANDS", "Entry", "KeyUse", "Ledger"]
 
 COMMANDS_VERSION = 2
-"""The newest version of commands that this ledger understands."""
+"""The version of commands that every node must understand."""
+
+NEWEST_COMMANDS = 3
+"""The newest version of commands that this ledger understands.  Version 3 is used only after every member has confirmed it."""
 
 MAGIC = b"KLS"
 VERSION = 1
@@ -134,6 +140,8 @@ class Ledger:
         self.time = 0.0
         """The greatest leader timestamp in the log so far, in seconds, or 0 if there is none."""
         self.entries: list[Entry] = []
+        self.stalled: set[int] = set()
+        """The log indices of issue commands that did not advance the time.  Snapshots omit it, so no command's outcome may depend on it."""
 
     # -- queries ----------------------------------------------------------------------------------
 
@@ -197,6 +205,8 @@ class Ledger:
         if not longer:
             return self._issue(Entry(index, request, key, digest, signature, self.time), index)
         at, replaces = longer
+        if at <= self.time:
+            self.stalled.add(index)
         self._advance(at, index)
         return self._issue_once(Entry(index, request, key, digest, signature, self.time, replaces), at)
 
@@ -208,6 +218,8 @@ class Ledger:
                 return self._revoke(index, key, resume=name == "revoke")
             case ("revoke" | "revoke/2" as name, str(key), int() | float() as since):
                 return self._revoke_since(index, key, since, resume=name == "revoke")
+            case ("suspect/3", str(key), int(cut)):
+                return self._suspect_from(key, cut)
             case ("register", str(key), str(issuer), bytes(public), bytes(sealed), int() | float() as at):
                 self._advance(at, index)
                 return self._register(Key(key, issuer, public, sealed, index))
@@ -352,6 +364,10 @@ class Ledger:
             KeyUse(key.key, key.public, self._keys.status(key).value, key.overlap_end, last_valid.get(key.key)) for key in self._keys
         )
 
+    def reserved_names(self) -> tuple[str, ...]:
+        """Return the revoked names that belong to no key, such as those of keys that a restore lost."""
+        return tuple(name for name in self._revoked if self._keys.get(name) is None)
+
     def needs_version_2(self, key: str) -> bool:
         """Return True if a version 1 revocation of `key` might reactivate an older key of its issuer, or if `key` is unknown.
 
@@ -383,6 +399,13 @@ class Ledger:
         if cut is not None:
             self._suspect[key] = min(cut, self._suspect.get(key, cut))
         return self._revoke(index, key, resume=resume)
+
+    def _suspect_from(self, key: str, cut: int) -> tuple[str, Value]:
+        """Mark a revoked key's documents from the log index `cut` on as suspect.  A repeat can only move the theft earlier."""
+        if key not in self._revoked:
+            return "rejected", f"the key {key} is not revoked"
+        self._suspect[key] = min(cut, self._suspect.get(key, cut))
+        return "suspect", self._suspect[key]
 
     def _replace(self, index: int, key: str, since: float, new: tuple[str, bytes, bytes], *, resume: bool) -> tuple[str, Value]:
         """Revoke a key and register its replacement.  If the replacement is rejected, the revocation still holds."""

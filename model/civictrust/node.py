@@ -47,7 +47,7 @@ from .document import Document, Signed, digest_of, issue_document, parse_signed
 from .health import Health, RefusedError, wall_clock
 from .intents import IntentLog
 from .keys import KeyRing, verify
-from .ledger import COMMANDS_VERSION, Entry, Ledger
+from .ledger import COMMANDS_VERSION, NEWEST_COMMANDS, Entry, Ledger
 from .recovery import issue_command, recover_partial_issuances, session_of
 from .store import ContentStore
 from .verification import make_bundle
@@ -60,7 +60,7 @@ SWEEP = 0.5
 CLOCKS = 4
 """The number of sweeps between clock comparisons."""
 
-LOCAL = frozenset({"status", "state-hash", "inventory", "store", "contents", "clock", "recover", "receipt"})
+LOCAL = frozenset({"status", "state-hash", "inventory", "store", "contents", "clock", "clock-and-version", "recover", "receipt"})
 """Requests that a node answers without a majority."""
 
 
@@ -312,6 +312,8 @@ class CivicTrustNode:
                 return self.raft.applied, self.ledger.state_hash
             case ("clock",):
                 return wall_clock()
+            case ("clock-and-version",):
+                return wall_clock(), self.ledger.time, NEWEST_COMMANDS
             case ("recover", str(policy)):
                 return await self.recover(policy)
         answer = self.administration.answering(body)

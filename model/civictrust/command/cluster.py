@@ -8,11 +8,12 @@ from __future__ import annotations
 from argparse import Namespace
 from collections.abc import Iterator, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from time import monotonic, sleep
 
 from ....properties.history import Value
 from ....real.service.auth import Signer
-from ....real.service.client import NoAnswerError, ServiceConnection, UnreachableError
+from ....real.service.client import NoAnswerError, RefusedError, ServiceConnection, UnreachableError
 from .errors import UnknownOutcomeError
 from .installation import CLUSTER, LOG, OPERATOR, Cluster, Operator, parse_address, read
 from .output import rows_of
@@ -98,19 +99,30 @@ class Client:
             raise UnknownOutcomeError(f"the leader does not support the request {body[0]!r}: upgrade all nodes, see civictrust status")
         return rows_of(answer, fields)
 
-    def ask_each(self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL) -> Asked:
+    def ask_each(
+        self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL, optional: bool = False
+    ) -> Asked:
         """Send a request to every node in parallel, and to the transparency log if `log`.  Return the replies and errors."""
         names = [*self.cluster.nodes, *([LOG] if log else [])]
-
+        ask = partial(self.ask_one, body=body, signer=signer, timeout=timeout, optional=optional)
         with ThreadPoolExecutor(len(names)) as threads:
-            return dict(zip(names, threads.map(lambda name: self.ask_one(name, body, signer=signer, timeout=timeout), names), strict=True))
+            return dict(zip(names, threads.map(ask, names), strict=True))
 
-    def ask_one(self, name: str, body: Value, *, signer: Signer | None = None, timeout: float = ATTEMPT) -> Value | Exception:
-        """Send a request to one process.  Return its reply, or the error if it does not answer."""
+    def ask_one(
+        self, name: str, body: Value, *, signer: Signer | None = None, timeout: float = ATTEMPT, optional: bool = False
+    ) -> Value | Exception:
+        """Send a request to one process.  Return its reply, or the error if it does not answer.
+
+        An `optional` request is one that earlier releases refuse.  The refusal is returned too, instead of being raised.
+        """
         try:
             with self._connection(name, signer, LOCAL) as connection:
                 return connection.ask(body, timeout=timeout)
         except (UnreachableError, NoAnswerError) as error:
+            return error
+        except RefusedError as error:
+            if not optional:
+                raise
             return error
 
     def read_contents(self, digests: Sequence[str]) -> Iterator[bytes | None]:

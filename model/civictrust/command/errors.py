@@ -14,7 +14,7 @@ class UnknownOutcomeError(Exception):
 
 
 class UnhealthyError(Exception):
-    """A process did not reach the requested state.  The exit code is 1."""
+    """A process or a key did not reach the requested state.  The exit code is 1."""
 
 
 def unknown(error: BaseException) -> bool:

@@ -7,20 +7,24 @@ from __future__ import annotations
 
 import shlex
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import suppress
 
 from ....properties.history import Value
 from ....real.service.auth import new_secret
+from ....real.service.client import RefusedError
 from ....real.service.clock import format_utc_time, now, parse_moment
 from ..health import MAX_SKEW
 from ..ledger import KeyUse
 from .arguments import GOOD
+from .clocks import NodeClock, read_clocks
 from .cluster import Client
 from .documents import documents_of
-from .errors import BadInputError, UnknownOutcomeError, describe_expected_error
+from .errors import BadInputError, UnhealthyError, UnknownOutcomeError, describe_expected_error
 from .installation import REVOCATIONS, Revocation
 from .output import count, show, table
-from .revocations import record_revocation
+from .revocations import read_revocations, record_revocation
+from .suspects import Suspects, find_suspects
 
 FIELDS = ("key", "issuer", "public", "from", "until", "status")
 
@@ -53,7 +57,7 @@ def _change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
     except UnknownOutcomeError as error:
         raise UnknownOutcomeError(f"{error}; {if_unknown}") from None
     match reply:
-        case ("registered" | "rotated" | "revoked", int(index)):
+        case ("registered" | "rotated" | "revoked" | "suspect", int(index)):
             return index
         case (_, why):
             raise BadInputError(f"nothing was changed: {why}")
@@ -67,7 +71,11 @@ def _introduce(options: Namespace, client: Client) -> None:
     """Give the issuer a new key, unless an earlier run of the same command did."""
     keys = _read_keys(client)
     own = [row for row in keys if row["issuer"] == options.issuer]
-    key = _next_name(keys, options.issuer) if options.id is None else options.id
+    names = {str(row["key"]) for row in keys}
+    lost = _revoked_names(options, client) - names
+    key = _next_name(names | lost, options.issuer) if options.id is None else options.id
+    if key in lost:
+        raise BadInputError(f"nothing was changed: {key} is the name of a revoked key that a restore has lost; choose another name")
     made = next((row for row in own if row["key"] == key and row["status"] == "active" and row["from"]), None)
     if made is not None and not _overlap_differs(options, client, own):
         text = f"{options.issuer} signs with {key} from index {made['from']} on; that key already existed, so no new key was made"
@@ -95,9 +103,22 @@ def _overlap_differs(options: Namespace, client: Client, own: Sequence[Row]) -> 
     return any(isinstance(end, float) and end > now() + options.overlap + MAX_SKEW for end in ends)
 
 
-def _next_name(keys: Sequence[Row], issuer: str) -> str:
+def _revoked_names(options: Namespace, client: Client) -> set[str]:
+    """Return the names that `revocations.json` lists or that the cluster has reserved.
+
+    Raises:
+        BadInputError: The file is damaged.
+    """
+    names = {revocation.key for revocation in read_revocations(options.cluster)}
+    with suppress(RefusedError):  # A leader of an earlier release cannot list the names, but it refuses to reuse them.
+        match client.ask(("reserved-names",)):
+            case ("names", tuple(reserved)):
+                names.update(reserved)
+    return names
+
+
+def _next_name(taken: Collection[str], issuer: str) -> str:
     """Return the issuer's name with the next free number."""
-    taken = [key["key"] for key in keys]
     number = 2
     while f"{issuer}-{number}" in taken:
         number += 1
@@ -108,27 +129,37 @@ def _next_name(keys: Sequence[Row], issuer: str) -> str:
 
 
 def _revoke(options: Namespace, client: Client) -> None:
-    """Revoke the key, record that, and report the consequences."""
+    """Revoke the key, record that, mark its suspect documents, and report the consequences.
+
+    The key is stopped by a request that has no time in it, so that no clock can prevent that.
+    """
     since = None if options.since is None else _parse_since(options.since)
     keys = {str(row["key"]): row for row in _read_keys(client)}
     if options.name not in keys:
-        raise BadInputError(f"there is no key {options.name!r}; the keys are {', '.join(keys)}")
-    before = _count_suspect(client, options.name)
-    request = ("revoke", options.name, *(() if since is None else (since,)))
-    index = _change(client, request, "the key may still sign: repeat the command")
+        _reserve_name(options, client, keys)
+        return
+    index = _change(client, ("revoke", options.name), "the key may still sign: repeat the command")
     lines = [f"{options.name} is revoked from index {index} on"]
     public = keys[options.name]["public"]
     assert isinstance(public, bytes)
     not_recorded = _record(options, Revocation(options.name, public.hex(), since))
+    clocks = read_clocks(client)
+    notes: list[str] = []
     try:
+        before = _count_suspect(client, options.name)
+        if since is not None:
+            suspects = find_suspects(client, options.name, since, clocks)
+            theft, notes = _mark_suspects(client, suspects, clocks)
+            not_recorded = _record(options, Revocation(options.name, public.hex(), theft))
         suspect = _count_suspect(client, options.name)
         own = [row for row in _read_keys(client) if row["issuer"] == keys[options.name]["issuer"]]
     except UnknownOutcomeError as error:
-        raise UnknownOutcomeError(f"{lines[0]}, but its documents could not be counted: {error}; repeat the command") from None
+        raise UnknownOutcomeError(f"{lines[0]}, but its documents may not be marked yet: {error}; repeat the command") from None
     if since is None:
         lines.append("without --since no document becomes suspect; if the key was stolen, repeat the command with --since TIME")
     else:
         lines.append(f"{count(suspect - before, 'document')} became suspect, signed since {format_utc_time(since)}; {suspect:,} in all")
+    lines += notes
     overlapping = [row["key"] for row in own if row["status"] == "overlap"]
     active = next((row["key"] for row in own if row["status"] == "active"), None)
     lines += [f"{key} is in its overlap, so its signatures are still accepted; revoke it too if it may be stolen" for key in overlapping]
@@ -139,6 +170,53 @@ def _revoke(options: Namespace, client: Client) -> None:
         lines.append(f"{issuer} signs with {active}; revoke it too if it may be stolen")
     facts = {"done": True, "key": options.name, "index": index, "suspect": suspect, "became_suspect": suspect - before}
     show(options, {**facts, "active": active, "overlap": overlapping, "recorded": not not_recorded}, [*lines, *not_recorded])
+    if since is not None and since > max([now(), *(clock.time for clock in clocks.values())]):
+        advice = "Z means UTC; repeat the command with your own offset, such as +02:00, or write 2h for two hours ago"
+        raise UnhealthyError(f"{lines[0]}, but --since {options.since} is in the future, it is now {format_utc_time(now())}; {advice}")
+
+
+def _mark_suspects(client: Client, suspects: Suspects, clocks: Mapping[str, NodeClock]) -> tuple[float, list[str]]:
+    """Make the documents suspect.  Return the time of the theft to record, and the notes to show."""
+    first = suspects.first
+    if first is None:
+        return suspects.theft, suspects.notes
+    notes = suspects.notes
+    if suspects.shares_time:
+        if _all_understand_version_3(client, clocks):
+            _change(client, ("suspect", first.key, first.log_index), "the documents may still be valid")
+            return suspects.theft, notes
+        notes = [*notes, "a node is down or runs an earlier release, so all documents with the time of the first suspect one are marked"]
+    # A time from the ledger is never in the leader's future, so the leader accepts it.
+    _change(client, ("revoke", first.key, first.time), "the documents may still be valid")
+    return min(suspects.theft, first.time), notes
+
+
+def _all_understand_version_3(client: Client, clocks: Mapping[str, NodeClock]) -> bool:
+    """Return True if every member has confirmed version 3 of the commands.  A member that ignored one would diverge."""
+    members = set(client.cluster.nodes)
+    for status in client.ask_each(("status",)).values():
+        for fact in status if isinstance(status, tuple) else ():
+            match fact:
+                case ("members", tuple(names)):
+                    members.update(names)
+    return all(name in clocks and clocks[name].newest_commands >= 3 for name in members)
+
+
+def _reserve_name(options: Namespace, client: Client, keys: Collection[str]) -> None:
+    """Repeat the revocation of a key that a restore has lost.
+
+    Raises:
+        BadInputError: No such key was ever revoked, as far as this folder and the cluster know.
+    """
+    if options.name not in _revoked_names(options, client):
+        raise BadInputError(f"there is no key {options.name!r}; the keys are {', '.join(keys)}")
+    index = _change(client, ("reserve-name", options.name), "the name may still be free: repeat the command")
+    lines = (
+        f"{options.name} is revoked from index {index} on",
+        "the cluster has lost this key in a restore, so it accepts none of its signatures and has none of its documents",
+        "no other key can get its name; bundles that were saved before its first revocation still verify offline",
+    )
+    show(options, {"done": True, "key": options.name, "index": index, "unknown_key": True, "suspect": 0, "became_suspect": 0}, lines)
 
 
 def _parse_since(text: str) -> float:
@@ -146,9 +224,6 @@ def _parse_since(text: str) -> float:
         since = parse_moment(text)
     except ValueError as error:
         raise BadInputError(str(error)) from None
-    if since > now():
-        advice = "Z means UTC; give your own offset, such as +02:00, or write 2h for two hours ago"
-        raise BadInputError(f"nothing was changed: --since {text} is in the future, it is now {format_utc_time(now())}; {advice}")
     return max(since, 0.0)  # No document is older than 1970, and a much earlier time has no date to print.
 
 

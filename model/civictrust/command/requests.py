@@ -12,6 +12,7 @@ READS = frozenset(
     {
         "audit",
         "bundle",
+        "clock-and-version",
         "contents",
         "document",
         "documents",
@@ -25,13 +26,29 @@ READS = frozenset(
         "log-receipts",
         "lookup",
         "receipt",
+        "reserved-names",
         "service",
         "state-hash",
         "status",
     }
 )
 
-PRIVILEGED = frozenset({"add-member", "issue", "recover", "register", "reissue", "remove-member", "revoke", "rotate", "snapshot", "submit"})
+PRIVILEGED = frozenset(
+    {
+        "add-member",
+        "issue",
+        "recover",
+        "register",
+        "reissue",
+        "remove-member",
+        "reserve-name",
+        "revoke",
+        "rotate",
+        "snapshot",
+        "submit",
+        "suspect",
+    }
+)
 """The requests that need an operator's signature: all changes, and `snapshot`, which exposes the whole state."""
 
 

@@ -29,7 +29,7 @@ from .arguments import FAILED, GOOD
 from .errors import BadInputError
 from .installation import DATA, LOCK, LOG, NODE, REVOCATIONS, Node, read
 from .output import show
-from .revocations import find_lost, read_revocations, repeat_command
+from .revocations import find_lost, find_unknown, read_revocations, repeat_command
 
 LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
 
@@ -62,7 +62,9 @@ def run(options: Namespace) -> int:
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem
-    lost = [repeat_command(revocation) for revocation in find_lost(recorded, ledger.key_use())]
+    keys = ledger.key_use()
+    unknown = find_unknown(recorded, keys, ledger.reserved_names())
+    lost = [repeat_command(revocation) for revocation in (*find_lost(recorded, keys), *unknown)]
     facts = {
         "restored": not problem,
         "problem": problem or None,
@@ -73,6 +75,7 @@ def run(options: Namespace) -> int:
         "taken": format_utc_time(checkpoint.time),
         "warning": LOST,
         "repeat": lost,
+        "unknown_keys": [revocation.key for revocation in unknown],
     }
     if problem:
         show(options, facts, [f"nothing was restored: {problem}"])
@@ -84,6 +87,7 @@ def run(options: Namespace) -> int:
         f"WARNING: the checkpoint is from {format_utc_time(checkpoint.time)}; {LOST}",
         f"{REVOCATIONS} lists {'these' if lost else 'no'} revocations to repeat; it omits any made elsewhere or by an earlier release",
         *(f"  {command}" for command in lost),
+        *(f"the checkpoint does not know the revoked key {each.key}; repeating its revocation reserves its name" for each in unknown),
         "next: start all processes, repeat the revocations and rotations, then issue a document and verify it",
     )
     show(options, facts, lines)

@@ -2,6 +2,7 @@
 
 A restore sets the cluster back to a checkpoint, so a key that was revoked later signs again.  This record is outside the nodes' data and
 survives the restore.  `restore` and `status` compare it with the cluster's keys, and name each revocation that must be repeated.
+A key that was made after the checkpoint is gone.  Repeating its revocation reserves its name, so that no other key is mistaken for it.
 """
 
 from __future__ import annotations
@@ -9,7 +10,7 @@ from __future__ import annotations
 import fcntl
 import os
 import shlex
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from ....real.service.clock import format_utc_time
@@ -17,7 +18,7 @@ from ..ledger import KeyUse
 from ..timeline import KeyStatus
 from .installation import REVOCATIONS, Revocation, Revocations, read, write
 
-__all__ = ["find_lost", "read_revocations", "record_revocation", "repeat_command"]
+__all__ = ["find_lost", "find_unknown", "read_revocations", "record_revocation", "repeat_command"]
 
 
 def read_revocations(folder: Path) -> tuple[Revocation, ...]:
@@ -51,7 +52,7 @@ def record_revocation(folder: Path, new: Revocation) -> None:
 def find_lost(revocations: Iterable[Revocation], keys: Iterable[KeyUse]) -> list[Revocation]:
     """Return the revocations whose key is not revoked, or has a valid document from after the theft.
 
-    A key that the cluster does not have needs no revocation.  Keys are matched by their public half, since a name can be used again.
+    `find_unknown` covers keys that the cluster lacks.  Keys are matched by their public half, since earlier releases reused names.
     """
     by_public = {key.public.hex(): key for key in keys}
 
@@ -63,6 +64,12 @@ def find_lost(revocations: Iterable[Revocation], keys: Iterable[KeyUse]) -> list
         return key.status != KeyStatus.REVOKED or valid_since_theft
 
     return [revocation for revocation in revocations if is_lost(revocation)]
+
+
+def find_unknown(revocations: Iterable[Revocation], keys: Iterable[KeyUse], reserved: Collection[str]) -> list[Revocation]:
+    """Return the revocations whose key the cluster does not know, and whose name is still free."""
+    taken = {*reserved, *(key.key for key in keys)}
+    return [revocation for revocation in revocations if revocation.key not in taken]
 
 
 def repeat_command(revocation: Revocation) -> str:

@@ -15,11 +15,12 @@ from ....real.service.client import NoAnswerError, SilentError
 from ....real.service.host import SERVICE
 from ..ledger import COMMANDS_VERSION, KeyUse
 from .arguments import FAILED, GOOD, UNKNOWN
+from .clocks import clock_problems, read_clocks
 from .cluster import LOCAL, Client
 from .errors import BadInputError
 from .installation import LOG
 from .output import count, show, table
-from .revocations import find_lost, read_revocations, repeat_command
+from .revocations import find_lost, find_unknown, read_revocations, repeat_command
 
 QUIET = 3.0
 """Seconds of silence after which a peer no longer counts as heard."""
@@ -74,6 +75,7 @@ def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], i
         elif status is not None:
             facts.update(_facts(status))
     problems = [*_problems(reports), *_data_problems(reports), *_log_problems(client, reports)]
+    problems += clock_problems(read_clocks(client))
     problems += _lost_revocations(client, reports, options.cluster)
     names = [*client.cluster.nodes]
     reachable = [name for name in names if reports[name]["serves"]]
@@ -185,5 +187,13 @@ def _lost_revocations(client: Client, reports: dict[str, Facts], folder: Path) -
     if not isinstance(rows, tuple) or not all(isinstance(row, tuple) for row in rows):
         yield f"the revocations could not be checked at {leader}: {rows}"
         return
-    for revocation in find_lost(recorded, map(KeyUse._make, rows)):
+    keys = [KeyUse._make(row) for row in rows]
+    lost = find_lost(recorded, keys)
+    if find_unknown(recorded, keys, ()):
+        match client.ask_one(leader, ("reserved-names",), optional=True):
+            case ("names", tuple(reserved)):
+                lost += find_unknown(recorded, keys, reserved)
+            case other:
+                yield f"the names of revoked keys could not be checked at {leader}: {other}"
+    for revocation in lost:
         yield f"the revocation of {revocation.key} is lost; repeat it: {repeat_command(revocation)}"

@@ -55,7 +55,7 @@ def test_revoking_counts_suspect_documents_and_leaves_the_older_key_in_its_overl
     assert running.run("keys", "rotate", "clerk").code == 0
     assert issue(running, "by-clerk-2", issuer="clerk").code == 0
     future = running.run("keys", "revoke", "clerk-2", "--since", (datetime.now(UTC) + timedelta(seconds=20)).isoformat())
-    assert (future.code, "in the future" in future.complaint, statuses(running, "clerk")["clerk-2"]) == (3, True, "active")
+    assert (future.code, "in the future" in future.complaint, statuses(running, "clerk")["clerk-2"]) == (1, True, "revoked")
     assert "no document becomes suspect" in running.run("keys", "revoke", "clerk-2").output
     assert "1 document became suspect" in running.run("keys", "revoke", "clerk-2", "--since", "1h").output
     assert statuses(running, "clerk") == {"clerk": "overlap", "clerk-2": "revoked"}
