@@ -14,7 +14,7 @@ from ..sim.codec import Filed
 from ..sim.record import Record
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
-from ..sim.schedule import Inject, MessageNoise
+from ..sim.schedule import Inject, MessageNoise, TcpNoise
 from ..sim.session import run
 
 __all__ = ["stale_warning", "strike_notes", "variant_warning"]
@@ -55,7 +55,7 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
     struck = _struck(record)
     missed = [_describe_miss(record, place) for place in expected if place not in struck]
     still_strikes = len(missed) < len(expected)
-    if any(isinstance(override, MessageNoise) for override in record.schedule.overrides):
+    if any(isinstance(override, MessageNoise | TcpNoise) for override in record.schedule.overrides):
         if _overrides_apply(record, scenario):
             still_strikes = True
         else:
@@ -103,7 +103,7 @@ def _overrides_apply(record: Record, scenario: type[Scenario]) -> bool:
     """Return True if at least one override of the schedule names a message that the run sends."""
     with ignoring_breakpoints():
         applied = {override.key for override in run(record.schedule, scenario, keep_noise=True, judge=False).noise}
-    return any(override.key in applied for override in record.schedule.overrides if isinstance(override, MessageNoise))
+    return any(override.key in applied for override in record.schedule.overrides if isinstance(override, MessageNoise | TcpNoise))
 
 
 def _describe_cause(filed: Filed, scenario: type[Scenario]) -> str:

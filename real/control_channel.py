@@ -31,7 +31,8 @@ Key: TypeAlias = tuple[str, int, int]
 class HostEvent(msgspec.Struct, frozen=True):
     """An event in a process.  `time` is in seconds on the monotonic clock.
 
-    Other events refer to this one by putting its `key` in their `cause`.
+    Other events refer to this one by putting its `key` in their `cause`.  `clean_exit` marks a crash that is only an exit with a status
+    that is normal after SIGTERM.
     """
 
     time: float
@@ -39,6 +40,7 @@ class HostEvent(msgspec.Struct, frozen=True):
     detail: Mapping[str, Value]
     key: Key | None = None
     cause: Key | None = None
+    clean_exit: bool = False
 
 
 class BoundaryHit(msgspec.Struct, frozen=True):

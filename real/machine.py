@@ -54,6 +54,8 @@ class RealMachine:
         self.spoiled = False
         self.external_cuts = 0
         self.paused = False
+        self.stopping: Callable[[], None] | None = None
+        """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""
         self.incarnation = 0
         self.version = ""
         self.memory_limits = MemoryLimits(self._send_conditions)
@@ -153,6 +155,11 @@ class RealMachine:
         self._closed()
         return time.monotonic()
 
+    def terminate(self) -> None:
+        """Send SIGTERM to the process.  As under a supervisor, it must stop its children itself."""
+        assert self._process is not None
+        self._process.terminate()
+
     def reap(self) -> int | None:
         """Return the exit status of a process that closed its channel, or None if the supervisor had already killed it."""
         if self._orders is None:
@@ -175,6 +182,9 @@ class RealMachine:
             if end is not None:
                 end.close()
         self._orders = self._answers = None
+        stopped, self.stopping = self.stopping, None
+        if stopped is not None:
+            stopped()
 
     def stop(self, *, on: bool) -> None:
         """Send SIGSTOP if `on` is true, and SIGCONT otherwise."""

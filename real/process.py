@@ -20,9 +20,11 @@ from concurrent.futures import Future
 from functools import partial
 from typing import Any, NoReturn
 
+import msgspec
 import trio
 
 from ..explore.catalog import find_scenario
+from ..sim.interpose.exit_status import is_clean_exit
 from ..sim.threaded.wrappers import advise_async_def
 from .apps.start import AppStarter
 from .blocking_sockets import gate_sockets
@@ -74,8 +76,11 @@ async def _start_host(host: RealHost, identity: RealHostConfig, line: ProcessCha
 
 
 def _end_process(line: ProcessChannel, error: BaseException | None) -> NoReturn:
-    line.tell(make_host_event("exit", {}) if error is None else make_host_event("crash", crash_detail(error)))
-    os._exit(0 if error is None else 1)
+    if error is None:
+        line.tell(make_host_event("exit", {}))
+        os._exit(0)
+    line.tell(msgspec.structs.replace(make_host_event("crash", crash_detail(error)), clean_exit=is_clean_exit(error)))
+    os._exit(1)
 
 
 async def _run_to_end(program: Callable[[], Any], end: Callable[[BaseException | None], object]) -> None:

@@ -187,6 +187,7 @@ class _RealRun:
             finally:
                 world.over = True
                 for machine in world.machines.values():
+                    machine.stopping = None  # nothing restarts any more
                     if machine.running:
                         machine.kill()
             with trio.move_on_after(BOOT_TIMEOUT):
@@ -332,7 +333,10 @@ class _RealRun:
         for number, action in self.waiting.items():
             self.strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, index))
         self.waiting.clear()
-        world.end_faults()
+        while world.troubled:
+            world.end_faults()
+            while world.is_any_stopping():
+                await self._poll()
         world.network.heal_all()
         for machine in world.machines.values():
             world.resume(machine)

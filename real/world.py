@@ -6,6 +6,7 @@ drift, have no effect here, and their outcome reports that.
 
 from __future__ import annotations
 
+import signal
 import time
 from collections.abc import Callable, Mapping
 from functools import partial
@@ -18,6 +19,7 @@ from ..sim.fault import Fault, FaultOutcome
 from ..sim.fault_ends import FaultEnds
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.injection import bind_end, inject_fault, outcome_detail
+from ..sim.interpose.exit_status import CLEAN_STATUSES
 from ..sim.membership import REMOVED, SPARE, Membership
 from .control_channel import BoundaryHit, HostEvent
 from .event_log import RealEventLog
@@ -98,6 +100,8 @@ class RealWorld(Membership[RealMachine]):
             if happening.kind == "ready":
                 ready()
                 return
+            if happening.clean_exit and machine.stopping is not None:
+                happening = HostEvent(happening.time, "exit", {})
             if happening.kind == "observe":
                 machine.observed.update(happening.detail)
             reported_exit = reported_exit or happening.kind in ("exit", "crash")
@@ -109,8 +113,15 @@ class RealWorld(Membership[RealMachine]):
                 machine.go_on()
 
         await machine.listen(news, on_event, on_injection_point)
+        was_stopping = machine.stopping is not None
         status = machine.reap()
-        if status is not None and not reported_exit:
+        if status is None or reported_exit:
+            return
+        if was_stopping and status == -signal.SIGTERM:
+            self.incident("kill", machine.name, mode="process", kept="")
+        elif was_stopping and status in CLEAN_STATUSES:
+            self.incident("exit", machine.name)
+        else:
             message = f"the process ended with status {status}; what it printed is in {machine.folder}"
             self.incident("crash", machine.name, error="Exit", message=message, where="", traceback=())
 
@@ -132,6 +143,11 @@ class RealWorld(Membership[RealMachine]):
         detail = {"mode": "process" if keep is None else "power", "kept": kept}
         self.diary.write(moment - self.diary.began, kind, machine.name, detail, cause)
         return kept
+
+    def terminate(self, machine: RealMachine, cause: int | None = None) -> None:
+        """Send SIGTERM to a live host's process."""
+        self.incident("sigterm", machine.name, cause)
+        machine.terminate()
 
     def restart(self, machine: RealMachine, cause: int | None = None) -> None:
         """Restart a host that is down.  It counts as up once its process has loaded the program."""
@@ -213,12 +229,19 @@ class RealWorld(Membership[RealMachine]):
     @property
     def troubled(self) -> bool:
         """True while any fault is active."""
-        return bool(self._pending)
+        return bool(self._pending) or self.is_any_stopping()
 
     def end_faults(self) -> None:
-        """End all active faults now."""
+        """End all active faults now.  While a host shuts down, the stages that they schedule wait for the next call."""
         while self._pending:
-            self._end(next(iter(self._pending)))
+            for number in list(self._pending):
+                self._end(number)
+            if self.is_any_stopping():
+                return
+
+    def is_any_stopping(self) -> bool:
+        """Return True while a host shuts down after SIGTERM."""
+        return any(machine.stopping is not None for machine in self.machines.values())
 
     async def _at(self, time: float, call: Callable[[], None]) -> None:
         await trio.sleep(max(time - self.now, 0.0))

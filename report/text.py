@@ -15,7 +15,7 @@ from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
-from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise
+from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
 from ..sim.trace import TraceEvent
 from .formatting import clean, detail_text, duration, event_text, format_action_time, format_count, idle_text, instant, seconds, value_text
 from .hosts import TracedHostState, states_at
@@ -128,7 +128,7 @@ def schedule_lines(
         what = action_text(action, at_length=True, cut_short=place in short)
         rows.append((action.at, (format_action_time(action.at), *what, "; ".join(results.get(place, ())))))
     rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
-    timed = [override for override in schedule.overrides if isinstance(override, MessageNoise | PreemptNoise)]
+    timed = [override for override in schedule.overrides if isinstance(override, MessageNoise | PreemptNoise | TcpNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row[0])
     rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
@@ -215,11 +215,22 @@ def override_text(override: Override) -> str:
         deeds = ["drop"] if override.drop else [f"delay by {duration(override.delay)}"] if override.delay else []
         deeds += [f"duplicate after {duration(override.duplicate)}"] if override.duplicate is not None else []
         return f"{' and '.join(deeds) or 'no noise for'} {override.sender} -> {override.to}{which}"
+    if isinstance(override, TcpNoise):
+        return _describe_tcp_noise(override)
     if isinstance(override, PreemptNoise):
         return clean(f"preempt {override.host} for {duration(override.seconds)} before {override.file}:{override.line}", 200)
     if isinstance(override, DiskNoise):
         return f"a disk operation of {override.host} takes {duration(override.latency)}"
     return f"{override.host} runs some tasks in another order"
+
+
+def _describe_tcp_noise(noise: TcpNoise) -> str:
+    write = f"a write {noise.sender} -> {noise.to}"
+    if noise.ordinal:
+        write += f" ({_ordinal(noise.ordinal + 1)} at that time)"
+    if noise.first:
+        return f"TCP splits {write} after {format_count(noise.first, 'byte')}; the rest follows {duration(noise.delay)} later"
+    return f"TCP holds {write} for {duration(noise.delay)} and merges it with the next writes"
 
 
 def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
@@ -240,6 +251,8 @@ def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
 def noise_text(noise: Noise) -> str:
     """Return `noise 0`, or the nonzero noise levels: `noise: latency 1.0, loss 0.05`."""
     parts = [f"{name} {getattr(noise, name):g}" for name in noise.__struct_fields__ if getattr(noise, name)]
+    if noise.tcp:
+        parts[-1] += " (split and merged writes)"
     return f"noise: {', '.join(parts)}" if parts else "noise 0"
 
 

@@ -22,8 +22,8 @@ __all__ = ["affords", "impaired", "strike_hosts"]
 def impaired(world: World) -> frozenset[str]:
     """Return the names of the impaired system hosts.
 
-    A host is impaired if it is down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired if it lacks a
-    two-way link to a majority of the system, or if a partition cuts it off from outsiders or clients.
+    A host is impaired if it is down, shutting down, paused, short of CPU or memory, or has a faulty or damaged disk.  It is also impaired
+    if it lacks a two-way link to a majority of the system, or if a partition cuts it off from outsiders or clients.
     """
     majority = len(world.system) // 2 + 1
     cut = world.network.is_cut
@@ -33,7 +33,8 @@ def impaired(world: World) -> frozenset[str]:
         reach = sum(peer == name or not (cut(name, peer) or cut(peer, name)) for peer in world.system)
         short = machine.slow or machine.memory_limits
         cut_off = reach < majority or machine.external_cuts
-        if not machine.alive or machine.paused or machine.spoiled or short or machine.disk_troubles.there or cut_off:
+        down = not machine.alive or machine.stopping is not None
+        if down or machine.paused or machine.spoiled or short or machine.disk_troubles.there or cut_off:
             found.add(name)
     return frozenset(found)
 

@@ -35,7 +35,7 @@ from ..properties.history import Value
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
-from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise
+from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
 from .schedule_validation import find_unknown_names, operations_of
 
 if TYPE_CHECKING:
@@ -57,7 +57,7 @@ __all__ = [
 ]
 
 FORMAT = "killpoint.schedule/1"
-BEHAVIOUR = 2
+BEHAVIOUR = 3
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
@@ -134,6 +134,7 @@ def _plain(item: Action | Override) -> object:
         return msgspec.to_builtins(item)
     fault = msgspec.to_builtins(item.fault)
     plain: dict[str, object] = {"at": item.at, "fault": item.fault.kind(), **fault}
+    plain |= {name: getattr(item.fault, name) for name in item.fault.if_not_stored}
     if item.boundary is not None:
         plain["boundary"] = msgspec.to_builtins(item.boundary)
     return plain
@@ -363,7 +364,7 @@ class _Decoder:
         unknown = sorted(set(fields) - set(kind.__struct_fields__))
         if unknown:
             raise ValueError(f"fault {name} has no field {unknown[0][:40]!r}; it has {', '.join(kind.__struct_fields__)}")
-        fault = msgspec.convert(fields, kind)
+        fault = msgspec.convert({**kind.if_not_stored, **fields}, kind)
         if not 0 <= fault.duration < 1e9:
             raise ValueError(f"a duration of {fault.duration} s is invalid: it must be at least 0 and below 1e9")
         return Inject(at, fault, None if boundary is None else msgspec.convert(boundary, Boundary))
@@ -372,7 +373,7 @@ class _Decoder:
         overrides: list[Override] = []
         for place, item in enumerate(self._field(document, "overrides", list, [])):
             try:
-                override: Override = msgspec.convert(item, MessageNoise | TaskNoise | DiskNoise | PreemptNoise)
+                override: Override = msgspec.convert(item, MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise)
                 overrides.append(_check_override(override))
             except (msgspec.ValidationError, ValueError) as error:
                 raise self.fail(f"override {place}: {error}", "overrides", place) from None
@@ -392,6 +393,10 @@ def _check_override(override: Override) -> Override:
             seconds = (override.latency,)
         case PreemptNoise():
             seconds = (override.seconds,)
+        case TcpNoise():
+            if override.first < 0:
+                raise ValueError(f"first is {override.first}: it is a number of bytes, so it must be at least 0")
+            seconds = (override.delay,)
     for number in seconds:
         if not 0 <= number < 1e9:
             raise ValueError(f"{number} s is not a valid delay: it must be at least 0 and below 1e9")

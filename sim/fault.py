@@ -11,7 +11,7 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
@@ -67,6 +67,9 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """How nemeses use this kind.  `crash`: stops a host, which restarts when the fault ends.  `restart`: includes a restart among other
     effects.  `halt`: makes a host unresponsive without losing its memory.  `cut`: cuts links.  `delay`: slows a host or its messages.
     `theft`: steals a key."""
+
+    if_not_stored: ClassVar[Mapping[str, object]] = {}
+    """For parameters that older schedule files lack, the value that keeps their meaning.  New files always store these parameters."""
 
     duration: float = 0.0
 

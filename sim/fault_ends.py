@@ -58,6 +58,7 @@ class FaultEnds:
         self._pending: dict[int, int] = {}
         self._times: dict[int, float] = {}
         self._watches: dict[int, list[_Watch]] = {}
+        self._ineffective: set[int] = set()
         self._ending: tuple[int | None, Fault | None] = None, None
         """The action whose callback is running, and the fault that was being injected when the callback began."""
 
@@ -86,6 +87,14 @@ class FaultEnds:
         self._watches.setdefault(action, []).append(watch)
         return watch.stop
 
+    def mark_ineffective(self, action: int) -> None:
+        """Record that the fault of action number `action` has changed nothing so far."""
+        self._ineffective.add(action)
+
+    def mark_effective(self, action: int) -> None:
+        """Undo `mark_ineffective`."""
+        self._ineffective.discard(action)
+
     def annotate(self, strikes: Iterable[Strike]) -> tuple[Strike, ...]:
         """Return the strikes with `effective` set for each injected fault, and `ended` for each that is over."""
         return tuple(map(self._annotate, strikes))
@@ -94,7 +103,8 @@ class FaultEnds:
         if not strike.struck:
             return strike
         watches = self._watches.get(strike.action)
-        if watches and not any(watch.has_grown() for watch in watches):
+        unchanged = watches and not any(watch.has_grown() for watch in watches)
+        if unchanged or strike.action in self._ineffective:
             strike = msgspec.structs.replace(strike, effective=False)
         if self._pending.get(strike.action):
             return strike

@@ -38,9 +38,11 @@ from .noise import keyed_integer
 from .payload import PLAIN, REPLY, REQUEST, SEGMENT
 from .runtime.trio_driver import Engine, HostClock
 from .runtime.trio_parts import ENDLESS, Parking, ResumeValue, TimedWait
+from .runtime.trio_signals import interrupt_main_task
 from .runtime.trio_sockets import hooks
 from .threaded.engine import ThreadEngine
 from .threaded.host import use_threads, use_trio
+from .threaded.main_thread import interrupt_main_thread
 
 if TYPE_CHECKING:
     from .fs.process import HostFiles
@@ -94,6 +96,10 @@ class Machine:
         self.incarnation = 0
         self.handle: SimHost | None = None
         self.engine: Engine | ThreadEngine | None = None
+        self.interrupt_main: Callable[[Callable[[], None]], None] | None = None
+        """Has the running engine call a signal handler in the main thread."""
+        self.stopping: Callable[[], None] | None = None
+        """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""
         self.paused = False
         self.observed: dict[str, Value] = {}
         self.held: deque[Delivery] = deque()
@@ -141,12 +147,17 @@ class Machine:
             self._start_trio(main)
         else:
             use_threads(handle)
-            self.engine = ThreadEngine(self, main, self.world.loop)
+            self._use_thread_engine(ThreadEngine(self, main, self.world.loop))
+
+    def _use_thread_engine(self, engine: ThreadEngine) -> None:
+        self.engine = engine
+        self.interrupt_main = partial(interrupt_main_thread, engine)
 
     def _start_trio(self, main: Callable[[], Any], process: Process | None = None) -> None:
         clock = HostClock(self.world, self.clock)
         self.engine = Engine(main, clock) if process is None else ProcessEngine(main, clock, process)
         self.engine.equip(self.sockets)
+        self.interrupt_main = partial(interrupt_main_task, self.engine)
 
     def continue_on_trio(self) -> bool:
         """Switch engines if the finished one has a successor, and return True if so.
@@ -159,7 +170,8 @@ class Machine:
             if caller is None or engine is None or engine.error() is not None:
                 return False
             self.world.retire(self, engine)
-            self.engine, self._trio_caller = caller, None
+            self._use_thread_engine(caller)
+            self._trio_caller = None
             caller.end_trio_run()
             use_threads(self.handle)
             return True
@@ -180,6 +192,7 @@ class Machine:
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
         self.handle = self.files = self.loggers = self.signals = self.stack = self._trio_caller = None
+        self.interrupt_main = self.stopping = None
         self.held.clear()
         self.armed.clear()
 

@@ -19,7 +19,7 @@ from hashlib import blake2b
 from math import log
 from typing import TypeAlias
 
-from .schedule import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise
+from .schedule import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
 
 __all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
@@ -40,6 +40,11 @@ _LONGEST_PREEMPTION = 0.05
 _MAX_HITS = 32
 """How many hits on one line at one instant can be preempted at random.  Later rounds of a loop are not worth a hash."""
 
+_LONGEST_SPLIT, _LONGEST_MERGE = 0.005, 0.04
+"""The most seconds for which the rest of a split write, or a whole write, is held back.  The second is Linux's delayed ACK."""
+_EDGE = 4
+"""Many writes are split within this many bytes of an end, where length prefixes and delimiters are."""
+
 
 def keyed_bytes(seed: int, *name: object, size: int = 32) -> bytes:
     """Return `size` pseudo-random bytes (at most 64) that depend only on `seed` and `name`."""
@@ -50,6 +55,18 @@ def keyed_bytes(seed: int, *name: object, size: int = 32) -> bytes:
 def keyed_integer(seed: int, *name: object) -> int:
     """Return a pseudo-random 64-bit integer that depends only on `seed` and `name`."""
     return int.from_bytes(keyed_bytes(seed, *name, size=8), "little")
+
+
+def _choose_split(size: int, how: float, where: float) -> int:
+    """Return how many of a write's `size` bytes are sent at once, or 0 to hold it back.  `how` and `where` are draws from [0, 1)."""
+    if size < 2 or how < 0.35:
+        return 0
+    near_edge = 1 + int(where * min(size - 1, _EDGE))
+    if how < 0.5:
+        return near_edge
+    if how < 0.65:
+        return size - near_edge
+    return 1 + int(where * (size - 1))
 
 
 @dataclass(eq=False)
@@ -76,7 +93,10 @@ class NoiseSource:
     `amount` holds the noise levels.  If `keep` is true, `kept` collects every non-default decision as an override.
     """
 
-    __slots__ = ("_disk", "_key", "_links", "_messages", "_preemptions", "_tasks", "amount", "forced", "keep", "kept", "preempts", "quiet")
+    __slots__ = (
+        *("_disk", "_key", "_links", "_messages", "_preemptions", "_tasks", "_write_counts", "_writes"),
+        *("amount", "forced", "keep", "kept", "preempts", "quiet"),
+    )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
         self._key = seed.to_bytes(16, "little", signed=True)
@@ -86,6 +106,8 @@ class NoiseSource:
         self._tasks: dict[tuple[object, ...], TaskNoise] = {}
         self._disk: dict[tuple[object, ...], DiskNoise] = {}
         self._preemptions: dict[tuple[object, ...], PreemptNoise] = {}
+        self._writes: dict[tuple[object, ...], TcpNoise] = {}
+        self._write_counts: dict[tuple[str, str], tuple[float, int]] = {}
         for override in overrides:
             match override:
                 case MessageNoise():
@@ -96,6 +118,8 @@ class NoiseSource:
                     self._disk[override.key] = override
                 case PreemptNoise():
                     self._preemptions[override.key] = override
+                case TcpNoise():
+                    self._writes[override.key] = override
         self.forced: list[ForcedPreemption] = []
         self.preempts = bool(noise.tasks or self._preemptions)
         """False if no thread can be preempted, so lines need not be traced."""
@@ -155,6 +179,26 @@ class NoiseSource:
         if self.keep and (drop or delay or duplicate is not None):
             self.kept.append(MessageNoise(sender, to, incarnation, time, ordinal, delay, drop, duplicate))
         return delay, drop, duplicate
+
+    def tcp_write(self, sender: str, to: str, incarnation: int, time: float, size: int) -> TcpNoise | None:
+        """Decide whether a TCP write of `size` bytes is split or held back.  Return None if it is sent whole and at once."""
+        if not (self.amount.tcp or self._writes):
+            return None
+        last, count = self._write_counts.get((sender, to), (time, 0))
+        ordinal = count if last == time else 0
+        self._write_counts[sender, to] = time, ordinal + 1
+        decision = self._writes.get(("tcp", sender, to, incarnation, time, ordinal))
+        if decision is None and self.amount.tcp:
+            whether, how, where, length = self._draw(f"w|{sender}|{to}|{incarnation}|{time!r}|{ordinal}")
+            if whether < self.amount.tcp:
+                first = _choose_split(size, how, where)
+                longest = _LONGEST_SPLIT if first else _LONGEST_MERGE
+                decision = TcpNoise(sender, to, incarnation, time, ordinal, first, round(longest * (0.1 + 0.9 * length), 4))
+        if decision is None or decision.first >= size:
+            return None
+        if self.keep:
+            self.kept.append(decision)
+        return decision
 
     def tasks(self, host: str, incarnation: int, batch: int, size: int) -> tuple[int, ...] | None:
         """Return the order in which `size` runnable tasks run, or None for oldest first."""

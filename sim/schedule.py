@@ -18,7 +18,7 @@ from .fault import Fault
 from .fs.models import POSIX
 
 __all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Schedule", "TaskNoise"]
-__all__ += ["PreemptNoise"]
+__all__ += ["PreemptNoise", "TcpNoise"]
 
 
 class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -32,6 +32,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         tasks: The probability that a host's runnable tasks are shuffled instead of running in FIFO order.  It also sets how often
             threads are preempted.
         disk: The mean latency of a disk operation, in milliseconds.
+        tcp: The probability that a TCP write is split in two, or held back and merged with the following writes.
     """
 
     latency: float = 0.0
@@ -40,9 +41,10 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     reorder: float = 0.0
     tasks: float = 0.0
     disk: float = 0.0
+    tcp: float = 0.0
 
     def __bool__(self) -> bool:
-        return bool(self.latency or self.loss or self.duplicate or self.reorder or self.tasks or self.disk)
+        return bool(self.latency or self.loss or self.duplicate or self.reorder or self.tasks or self.disk or self.tcp)
 
 
 class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message", omit_defaults=True, forbid_unknown_fields=True):
@@ -115,7 +117,31 @@ class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt"
         return ("preempt", self.host, self.incarnation, self.time, self.file, self.line, self.ordinal)
 
 
-Override = MessageNoise | TaskNoise | DiskNoise | PreemptNoise
+class TcpNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="tcp", forbid_unknown_fields=True):
+    """One TCP write is sent only in part, or not at once.  The rest follows later, merged with the writes made in the meantime.
+
+    The first five fields identify the write.  `ordinal` counts the writes on that link at that `time`, except those that are merged.
+
+    Attributes:
+        first: How many bytes are sent at once.  With 0 the whole write is held back.
+        delay: The seconds until the rest is sent.
+    """
+
+    sender: str
+    to: str
+    incarnation: int
+    time: float
+    ordinal: int
+    first: int
+    delay: float
+
+    @property
+    def key(self) -> tuple[object, ...]:
+        """The identity of the decision."""
+        return ("tcp", self.sender, self.to, self.incarnation, self.time, self.ordinal)
+
+
+Override = MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from .fault import ANY
 from .faults.scripted import Split
-from .schedule import Action, Call, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise
+from .schedule import Action, Call, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
 
 if TYPE_CHECKING:
     from .scenario import OperationSpec, Scenario
@@ -82,7 +82,7 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
 
 def _hosts_of(override: Override) -> tuple[str, ...]:
     match override:
-        case MessageNoise():
+        case MessageNoise() | TcpNoise():
             return (override.sender, override.to)
         case TaskNoise() | DiskNoise() | PreemptNoise():
             return (override.host,)

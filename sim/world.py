@@ -20,6 +20,7 @@ and several worlds can be stepped in turn.
 
 from __future__ import annotations
 
+import signal
 import weakref
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
@@ -39,7 +40,8 @@ from .fault_ends import FaultEnds
 from .forwarding import Forward
 from .fs.models import POSIX
 from .injection import bind_end
-from .interpose.host_signals import HostInterrupt
+from .interpose.exit_status import CLEAN_STATUSES, is_clean_exit
+from .interpose.host_signals import HostInterrupt, send_signal
 from .machine import Delivery, Machine
 from .membership import REMOVED, SPARE, Roster
 from .net.network import ARRIVAL, Network
@@ -359,19 +361,39 @@ class World:
     @property
     def troubled(self) -> bool:
         """True while any fault is active."""
-        return bool(self._at_calm) or any(entry[1] == FAULT_ENDS for entry in self.heap)
+        return bool(self._at_calm) or self._is_any_stopping() or any(entry[1] == FAULT_ENDS for entry in self.heap)
 
     def end_faults(self) -> None:
-        """End all active faults now, in their scheduled order, including any later stages that they schedule."""
+        """End all active faults now, in their scheduled order, including any later stages that they schedule.
+
+        Time passes only while a host shuts down.  It keeps its grace period, because a correct program may need it.
+        """
         with self.drive:
-            while ending := sorted(entry for entry in self.heap if entry[1] == FAULT_ENDS):
-                self.heap[:] = [entry for entry in self.heap if entry[1] != FAULT_ENDS]
-                heapify(self.heap)
-                for entry in ending:
-                    entry[4](entry[5])
-            for _action, end in self._at_calm:
-                end()
-            self._at_calm.clear()
+            while self._end_timed_faults() or self._is_any_stopping():
+                if self._is_any_stopping():
+                    self._end_untimed_faults()
+                    if not self.run_until(lambda: not self._is_any_stopping(), within=inf):
+                        return  # the run has stopped
+            self._end_untimed_faults()
+
+    def _is_any_stopping(self) -> bool:
+        return any(machine.stopping is not None for machine in self.machines.values())
+
+    def _end_timed_faults(self) -> bool:
+        """Call the scheduled ends of faults, and return True if there were any."""
+        ending = sorted(entry for entry in self.heap if entry[1] == FAULT_ENDS)
+        if not ending:
+            return False
+        self.heap[:] = [entry for entry in self.heap if entry[1] != FAULT_ENDS]
+        heapify(self.heap)
+        for entry in ending:
+            entry[4](entry[5])
+        return True
+
+    def _end_untimed_faults(self) -> None:
+        for _action, end in self._at_calm:
+            end()
+        self._at_calm.clear()
 
     def end_early(self, selects: Callable[[Fault, tuple[str, ...]], bool]) -> tuple[str, ...]:
         """End now each lasting fault for which `selects(fault, hosts)` is true.  Return the hosts that those faults had hit."""
@@ -440,9 +462,13 @@ class World:
             if moment < machine.wake_at:
                 self.wake(machine, moment)
 
-    def exit_now(self, machine: Machine, why: str) -> None:
-        """Record that a program ended its process abruptly, and stop the host."""
-        self.crash_now(machine, "Exit", why, "", ())
+    def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None:
+        """Record that a program ended its process abruptly, and stop the host.  That is a crash, unless it completes a shutdown."""
+        if machine.stopping is not None and status in CLEAN_STATUSES:
+            self.event_log.emit("exit", machine.name, None, {})
+            self._stop(machine)
+        else:
+            self.crash_now(machine, "Exit", why, "", ())
 
     def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
         """Record a crash and stop the host, even in the middle of its slice.  Do nothing for a dead host."""
@@ -522,11 +548,16 @@ class World:
         self._stop(machine)
         return kept
 
+    def terminate(self, machine: Machine, cause: int | None = None) -> None:
+        """Send SIGTERM to a live host's process.  Without a handler it dies like a killed one."""
+        index = self.event_log.emit("sigterm", machine.name, cause, {})
+        send_signal(machine, signal.SIGTERM, partial(self.kill, machine, cause=index))
+
     def _stop(self, machine: Machine) -> None:
         engine, handle = machine.engine, machine.handle
         assert engine is not None
         assert handle is not None
-        machine.engine = machine.handle = None
+        machine.engine = machine.handle = machine.interrupt_main = None
         machine.paused = False
         machine.held.clear()
         if machine.disk.mappings:
@@ -539,6 +570,9 @@ class World:
             engine.poison(self.trap)
         self._dead.append((machine, engine))
         self.on_death(machine)
+        stopped, machine.stopping = machine.stopping, None
+        if stopped is not None:
+            stopped()
 
     def retire(self, machine: Machine, engine: Engine | ThreadEngine) -> None:
         """Keep an engine that another has replaced, to tear it down after the run."""
@@ -573,7 +607,7 @@ class World:
     def _on_exit(self, machine: Machine, error: BaseException | None) -> None:
         if machine.stack is not None:
             machine.stack.process_ended()
-        if error is None:
+        if error is None or (machine.stopping is not None and is_clean_exit(error)):
             self.event_log.emit("exit", machine.name, None, {})
         else:
             error = self.drive.culprit(error)
@@ -596,7 +630,7 @@ class World:
         for machine in self.machines.values():
             if machine.engine is not None:
                 self._dead.append((machine, machine.engine))
-                machine.engine = machine.handle = None
+                machine.engine = machine.handle = machine.interrupt_main = machine.stopping = None
         tear_down_programs(self, self._dead)
         self.heap.clear()
         self._buried = True

@@ -21,7 +21,7 @@ from .calls import Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
-from .swarm import SLOW_NETWORK, Swarm, draw_noise
+from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
 
 __all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"]
 
@@ -86,7 +86,7 @@ class Context:
         self.header = Schedule(
             scenario=scenario.label(),
             seed=seed,
-            noise=draw_noise(random),
+            noise=add_tcp_noise(draw_noise(random), Random(keyed_integer(seed, "tcp"))),
             settings={name: random.choice(list(values)) if len(values) > 1 else values[0] for name, values in scenario.settings.items()},
             mutant=mutant,
             budget=budget or ("quorum-safe" if random.random() < 0.6 else "unlimited"),

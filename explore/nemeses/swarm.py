@@ -9,12 +9,14 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
+import msgspec
+
 from ...sim.scenario import OperationSpec
 from ...sim.schedule import Noise
 from ..calibration import InjectionPoint, log_uniform
 from .kinds import Kind
 
-__all__ = ["SLOW_NETWORK", "Swarm", "draw_noise"]
+__all__ = ["SLOW_NETWORK", "Swarm", "add_tcp_noise", "draw_noise"]
 
 SLOW_NETWORK = 10.0
 """The amount of latency noise from which messages come close to typical timeouts."""
@@ -65,3 +67,10 @@ def draw_noise(random: Random) -> Noise:
         tasks=amount(0.01, 0.5),
         disk=amount(0.1, 10.0),
     )
+
+
+def add_tcp_noise(noise: Noise, random: Random) -> Noise:
+    """Return the noise with split and merged TCP writes in most cases.  A schedule without noise stays without."""
+    if not noise or random.random() < 0.3:
+        return noise
+    return msgspec.structs.replace(noise, tcp=round(log_uniform(random, 0.05, 0.7), 2))

@@ -16,7 +16,7 @@ import msgspec
 from ...sim.fault import Fault
 from ...sim.faults import Flap, Kill, Partition, PowerLoss, Swizzle
 from ...sim.scenario import Scenario
-from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule
+from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = ["DIGITS", "DRAWN", "READABLE", "Size", "has_noise", "load", "size"]
 
@@ -36,8 +36,11 @@ DIGITS = 6
 
 
 def has_noise(schedule: Schedule) -> bool:
-    """Return True if the schedule has random noise or individual noise decisions."""
-    return bool(schedule.noise or schedule.overrides)
+    """Return True if the schedule has random noise or individual noise decisions that a fault might replace.
+
+    No fault splits a TCP write, so searching for one would only waste time.
+    """
+    return bool(schedule.noise) or not all(isinstance(override, TcpNoise) for override in schedule.overrides)
 
 
 def load(schedule: Schedule) -> int:
@@ -65,7 +68,7 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
 
 
 def _override_cost(override: Override) -> int:
-    return MESSAGE if isinstance(override, MessageNoise) else OTHER
+    return MESSAGE if isinstance(override, MessageNoise | TcpNoise) else OTHER
 
 
 def _details(action: Inject) -> int:

@@ -377,6 +377,7 @@ class Shrinker(CandidateRunner):
     def _reduce_noise(self) -> None:
         """Try to remove all noise, also under other seeds.  Otherwise remove one kind of noise at a time."""
         if not self._noisy:
+            self._delete_overrides()  # only split or merged TCP writes can be left
             return
         calm = without_noise(self._now)
         if self._try(calm) or any(self._try(variant(calm, number, self._scenario)) for number in range(VARIANTS)):
@@ -386,6 +387,9 @@ class Shrinker(CandidateRunner):
                 self._try(self._now.replace(noise=msgspec.structs.replace(self._now.noise, **{sort: 0.0})))
         if self._now.noise and (candidates := list(preempt_one_line(self._kept))) and not any(map(self._try, candidates)):
             self._noise_to_overrides()  # the failure needs several lines, or one particular hit
+        if self._now.noise.tcp and self._now.noise == Noise(tcp=self._now.noise.tcp):
+            self._delete_actions()  # first, because a decision belongs to a time, and deleting an action can shift later writes
+            self._noise_to_overrides()
 
     def _delete_idle(self) -> None:
         """Delete the actions that had no effect, including those after the violation."""

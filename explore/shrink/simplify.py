@@ -13,7 +13,7 @@ from ...sim.fault import ANY, Fault
 from ...sim.faults import Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, unique
-from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule
+from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 from ...sim.trace import TraceEvent
 
 __all__ = [
@@ -98,7 +98,7 @@ def without_crash(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> 
     def renumber(noise: Override) -> Override:
         if isinstance(noise, DiskNoise):
             return noise  # disk operations are counted across incarnations
-        owner = noise.sender if isinstance(noise, MessageNoise) else noise.host
+        owner = noise.sender if isinstance(noise, MessageNoise | TcpNoise) else noise.host
         return msgspec.structs.replace(noise, incarnation=noise.incarnation - (owner == host and noise.incarnation > ended))
 
     actions = schedule.actions[:place] + schedule.actions[place + 1 :]

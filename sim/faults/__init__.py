@@ -78,6 +78,7 @@ from .process import (
     slow_cpus,
 )
 from .scripted import Heal, NoticeTheft, Restart, Resume, Split
+from .shutdown import GracefulStop, graceful_stops
 
 __all__ = ["Cast", "CompromiseKey", "Delay", "Duplicate", "Fault", "FaultMix", "FaultOutcome", "Hold", "Kill", "Loss", "Partition"]
 __all__ += ["Pause", "PowerLoss", "Reorder", "Throttle", "delays", "duplicates", "holds", "key_compromise", "kills", "losses"]
@@ -90,6 +91,7 @@ __all__ += ["disk_losses", "disk_swaps", "flaps", "memory_limits", "memory_short
 __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "every", "reconfigurations", "removals", "rolling_restarts"]
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
 __all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Resume", "Split", "cancellations"]
+__all__ += ["GracefulStop", "graceful_stops"]
 
 
 def every(cast: Cast) -> FaultMix:
@@ -99,7 +101,7 @@ def every(cast: Cast) -> FaultMix:
     """
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
-    mixes += [memory_limits(), bit_rot(), misdirected_writes(), truncated_files(), removals(), rolling_restarts()]
+    mixes += [memory_limits(), bit_rot(), misdirected_writes(), truncated_files(), removals(), rolling_restarts(), graceful_stops()]
     mixes += [partial_broadcasts()] if len(cast.hosts) > 2 else []
     mixes += [key_compromise()] if cast.keys else []
     mixes += [additions()] if cast.spares else []

@@ -5,7 +5,7 @@ They are modelled as faults because they can break a running system just as acci
 
 from __future__ import annotations
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from functools import partial
 from math import inf
 from random import Random
@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING, ClassVar
 from ..budget import affords
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
+from .shutdown import GRACE, restart_gracefully
 
 if TYPE_CHECKING:
     from ..world import World
@@ -66,6 +67,9 @@ class RemoveHost(Fault, frozen=True):
 class RollingRestart(Fault, frozen=True):
     """The hosts restart one after another, `gap` seconds apart, and each is down for `downtime` seconds (a deployment).
 
+    Each host gets SIGTERM, and SIGKILL after `grace` seconds, as in a graceful stop.  With a `grace` of 0 it is killed without warning.  A
+    schedule file without `grace` means 0.
+
     If `version` names an entry of `Scenario.versions`, the hosts restart with its programs.  Two versions then run side by side for a
     while, and the new one reads the old one's files.  A nonzero `duration` starts a rollback after that many seconds.  All properties must
     still hold, including progress.  Steps that remain when the recovery phase starts happen at once.
@@ -75,18 +79,30 @@ class RollingRestart(Fault, frozen=True):
     version: str = ""
     gap: float = 0.5
     downtime: float = 0.1
+    grace: float = GRACE
     for_real: ClassVar[bool] = True
+    if_not_stored: ClassVar[Mapping[str, object]] = {"grace": 0.0}
 
     def __post_init__(self) -> None:
         for name in ("gap", "downtime"):
             if not 0.0 < getattr(self, name) < inf:
                 raise ValueError(f"{name} is {getattr(self, name)!r}: it must be above 0, and finite")
+        if not 0.0 <= self.grace < inf:
+            raise ValueError(f"grace is {self.grace!r}: it must be finite and not negative")
+
+    def describe(self) -> str:
+        """Return a description such as `rolling-restart v2 0.5 0.1, SIGKILL after 10 s`."""
+        text = " ".join(filter(None, [self.kind(), self.version, str(self.gap), str(self.downtime)]))
+        if self.grace:
+            text += f", SIGKILL after {self.grace:g} s"
+        return text
 
     def strike(self, world: World) -> FaultOutcome:
         """Schedule the restart of each host, and the rollback if there is one."""
         if self.version and (world.scenario is None or self.version not in world.scenario.versions):
             return FaultOutcome("nothing", detail=f"there is no version {self.version}")
         hosts = world.members
+        world.fault_ends.mark_ineffective(world.strike_action)  # until it stops a host
         self._roll(world, hosts, self.version, 0.0)
         if self.duration:
             self._roll(world, hosts, "", self.duration)
@@ -106,13 +122,21 @@ class RollingRestart(Fault, frozen=True):
             return
         if world.scenario is not None:
             world.install(machine, version)
-        if machine.alive and affords(world, [name]):
-            world.kill(machine, cause=cause)
-            world.schedule_end(world.now + self.downtime, action, lambda: world.restart(machine))
-        elif machine.alive and tries > 1:
-            # The previous host may still be down.  Wait for it, as an operator would.
-            again = partial(self._restart, world, name, version, cause, action, tries - 1)
-            world.schedule_end(world.now + self.gap, action, again)
+        if not machine.alive or machine.stopping is not None:
+            return
+        if affords(world, [name]):
+            world.fault_ends.mark_effective(action)
+            if self.grace:
+                restart_gracefully(world, machine, self.grace, self.downtime, action, cause)
+            else:
+                world.kill(machine, cause=cause)
+                world.schedule_end(world.now + self.downtime, action, lambda: world.restart(machine))
+            return
+        # The previous host may still be down.  Wait for it, as an operator would.  A shutdown always ends, so it uses up no try.
+        if all(other.stopping is None for other in world.machines.values()):
+            tries -= 1
+        if tries:
+            world.schedule_end(world.now + self.gap, action, partial(self._restart, world, name, version, cause, action, tries))
 
 
 # -- mixes ------------------------------------------------------------------------------------------
@@ -133,13 +157,16 @@ def reconfigurations() -> FaultMix:
     return additions() | removals()
 
 
-def rolling_restarts() -> FaultMix:
-    """Return a mix of `RollingRestart` faults, to the same code or to one of the scenario's `versions`."""
+def rolling_restarts(grace: float = GRACE) -> FaultMix:
+    """Return a mix of `RollingRestart` faults, to the same code or to one of the scenario's `versions`.
+
+    They allow `grace` seconds for each shutdown.
+    """
 
     def draw(random: Random, cast: Cast) -> Fault:
         version = random.choice(("", *cast.versions)) if cast.versions else ""
         gap = round(0.05 * 20.0 ** random.random(), 3)
         back = duration_of(random, least=0.5, most=3.0) if random.random() < 0.5 else 0.0
-        return RollingRestart(version=version, gap=gap, downtime=duration_of(random, most=0.3), duration=back)
+        return RollingRestart(version=version, gap=gap, downtime=duration_of(random, most=0.3), grace=grace, duration=back)
 
     return FaultMix([("rolling-restart", draw)])

@@ -1,13 +1,15 @@
-"""Simulated signals: those that a host's program sends to itself, and its alarms in virtual time.
+"""Simulated signals: those that a host's program sends to itself, its alarms in virtual time, and the SIGTERM of a graceful stop.
 
-Handlers belong to one incarnation.  `raise_signal` and `os.kill` call a handler at once.  An alarm calls it from the event loop, so it
-cannot interrupt a blocking call.  A signal without a handler has its default action from signal(7), which usually ends the program and
-counts as a crash.  There are no other processes to send signals.
+Handlers belong to one incarnation and run in the main thread.  If the main thread sends the signal itself, the handler runs at once.
+Otherwise it interrupts the main thread's wait.  A signal without a handler has its default action from signal(7), which usually ends the
+program.  That counts as a crash if the program sent the signal itself.  A signal that the main thread blocks stays pending.
 """
 
 from __future__ import annotations
 
+import _thread
 import errno
+import operator
 import os
 import signal
 import sys
@@ -25,12 +27,14 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..threaded.thread import SimThread
 
-__all__ = ["NATIVES", "REPLACED", "WAITS", "HostInterrupt", "Signals", "die"]
+__all__ = ["NATIVES", "REPLACED", "WAITS", "HostInterrupt", "Signals", "die", "send_signal"]
 
 _INTERVALS = {signal.ITIMER_REAL: signal.SIGALRM, signal.ITIMER_VIRTUAL: signal.SIGVTALRM, signal.ITIMER_PROF: signal.SIGPROF}
 _IGNORED = (signal.SIGCHLD, signal.SIGURG, signal.SIGWINCH, signal.SIGCONT)
 _STOPPING = (signal.SIGSTOP, signal.SIGTSTP, signal.SIGTTIN, signal.SIGTTOU)
 _FIXED = (signal.SIGKILL, signal.SIGSTOP)
+_RETRY_SECONDS = 0.01
+"""The time between two attempts to interrupt a main thread that did not run the handler, for example because the host is paused."""
 
 
 class HostInterrupt(KeyboardInterrupt):
@@ -56,6 +60,19 @@ class Signals:
         self.paused: list[SimThread] = []
         self.waits: list[tuple[SimThread, set[int], list[int]]] = []
         """For each call of `sigwait`: the thread, the signals that it accepts, and a list for the one that it gets."""
+        self.masks: dict[object, set[int]] = {}
+        """The blocked signals of each thread that has set them.  The key of the main thread is None."""
+        self.pending: dict[int, Callable[[], None]] = {}
+        """For each blocked signal that has arrived, the function that delivers it."""
+
+    def give_to_waiter(self, number: int) -> bool:
+        """Give a signal to a thread that waits for it in `sigwait`.  Return False if there is none."""
+        for thread, accepted, received in self.waits:
+            if number in accepted and not received:
+                received.append(int(number))
+                thread.wake()
+                return True
+        return False
 
 
 def _signals_of(machine: Machine) -> Signals:
@@ -87,24 +104,30 @@ def _getsignal(machine: Machine, number: int) -> Any:
     return _signals_of(machine).handlers.get(_check_signal(number), signal.SIG_DFL)
 
 
+def send_signal(machine: Machine, number: int, end_process: Callable[[], object]) -> None:
+    """Send a signal to a host from outside.  If its action is to end the process, call `end_process`."""
+    signals = _signals_of(machine)
+    if signals.give_to_waiter(number):
+        machine.world.schedule_timer(machine.world.now, machine, partial(machine.world.run, machine))
+    elif number in signals.masks.get(None, ()):
+        signals.pending[number] = partial(send_signal, machine, number, end_process)
+    elif callable(_getsignal(machine, number)):
+        _handle_in_main_thread(machine, number)
+    elif _getsignal(machine, number) == signal.SIG_DFL:
+        end_process()
+
+
 def _raise(machine: Machine, number: int) -> None:
-    """Deliver a signal to the program."""
+    """Deliver a signal that the program sends to itself."""
     handler, signals = _getsignal(machine, number), _signals_of(machine)
-    for thread, accepted, received in signals.waits:
-        if number in accepted and not received:
-            received.append(int(number))
-            thread.wake()
-            return
-    if handler is signal.default_int_handler:
-        handler = _interrupt
-    if callable(handler):
-        wakeup = machine.kernel().sockets.get(signals.wakeup_descriptor) if here.thread is not None else None
-        if wakeup is not None:
-            wakeup.send(bytes([number]))  # this is how asyncio learns of a signal
-        signals.handled += 1
-        for thread in signals.paused:
-            thread.wake()
-        handler(int(number), sys._getframe(1))
+    if signals.give_to_waiter(number):
+        return
+    if number in signals.masks.get(None, ()):
+        signals.pending[number] = partial(_raise, machine, number)
+    elif callable(handler) and threads.in_main_thread():
+        _call_handler(machine, number)
+    elif callable(handler):
+        _handle_in_main_thread(machine, number)
     elif handler == signal.SIG_DFL and number not in _IGNORED:
         if number in _STOPPING:
             machine.world.pause(machine)
@@ -114,9 +137,63 @@ def _raise(machine: Machine, number: int) -> None:
             die(machine, f"the program sent itself {name}, for which it has no handler", 128 + int(number))
 
 
+def _call_handler(machine: Machine, number: int) -> None:
+    """Call the handler of a signal in the calling thread, if the signal still has one."""
+    handler, signals = _getsignal(machine, number), _signals_of(machine)
+    if not callable(handler):
+        return
+    if handler is signal.default_int_handler:
+        handler = _interrupt
+    wakeup = machine.kernel().sockets.get(signals.wakeup_descriptor) if here.thread is not None else None
+    if wakeup is not None:
+        wakeup.send(bytes([number]))  # this is how asyncio learns of a signal
+    signals.handled += 1
+    for thread in signals.paused:
+        thread.wake()
+    try:
+        handler(int(number), sys._getframe(2))
+    except HostInterrupt:
+        raise
+    except KeyboardInterrupt as error:  # it must not pass for the user's Ctrl-C
+        raise HostInterrupt(*error.args).with_traceback(error.__traceback__) from None
+
+
+def _handle_in_main_thread(machine: Machine, number: int) -> None:
+    """Have the main thread call the handler of a signal as soon as it can."""
+    world, handle = machine.world, machine.handle
+    pending = True
+
+    def call_once() -> None:
+        nonlocal pending
+        if pending:
+            pending = False
+            _call_handler(machine, number)
+
+    def interrupt() -> None:
+        if not pending or machine.handle is not handle or machine.interrupt_main is None:
+            return
+        machine.interrupt_main(call_once)
+        world.run(machine)
+        if pending:
+            world.schedule_timer(world.now + _RETRY_SECONDS, machine, interrupt)
+
+    # A timer runs between slices.  Right now the main thread may be in the middle of a system call.
+    world.schedule_timer(world.now, machine, interrupt)
+
+
+def _interrupt_main(machine: Machine, _real: object, number: int = signal.SIGINT, /) -> None:
+    """Simulate `_thread.interrupt_main`, which does nothing for a signal without a handler."""
+    if not callable(_getsignal(machine, operator.index(number))):
+        return
+    if threads.in_main_thread():
+        _call_handler(machine, number)
+    else:
+        _handle_in_main_thread(machine, number)
+
+
 def die(machine: Machine, why: str, status: int) -> NoReturn:
-    """End the host's process at once, without cleanup.  This counts as a crash, whatever the status."""
-    machine.world.exit_now(machine, why)
+    """End the host's process at once, without cleanup.  This counts as a crash, unless it completes a graceful stop."""
+    machine.world.exit_now(machine, why, status)
     stop_if_halted()
     raise SystemExit(status)
 
@@ -203,9 +280,12 @@ def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds
     """Simulate `signal.sigtimedwait` and `sigwaitinfo`.  The signal's handler is not called."""
     if seconds is not None and seconds < 0:
         raise ValueError("timeout must be non-negative")
-    waits = _signals_of(machine).waits
-    received: list[int] = []
-    waits.append(wait := (thread, set(map(_check_signal, numbers)), received))
+    signals, accepted = _signals_of(machine), set(map(_check_signal, numbers))
+    waits = signals.waits
+    received = sorted(accepted.intersection(signals.pending))[:1]
+    if received:
+        del signals.pending[received[0]]
+    waits.append(wait := (thread, accepted, received))
     try:
         thread.wait_for(lambda: received, seconds)
     finally:
@@ -214,7 +294,10 @@ def _accept(machine: Machine, thread: SimThread, numbers: Iterable[int], seconds
 
 
 def _sigwait(machine: Machine, thread: SimThread, numbers: Iterable[int]) -> int:
-    number: int = _accept(machine, thread, numbers).si_signo
+    return _as_enum(_accept(machine, thread, numbers).si_signo)
+
+
+def _as_enum(number: int) -> int:
     return signal.Signals(number) if number in set(signal.Signals) else number
 
 
@@ -226,8 +309,23 @@ def _nothing(_machine: Machine, *_: Any) -> None:
     """Ignore `signal.siginterrupt`, because signals never interrupt simulated system calls."""
 
 
-def _mask(_machine: Machine, _how: int, _mask: Any) -> set[int]:
-    return set()
+def _mask(machine: Machine, how: int, mask: Iterable[int]) -> set[int]:
+    """Simulate `signal.pthread_sigmask`.  Only the main thread's mask holds signals back, and other threads start with that mask."""
+    signals, numbers = _signals_of(machine), set(map(_check_signal, mask)).difference(_FIXED)
+    thread = None if threads.in_main_thread() else threads.current()
+    before = signals.masks.get(thread, signals.masks.get(None, set()))
+    masks: dict[int, set[int]] = {signal.SIG_BLOCK: before | numbers, signal.SIG_UNBLOCK: before - numbers, signal.SIG_SETMASK: numbers}
+    if how not in masks:
+        raise OSError(errno.EINVAL, os.strerror(errno.EINVAL))
+    signals.masks[thread] = masks[how]
+    for number in sorted(set(signals.pending).difference(signals.masks.get(None, ()))):
+        signals.pending.pop(number)()
+        stop_if_halted()
+    return set(map(_as_enum, before))
+
+
+def _list_pending(machine: Machine) -> set[int]:
+    return set(map(_as_enum, _signals_of(machine).pending))
 
 
 def _modules() -> tuple[tuple[Any, str, Callable[..., Any]], ...]:
@@ -241,6 +339,7 @@ def _modules() -> tuple[tuple[Any, str, Callable[..., Any]], ...]:
         "set_wakeup_fd": _set_wakeup_fd,
         "siginterrupt": _nothing,
         "pthread_sigmask": _mask,
+        "sigpending": _list_pending,
     }
     return (*((signal, name, function) for name, function in functions.items() if hasattr(signal, name)), (os, "kill", _kill))
 
@@ -248,8 +347,11 @@ def _modules() -> tuple[tuple[Any, str, Callable[..., Any]], ...]:
 REPLACED = _modules()
 """The replaced functions of `signal` and `os`, as (module, name, replacement)."""
 
-NATIVES = (Native(signal.raise_signal, lambda machine, _real, number: _raise(machine, number)),)
-"""`raise_signal` is patched in place.  An unpatched reference would kill the simulator without any audit event."""
+NATIVES = (
+    Native(signal.raise_signal, lambda machine, _real, number: _raise(machine, number)),
+    Native(_thread.interrupt_main, _interrupt_main),
+)
+"""These are patched in place.  An unpatched reference would kill or interrupt the simulator without any audit event."""
 
 abort = partial(die, why="the program called os.abort()", status=128 + signal.SIGABRT)
 """The replacement for `os.abort`."""

@@ -11,10 +11,13 @@ probes.  At most `CAPACITY` bytes can be in flight or unread, which provides bac
 A connection outlives its socket and its process: the kernel still delivers the sent data and the FIN.  It resets the connection instead if
 received data was unread, or if more arrives.  Data that arrived before a reset can still be read.
 
+Noise can split a write, or hold it back so that it is merged with the following writes (see `TcpNoise`).  Loopback connections get no such
+noise.  TLS data is merged but never split, because its length varies between runs and TLS reassembles its own records.
+
 Observable differences from Linux:
 
 - A port can be bound again while its connections are in TIME_WAIT.
-- There is no Nagle algorithm and no path MTU.
+- Without noise, each write is one segment: there is no Nagle algorithm and no path MTU.
 - Each segment is retransmitted separately.
 """
 
@@ -66,9 +69,9 @@ class TcpConnection:
     """
 
     __slots__ = (
-        "_ahead", "_blocked", "_known", "_target", "buffer", "capacity", "closed", "consumed", "deaf", "ended", "error", "expected",
-        "finished", "heard", "idle", "listener", "local", "opened", "other", "remote", "reset", "secret", "sent", "socket", "stack",
-        "user_timeout", "watch",
+        "_ahead", "_blocked", "_held", "_known", "_target", "buffer", "capacity", "closed", "consumed", "deaf", "ended", "error",
+        "expected", "finished", "heard", "idle", "listener", "local", "opened", "other", "remote", "reset", "secret", "sent",
+        "socket", "stack", "user_timeout", "watch",
     )  # fmt: skip
 
     def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint) -> None:
@@ -96,6 +99,7 @@ class TcpConnection:
         self.user_timeout = inf
         self.watch = 0
         self._ahead: dict[int, Segment] = {}
+        self._held: Segment | None = None  # written data that noise holds back
         self._known = 0
         target = machine_at(stack.world, stack.machine, remote[0])
         assert target is not None, "checked before the connection is made"
@@ -164,10 +168,33 @@ class TcpConnection:
                 self.secret = True
                 if self.other is not None:
                     self.other.secret = True
-            segment = Segment(DATA, self.local, self.remote, self.stack, self.sent, data, 0, self.secret, 0.0, self)
-            self.sent += len(data)
-            self.stack.transmit(segment, self._target)
+            self._write(data)
         return len(data)
+
+    def _write(self, data: bytes) -> None:
+        """Send `data` as one segment, unless noise splits it or merges it with other writes."""
+        sequence = self.sent
+        self.sent += len(data)
+        if self._held is not None:
+            self._held.data += data
+            return
+        stack, target = self.stack, self._target
+        machine, noise = stack.machine, None
+        if target is not machine:
+            splittable = 1 if self.secret else len(data)
+            noise = stack.world.noise.tcp_write(machine.name, target.name, machine.incarnation, stack.world.now, splittable)
+        if noise is not None:
+            self._held = self._segment(DATA, sequence + noise.first)
+            self._held.data = data[noise.first :]
+            stack.later(noise.delay, self._send_held)
+            data = data[: noise.first]
+        if data:
+            stack.transmit(Segment(DATA, self.local, self.remote, stack, sequence, data, 0, self.secret, 0.0, self), target)
+
+    def _send_held(self) -> None:
+        held, self._held = self._held, None
+        if held is not None and not self.reset:
+            self._transmit(held)
 
     def receive(self, size: int, *, peek: bool = False) -> bytes | None:
         """Return at most `size` received bytes, empty bytes at the end of the stream, or None if the call would block.
@@ -215,6 +242,7 @@ class TcpConnection:
             self.closed = True
             self.stack.forget(self)
         else:
+            self._send_held()
             self.reset = self.closed = True
             self.stack.forget(self)
             if self.other is not None:

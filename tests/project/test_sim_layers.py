@@ -22,7 +22,7 @@ TYPE_ONLY_UPWARD = {
         "runtime.trio_deadlocks", "runtime.wait_cycles",
     ],
     "world": [
-        "apps.process", "faults.cancellation", "faults.preemption",
+        "apps.process", "faults.cancellation", "faults.preemption", "faults.shutdown",
         "budget", "cpu", "fault", "faults.clock", "faults.crash", "faults.disk", "faults.keys", "faults.membership", "faults.packet",
         "faults.partition", "faults.pause", "faults.process", "faults.scripted", "interpose.current", "interpose.logs",
         "interpose.patching", "kernel.address", "machine", "net.network", "runtime.watchdog", "scenario",
