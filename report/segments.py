@@ -53,8 +53,8 @@ def _read(segment: TracedSegment, data: bytes) -> Payload:
 def read_messages(events: Sequence[TraceEvent]) -> dict[int, tuple[int, Payload]]:
     """For the position of each sent segment, return the position at which its message starts, and the meaning of that message.
 
-    A message may take several TCP segments, such as a header and a body.  A segment continues the previous one of its stream if both were
-    sent at the same instant, and the data so far is not a complete message.
+    A message may take several TCP segments, such as a header and a body.  A segment continues an incomplete message of its stream if it
+    is sent at the same instant, or if it completes that message.
     """
     starts: dict[int, int] = {}
     messages: dict[int, tuple[TracedSegment, bytes]] = {}
@@ -63,10 +63,13 @@ def read_messages(events: Sequence[TraceEvent]) -> dict[int, tuple[int, Payload]
         segment = segment_of(event.detail) if event.kind == "send" else None
         if segment is None:
             continue
-        stream = event.host, event.detail["to"], segment.kind, segment.source, segment.target, event.time
-        start = starts[place] = unfinished.pop((*stream, segment.sequence), place)
+        stream = event.host, event.detail["to"], segment.kind, segment.source, segment.target
+        start = unfinished.pop((*stream, segment.sequence), place)
         _, before = messages.get(start, (segment, b""))
         data = (before + segment.data)[:TRACED_BYTES]
+        if events[start].time != event.time and not _read(segment, data).complete:
+            start, data = place, segment.data
+        starts[place] = start
         messages[start] = segment, data
         if segment.kind == "data" and not _read(segment, data).complete:
             unfinished[*stream, segment.sequence + segment.size] = start

@@ -66,6 +66,11 @@ def test_the_pieces_of_a_message_share_its_type():
     assert [arrow.type for arrow in arrows(list(sends("data", *pieces)))] == ["accept", "accept", "accept", "PING", "QUIT"]
 
 
+def test_a_later_piece_belongs_to_the_message_only_if_it_completes_it():
+    pieces = (0.0, b"SE"), (0.1, b"T x 1\n"), (1.0, b"PING"), (2.0, b"QUIT")
+    assert [arrow.type for arrow in arrows(list(sends("data", *pieces)))] == ["SET", "SET", "PING", "QUIT"]
+
+
 def test_a_heartbeat_is_routine_until_its_term_changes():
     data = b"beat term=1 n=1 0.5", b"vote 1", b"beat term=1 n=2 0.6", b"beat term=2 n=2 0.7"
     assert [arrow.routine for arrow in arrows(list(sends("datagram", *enumerate(data))))] == [False, False, True, False]

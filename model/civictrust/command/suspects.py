@@ -3,7 +3,7 @@
 A key's documents are suspect from the first one for which one of these holds:
 
 - Its ledger time is at or after the theft.  If a node's clock is behind this machine's, the theft is moved back by that much.
-- Its time has *stalled*, and no later document is known to precede the theft.  A stalled time repeats that of an earlier log entry,
+- Its time has *stalled*, and no later document is known to precede the theft.  A stalled time repeats an earlier log entry's time,
   because the leader's clock was behind or disagreed with the others.  It shows only that the document is not older than that.
 - The client that requested it dated it between the theft and now.  This shows a wrong ledger time even after the clocks were set.
 """
