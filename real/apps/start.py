@@ -30,12 +30,14 @@ class AppStarter:
     """The `AppRunner` of a host process.  `path` is the supervisor's `sys.path`."""
 
     def __init__(self, identity: RealHostConfig, path: Sequence[str]) -> None:
+        self.started = False
         self._identity = identity
         self._path = path
         self._loaded_path = set(sys.path)
 
     def start(self, launch: Launch) -> None:
         """Turn this process into the app's.  This cannot be undone."""
+        self.started = True
         sys.argv = list(launch.argv)
         added = [entry for entry in sys.path if entry not in self._loaded_path]  # by the program, before it called the app
         sys.path = [*launch.path, *added, *self._path]

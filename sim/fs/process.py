@@ -8,6 +8,7 @@ from operator import index
 from typing import TYPE_CHECKING, Any
 
 from ..interpose import threads
+from ..interpose.process_state import state_of
 from ..noise import keyed_integer
 from .locks import FileLocks
 from .nodes import Directory, Inode, Node, Symlink
@@ -47,9 +48,10 @@ class HostFiles:
         self.directory = self.image.root
         self.umask = 0o022
         self.file_locks = FileLocks(machine)
-        self.locks: dict[str, Any] = {}
+        self.locks: dict[Node, Any] = {}
+        """SQLite's locks, by file."""
         self.memories: dict[str, Any] = {}
-        """SQLite's locks and shared memory, by path."""
+        """SQLite's shared memory, by path."""
         self.sqlite: Any = None
         """The state of the `sqlite3` module, from the first connection on."""
         self.sources: SourceFolders | None = None
@@ -151,6 +153,7 @@ class HostFiles:
                 fail(errno.ENOENT, path)
             self.at_once("create", name)
             node = self.image.create_file(found.parent, found.name, mode & 0o7777 & ~self.umask)
+            self.set_owner(found)
         elif isinstance(node, Directory):
             if flags & (ACCESS | os.O_CREAT | os.O_TRUNC):
                 fail(errno.EISDIR, path)
@@ -163,6 +166,12 @@ class HostFiles:
         elif isinstance(node, Inode) and flags & os.O_TRUNC and not self.image.legacy:
             node.modified = node.changed = self.machine.clock.wall()  # an empty file gets new times too
         return self.install(OpenFile(self, node, name, flags))
+
+    def set_owner(self, created: Location) -> None:
+        """Give a new file, directory or link to the effective user and group of the process."""
+        node, state = created.parent.find(created.name), state_of(self.machine)
+        if node is not None:
+            node.owner, node.group = state.user.effective, state.group.effective
 
     # -- descriptors ------------------------------------------------------------------------------
 

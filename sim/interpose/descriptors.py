@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING, Any
 from ..fs.open_file import OpenFile
 from ..fs.paths import fail
 from ..fs.process import FIRST_DESCRIPTOR, files_of
+from . import escapes
 from .files import as_bytes, is_real
+from .real_files import report_change
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -25,6 +27,7 @@ _WRITE_FLAGS = {
     getattr(os, "RWF_DSYNC", 2): getattr(os, "O_DSYNC", 0),
     getattr(os, "RWF_APPEND", 16): os.O_APPEND,
 }
+_STANDARD = (0, 1, 2)
 _NONBLOCK = getattr(os, "O_NONBLOCK", 0)
 
 
@@ -53,6 +56,18 @@ def _on_descriptor(operation: Callable[..., Any]) -> Callable[..., Any]:
     return either
 
 
+def _changing(operation: Callable[..., Any]) -> Callable[..., Any]:
+    """Return a function like that of `_on_descriptor`, for which a real file is an escape."""
+    on_descriptor = _on_descriptor(operation)
+
+    def either(machine: Machine, real: Real, fd: Any, *args: Any, **kwargs: Any) -> Any:
+        if file_of(machine, fd) is None:
+            report_change(f"os.{real.__name__}", fd)
+        return on_descriptor(machine, real, fd, *args, **kwargs)
+
+    return either
+
+
 def _open(machine: Machine, real: Real, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
     if not flags & (os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC) and dir_fd is None and is_real(machine, path):
         return int(real(path, flags, mode))
@@ -61,7 +76,10 @@ def _open(machine: Machine, real: Real, path: Any, flags: int, mode: int = 0o777
 
 def _close(machine: Machine, real: Real, fd: int) -> None:
     files = files_of(machine)
-    (files.close if fd in files.open else real)(fd)
+    if fd in files.open:
+        files.close(fd)
+    elif fd not in _STANDARD:  # the simulator still needs those
+        real(fd)
 
 
 def _closerange(machine: Machine, real: Real, low: int, high: int) -> None:
@@ -78,7 +96,7 @@ def _dup(machine: Machine, real: Real, fd: int) -> int:
 def _dup2(machine: Machine, real: Real, fd: int, fd2: int, inheritable: bool = True) -> int:
     files, file = files_of(machine), file_of(machine, fd)
     if file is None:
-        real(fd, fd2, inheritable)
+        _replace_real_descriptor(real, fd, fd2, inheritable)
         if fd2 in files.open:
             files.close(fd2)
     elif fd2 < 0 or (fd == fd2 and not inheritable):
@@ -88,6 +106,16 @@ def _dup2(machine: Machine, real: Real, fd: int, fd2: int, inheritable: bool = T
         if inheritable:
             files.inheritable.add(fd2)
     return fd2
+
+
+def _replace_real_descriptor(real: Real, fd: int, fd2: int, inheritable: bool) -> None:
+    if fd in (1, 2) and fd2 in (1, 2):
+        return  # both are the host's output
+    if fd2 in _STANDARD and fd != fd2:
+        escapes.report("os.dup2", (fd, fd2))
+    else:
+        report_change("os.dup2", fd2)
+    real(fd, fd2, inheritable)
 
 
 def _get_inheritable(machine: Machine, real: Real, fd: int) -> bool:
@@ -118,6 +146,7 @@ def _write(machine: Machine, real: Real, fd: Any, data: Any) -> int:
     if file is not None:
         return file.write(as_bytes(data))
     if fd not in (1, 2):
+        report_change("os.write", fd)
         return int(real(fd, data))
     (sys.stdout if fd == 1 else sys.stderr).write(as_bytes(data).decode("utf-8", "replace"))
     return len(data)
@@ -145,6 +174,7 @@ def _syncing(*, data_only: bool) -> Callable[..., None]:
     def sync(machine: Machine, real: Real, fd: Any) -> None:
         file = file_of(machine, fd if type(fd) is int else number_of(fd))
         if file is None:
+            report_change(f"os.{real.__name__}", number_of(fd))
             real(fd)
         else:
             file.sync(data_only=data_only)
@@ -165,6 +195,7 @@ def _copy_file_range(
 ) -> int:
     source, target = file_of(machine, src), file_of(machine, dst)
     if source is None or target is None:
+        report_change("os.copy_file_range", dst)
         return int(real(src, dst, count, offset_src, offset_dst))
     if target.flags & os.O_APPEND:
         fail(errno.EBADF)
@@ -177,6 +208,7 @@ def _sendfile(machine: Machine, real: Real, out_fd: int, in_fd: int, offset: int
     if source is not None and socket is not None:
         return _transfer(source, count, offset, lambda data: socket.send(data) if data else 0)
     if source is None or target is None:
+        report_change("os.sendfile", out_fd)
         return int(real(out_fd, in_fd, offset, count))
     if target.flags & os.O_APPEND:
         fail(errno.EINVAL)
@@ -201,11 +233,11 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "readinto": _on_descriptor(lambda file, buffer: _preadv(file, [buffer], -1)),
     "preadv": _on_descriptor(_preadv),
     "write": _write,
-    "pwrite": _on_descriptor(lambda file, data, offset: file.write_at(as_bytes(data), offset)),
-    "writev": _on_descriptor(lambda file, buffers: _pwritev(file, buffers, -1)),
-    "pwritev": _on_descriptor(_pwritev),
+    "pwrite": _changing(lambda file, data, offset: file.write_at(as_bytes(data), offset)),
+    "writev": _changing(lambda file, buffers: _pwritev(file, buffers, -1)),
+    "pwritev": _changing(_pwritev),
     "ftruncate": _ftruncate,
-    "posix_fallocate": _on_descriptor(OpenFile.allocate),
+    "posix_fallocate": _changing(OpenFile.allocate),
     "posix_fadvise": _on_descriptor(lambda *_: None),
     "fsync": _syncing(data_only=False),
     "fdatasync": _syncing(data_only=True),

@@ -55,7 +55,9 @@ _EVENTS = frozenset((*_FILES, *_METADATA, *_PROCESS, *_NETWORK, *_OTHER, _MAPPIN
 _WATCHED = _EVENTS | debugging.EVENTS
 """One hook serves escapes and debuggers, because each hook slows every audited call, including `id()`."""
 
+_OPENED_OUTSIDE = "; this real file was opened outside the host, for example at import, so open it in the program instead"
 _INSTEAD = {
+    **dict.fromkeys(("file.write", "file.truncate", "os.write", "os.pwrite", "os.writev", "os.fsync", "os.fdatasync"), _OPENED_OUTSIDE),
     "sqlite3.connect": "; call `sqlite3.connect`, with `factory=` for a subclass, to use its simulated disk",
     "socket.__new__": "; a subclass of `socket.socket` is a real socket, so wrap a socket instead",
 }

@@ -29,6 +29,7 @@ __all__ = ["FIRST_DESCRIPTOR", "PRESENT", "HostFile", "HostFiles", "as_bytes", "
 __all__ += ["open_file", "open_raw", "temporary_folder", "temporary_names"]
 
 TEMPORARY = "tmp"
+_NAME_CHARACTERS, _NAME_LENGTH = "abcdefghijklmnopqrstuvwxyz0123456789_", 8
 
 _CODE = tuple(
     sorted({os.path.realpath(folder) + "/" for folder in (sys.prefix, sys.base_prefix, os.path.dirname(os.__file__))})  # noqa: PTH120
@@ -86,6 +87,7 @@ class HostFile(io.RawIOBase):
     """The `io.FileIO` of a host.  `path` may be a descriptor, and `flags` are those of `os.open`."""
 
     closefd = False
+    _blksize = BLOCK
 
     def __init__(self, machine: Machine, path: Any, flags: int, *, closefd: bool = True, opener: Opener | None = None) -> None:
         files = self._files = files_of(machine)
@@ -113,6 +115,12 @@ class HostFile(io.RawIOBase):
         self.mode = f"{kind}b{'+' if self._read and self._write else ''}"
         if flags & os.O_APPEND:
             file.position = file.size
+
+    def __repr__(self) -> str:
+        if self.closed:
+            return "<_io.FileIO [closed]>"
+        name = f"name={self.name!r}" if hasattr(self, "name") else f"fd={self._descriptor}"
+        return f"<_io.FileIO {name} mode={self.mode!r} closefd={self.closefd}>"
 
     @property
     def _file(self) -> OpenFile:
@@ -250,11 +258,19 @@ def open_file(
 
 
 def temporary_folder(_machine: Machine) -> str:
-    """Return the folder for temporary files.  The standard library would search for it once per process, and write to find out."""
+    """Return the default folder for temporary files."""
     return f"/{TEMPORARY}"
 
 
 def temporary_names(machine: Machine) -> Iterator[str]:
-    """Yield names for temporary files."""
+    """Yield random names in the form that `tempfile` uses."""
     while True:
-        yield f"{machine.entropy.getrandbits(40):010x}"
+        number = machine.entropy.getrandbits(40)
+        if machine.disk.legacy:
+            yield f"{number:010x}"
+            continue
+        name = ""
+        for _ in range(_NAME_LENGTH):
+            number, digit = divmod(number, len(_NAME_CHARACTERS))
+            name += _NAME_CHARACTERS[digit]
+        yield name

@@ -21,6 +21,8 @@ _NAMES = """
     chmod fchmod fchmodat chown fchown lchown utime utimes utimensat futimens getxattr setxattr removexattr chdir fchdir flock lockf fcntl
     fsync fdatasync sync syncfs sync_file_range msync sendfile copy_file_range inotify_add_watch
     socket connect bind getaddrinfo system popen fork execv execve execvp kill syscall
+    setuid seteuid setreuid setresuid setgid setegid setregid setresgid setgroups setsid setpgid chroot unshare umask
+    nice setpriority sched_setaffinity setrlimit prlimit
 """
 _GUARDED = frozenset(f"{name}{suffix}" for name in _NAMES.split() for suffix in ("", "64"))
 _FUNCTION: Any = ctypes._CFuncPtr  # type: ignore[attr-defined]

@@ -21,7 +21,7 @@ __all__ = ["Replacements", "restore_originals", "search_modules"]
 _EARLY = ("tarfile", "bz2", "tokenize")
 """Modules of the standard library that keep their own reference to `open`."""
 
-_KEPT = (asyncio.Task, selectors.DefaultSelector)
+_KEPT = (asyncio.Task, asyncio.TimerHandle, selectors.DefaultSelector)
 """Classes that work in a host as they are, and whose replacements would fail `isinstance`."""
 
 _originals: dict[int, Any] = {}

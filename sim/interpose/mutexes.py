@@ -20,6 +20,7 @@ from trio.lowlevel import Abort, Task, checkpoint, current_task, wait_task_resch
 
 from ..threaded.context import dispatch, here
 from ..threaded.locks import LOCK_METHODS, RLOCK_METHODS
+from ..threaded.timeouts import check_timeout
 from . import current as running
 from . import threads
 
@@ -75,10 +76,8 @@ class HostLock:
         Raises:
             RuntimeError: The event loop would wait forever.
         """
-        if not blocking and timeout != -1:
-            raise ValueError("can't specify a timeout for a non-blocking call")
-        if timeout < 0 and timeout != -1:
-            raise ValueError("timeout value must be a non-negative number")
+        if timeout != -1:
+            check_timeout(timeout, blocking)
         if not self._locked:
             self._locked = True
             return True
@@ -124,7 +123,9 @@ class HostLock:
         raise TypeError("cannot pickle '_thread.lock' object")
 
     def _at_fork_reinit(self) -> None:
-        """Do nothing, because hosts cannot fork."""
+        """Unlock the lock and forget its waiters."""
+        self._locked = False
+        self._waiters.clear()
 
 
 def _for_both_engines(kind: Any, methods: dict[str, Callable[..., Any]]) -> Any:

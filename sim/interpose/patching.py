@@ -20,7 +20,7 @@ import threading
 import uuid
 from abc import ABCMeta
 from collections.abc import Callable, Iterator
-from functools import wraps
+from functools import partial, wraps
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
@@ -31,7 +31,24 @@ from ..runtime.trio_sockets import MODULES, TrioSocket, make
 from ..sqlite import interception
 from ..threaded.pipes import PipeEnd
 from ..threaded.threading_api import IDENTITY
-from . import c_calls, escapes, files, foreign, host_signals, logs, memory_maps, mutexes, polling, posix, randomness, system_info, times
+from . import (
+    c_calls,
+    escapes,
+    files,
+    foreign,
+    host_signals,
+    interpreter,
+    logs,
+    memory_maps,
+    mutexes,
+    polling,
+    posix,
+    randomness,
+    real_files,
+    system_info,
+    temporary,
+    times,
+)
 from . import current as running
 from . import dns as names
 from . import file_locks as locks
@@ -136,14 +153,10 @@ def _from_stdlib_socket(real: Callable[..., Any]) -> Callable[..., Any]:
     return either
 
 
-def _host_random_function(name: str) -> Callable[..., Any]:
-    """Return the `random` function `name` on the host's generator.  Seeding is ignored, because the run's seed decides."""
-    return lambda machine, *args, **kwargs: None if name in ("seed", "setstate") else getattr(machine.entropy, name)(*args, **kwargs)
-
-
 _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *refusals.REFUSED,
     *refusals.IGNORED,
+    *interpreter.FUNCTIONS,
     *logs.REFUSED,
     *(entry for entry in mutexes.REPLACED if not isinstance(getattr(*entry[:2]), type)),
     *host_signals.REPLACED,
@@ -185,7 +198,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *randomness.REPLACED,
     (socket, "socket", _Socket),
     *((socket, name, _dispatch(getattr(socket, name), getattr(names, name))) for name in names.__all__),
-    *((random, name, _dispatch(getattr(random, name), _host_random_function(name))) for name in randomness.FUNCTIONS),
+    *((random, name, _dispatch(getattr(random, name), partial(randomness.call_function, name))) for name in randomness.FUNCTIONS),
     *((module, "open", _dispatch_with_real(open, files.open_file)) for module in (builtins, io)),
     (io, "FileIO", _dispatch_class(io.FileIO, files.open_raw, files.HostFile)),
     (queue, "SimpleQueue", _dispatch_class(queue.SimpleQueue, mutexes.simple_queue, queue._PySimpleQueue)),  # type: ignore[attr-defined]
@@ -198,8 +211,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *((fcntl, name, _dispatch_with_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
     (os, "_exit", _dispatch(os._exit, refusals.exit_now)),
     (os, "abort", _dispatch(os.abort, host_signals.abort)),
-    (tempfile, "_gettempdir", _dispatch(tempfile._gettempdir, files.temporary_folder)),  # type: ignore[attr-defined]
-    (tempfile, "_get_candidate_names", _dispatch(tempfile._get_candidate_names, files.temporary_names)),  # type: ignore[attr-defined]
+    *temporary.REPLACED,
     *((module, name, _dispatch_with_real(getattr(module, name), simulated)) for module, name, simulated in SLEEPING),
     *((select, name, _dispatch(getattr(select, name), simulated)) for name, simulated in polling.FUNCTIONS.items()),
     *((kind, at, staticmethod(_dispatch(getattr(select, name), polling.FUNCTIONS[name]))) for kind, at, name in polling.SELECTORS),
@@ -232,7 +244,7 @@ _OF_MODULES = tuple(_of_modules())
 
 platform.uname()  # `platform` caches this, so fill the cache with real values
 
-_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES, c_calls.HOOKS)
+_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES, *real_files.NATIVES, c_calls.HOOKS)
 
 _IMPORTED = Replacements(_REPLACED)
 _seen: set[str] = set()
@@ -261,16 +273,18 @@ def rebind_imported_names() -> None:
 class Interposition:
     """A context manager that redirects the standard library to `world` for its hosts."""
 
-    __slots__ = ("_handlers", "_logs", "_of_classes", "_of_modules", "_world", "_zone")
+    __slots__ = ("_handlers", "_logs", "_of_classes", "_of_modules", "_settings", "_world", "_zone")
 
     def __init__(self, world: World) -> None:
         self._world = world
+        self._settings = interpreter.SharedSettings()
 
     def __enter__(self) -> None:
         escapes.watch()
         rebind_imported_names()
         self._zone = times.Zone()
         self._zone.__enter__()
+        self._settings.apply()
         running.begin(self._world)
         self._handlers = Handlers()
         self._handlers.__enter__()
@@ -304,4 +318,5 @@ class Interposition:
         if self._logs:
             del logging.Logger.handlers
         running.end()
+        self._settings.undo()
         self._zone.__exit__()

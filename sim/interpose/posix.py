@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from ..fs.nodes import Device, Directory, Inode, Node
 from ..fs.paths import PATH_MAX, Location, decode, fail
 from ..fs.process import HostFiles, files_of
-from . import descriptors, listing, metadata
+from . import credentials, descriptors, listing, metadata
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -60,6 +60,7 @@ def _mkdir(machine: Machine, real: Real, path: Any, mode: int = 0o777, *, dir_fd
     mode = mode & 0o1777 & ~files.umask
     files.at_once("mkdir", found.path)
     files.image.create_directory(found.parent, found.name, mode)
+    files.set_owner(found)
 
 
 def _rmdir(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None) -> None:
@@ -155,6 +156,7 @@ def _symlink(machine: Machine, real: Real, src: Any, dst: Any, target_is_directo
         found = _new_entry(files, dst, dir_fd)
     files.at_once("symlink", f"{found.path} -> {text}")
     files.image.create_symlink(found.parent, found.name, text)
+    files.set_owner(found)
 
 
 def _truncate(machine: Machine, real: Real, path: Any, length: int) -> None:
@@ -202,6 +204,7 @@ def _uname(machine: Machine, real: Real) -> Any:
 
 
 FUNCTIONS: dict[str, Callable[..., Any]] = {
+    **credentials.FUNCTIONS,
     **descriptors.FUNCTIONS,
     **listing.FUNCTIONS,
     **metadata.FUNCTIONS,
@@ -220,7 +223,5 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "getcwd": _getcwd,
     "getcwdb": lambda machine, real: os.fsencode(_getcwd(machine, real)),
     "uname": _uname,
-    "getppid": lambda machine, real: 1,
-    **dict.fromkeys(("getuid", "geteuid", "getgid", "getegid"), lambda machine, real: 0),
 }
 """The replaced functions of `os`, by name.  Those that the platform lacks are skipped."""

@@ -2,6 +2,8 @@
 
 This covers the functions of `random`, which share one global generator, and `random.Random()` without a seed.  It also covers `os.urandom`,
 which `secrets` and `uuid4` use.  `random.Random(seed)` is already deterministic.
+
+A process that seeds the global generator gets one of its own, with CPython's sequence for that seed.
 """
 
 from __future__ import annotations
@@ -15,11 +17,12 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from . import current as running
 from .native import Native
+from .process_state import state_of
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["FUNCTIONS", "NATIVES", "REPLACED", "getnode", "uuid1"]
+__all__ = ["FUNCTIONS", "NATIVES", "REPLACED", "call_function", "getnode", "uuid1"]
 
 Real: TypeAlias = Callable[..., Any]
 
@@ -29,16 +32,52 @@ FUNCTIONS = tuple(name for name in random.__all__ if getattr(getattr(random, nam
 """The functions of `random` that use the global generator."""
 
 
+def _generator(machine: Machine) -> random.Random:
+    """Return the generator behind the functions of `random`."""
+    return state_of(machine).generator or machine.entropy
+
+
+def _seed(machine: Machine, a: Any = None, version: int = 2) -> None:
+    generator = None
+    if a is not None:
+        generator = random.Random(0)
+        generator.seed(a, version)
+    state_of(machine).generator = generator
+
+
+def _getstate(machine: Machine) -> tuple[Any, ...]:
+    """Give the process a generator of its own first, because the state of the host's generator does not determine later draws."""
+    state = state_of(machine)
+    state.generator = state.generator or random.Random(machine.entropy.getrandbits(128))
+    return state.generator.getstate()
+
+
+def _setstate(machine: Machine, state: tuple[Any, ...]) -> None:
+    generator = random.Random(0)
+    generator.setstate(state)
+    state_of(machine).generator = generator
+
+
+_STATE_FUNCTIONS: dict[str, Callable[..., Any]] = {"seed": _seed, "getstate": _getstate, "setstate": _setstate}
+
+
+def call_function(name: str, machine: Machine, /, *args: Any, **kwargs: Any) -> Any:
+    """Call the function `name` of `random` for a host."""
+    if name in _STATE_FUNCTIONS:
+        return _STATE_FUNCTIONS[name](machine, *args, **kwargs)
+    return getattr(_generator(machine), name)(*args, **kwargs)
+
+
 def _urandom(machine: Machine, real: Real, size: Any) -> Any:
     return machine.entropy.randbytes(size) if isinstance(size, int) and size >= 0 else real(size)  # `real` raises the error
 
 
 def _random(machine: Machine, _real: Real) -> float:
-    return machine.entropy.random()
+    return _generator(machine).random()
 
 
 def _getrandbits(machine: Machine, real: Real, bits: Any) -> Any:
-    return machine.entropy.getrandbits(bits) if isinstance(bits, int) and bits >= 0 else real(bits)
+    return _generator(machine).getrandbits(bits) if isinstance(bits, int) and bits >= 0 else real(bits)
 
 
 def _getpid(machine: Machine, _real: Real) -> int:
@@ -71,11 +110,13 @@ vars(_HIDDEN).update(random=random.random, getrandbits=random.getrandbits)
 def _seeded_by_host(real: Callable[..., None]) -> Callable[..., None]:
     @wraps(real)
     def seed(generator: random.Random, a: Any = None, version: int = 2) -> None:
-        """Seed from the host's generator instead of the operating system.  Hosts cannot reseed the global generator."""
+        """Seed from the host's generator instead of the operating system."""
         machine = running.machine()
         if machine is None:
             real(generator, a, version)
-        elif generator is not _HIDDEN:
+        elif generator is _HIDDEN:
+            _seed(machine, a, version)
+        else:
             real(generator, machine.entropy.getrandbits(128) if a is None else a, version)
 
     return seed

@@ -18,6 +18,7 @@ from functools import partial
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from ..threaded.timeouts import check_timeout
 from . import current as running
 from . import threads
 from .native import Native
@@ -61,8 +62,9 @@ def _processor_ns(machine: Machine, _real: Real) -> int:
 
 def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
     """Simulate `time.sleep`.  See `threads.block`."""
-    if not isinstance(seconds, int | float) or not seconds >= 0:
+    if isinstance(seconds, int | float) and seconds < 0:
         real(seconds)  # raises the error
+    check_timeout(seconds)
     threads.block(machine, float(seconds))
 
 

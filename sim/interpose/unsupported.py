@@ -15,6 +15,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -138,6 +139,11 @@ def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
     names += [(signal, name, _wait_in_thread(function)) for name, function in host_signals.WAITS.items()]
     names += [(os, name, _make_refusal("named pipes and devices")) for name in ("mkfifo", "mknod")]
     names += [(os, name, partial(_lack_call, name)) for name in ("eventfd", "memfd_create", "openpty", "pidfd_open", "timerfd_create")]
+    names += [(os, name, _make_refusal("namespaces or root folder of its own to change")) for name in ("chroot", "setns", "unshare")]
+    names += [(os, name, _make_refusal("terminal")) for name in ("login_tty", "tcsetpgrp")]
+    names += [(os, name, _make_refusal("scheduling policies; use os.nice")) for name in ("sched_setparam", "sched_setscheduler")]
+    names += [(time, name, _make_refusal("way to set its clock; use a clock fault")) for name in ("clock_settime", "clock_settime_ns")]
+    names += [(socket, "sethostname", _make_refusal("way to change its name"))]
     names += [(socket, "socketpair", _make_refusal(_PAIRS))]
     return [(module, name, refusal) for module, name, refusal in names if hasattr(module, name)]
 

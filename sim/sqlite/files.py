@@ -10,6 +10,7 @@ from __future__ import annotations
 import errno
 import os
 from contextlib import suppress
+from ctypes import c_int
 from typing import TYPE_CHECKING
 
 from ..fs.nodes import Directory
@@ -25,6 +26,8 @@ __all__ = ["DatabaseFile", "Locks", "delete", "full_name", "julian_milliseconds"
 _READWRITE, _CREATE = 0x2, 0x4
 _NEW_JOURNALS = 0x800 | 0x4000 | 0x80000
 """The open flags of a rollback journal, a super-journal and a write-ahead log."""
+_HAS_MOVED = 20
+"""`SQLITE_FCNTL_HAS_MOVED`."""
 _NONE, _SHARED, _RESERVED, _PENDING, _EXCLUSIVE = range(5)
 
 
@@ -79,7 +82,7 @@ class DatabaseFile:
             raise OSError(errno.EISDIR, os.strerror(errno.EISDIR), path)
         # Sync the directory even for an existing journal, because an earlier process may have died before syncing its name.
         self._sync_directory = bool(created and flags & _NEW_JOURNALS)
-        self.locks: Locks = files.locks.setdefault(self.name, Locks())
+        self.locks: Locks = files.locks.setdefault(self.file.node, Locks())
 
     def write(self, data: bytes, offset: int) -> None:
         """Write all of `data`, extending the file."""
@@ -94,6 +97,17 @@ class DatabaseFile:
             self._sync_directory = False
             with suppress(OSError):  # as on Linux, where SQLite ignores this error
                 _sync_directory(self.machine, self.name)
+
+    def control(self, operation: int, pointer: int) -> bool:
+        """Answer a file control, and return False if it is not supported.  SQLite asks whether a database has moved before it writes."""
+        if operation != _HAS_MOVED:
+            return False
+        try:
+            moved = self.files.locate(f"/{self.name}", follow=True).node is not self.file.node
+        except OSError:
+            moved = True
+        c_int.from_address(pointer).value = moved
+        return True
 
     def close(self) -> None:
         """Release the locks and close the file."""

@@ -173,6 +173,10 @@ def _check_reserved(address: int, out: int) -> None:
     c_int.from_address(out).value = _file(address).locks.is_reserved()
 
 
+def _control(address: int, operation: int, pointer: int) -> int:
+    return _OK if _file(address).control(operation, pointer) else _NOTFOUND
+
+
 def _map(address: int, number: int, size: int, extend: int, out: int) -> None:
     c_void_p.from_address(out).value = _memory(address).map(address, number, size, extend=bool(extend))
 
@@ -194,7 +198,7 @@ _METHODS = _Methods(
     _callback(_lock, c_int),
     _callback(_unlock, c_int),
     _callback(_check_reserved, c_void_p),
-    _callback(lambda *_: _NOTFOUND, c_int, c_void_p),  # no file control is supported
+    _callback(_control, c_int, c_void_p, failure=_NOTFOUND),
     _callback(lambda _: SECTOR),
     _callback(lambda _: 0, failure=0),  # the disk gives no further guarantees
     _callback(_map, c_int, c_int, c_int, c_void_p),

@@ -82,9 +82,9 @@ class SimFile(DatabaseFile):
         """Return True if any connection holds a reserved or stronger lock."""
         return self.locks.is_reserved()
 
-    def xFileControl(self, _operation: int, _pointer: int) -> bool:  # noqa: N802
-        """Return False, because no file control is supported."""
-        return False
+    def xFileControl(self, operation: int, pointer: int) -> bool:  # noqa: N802
+        """Answer a file control, and return False if it is not supported."""
+        return self.control(operation, pointer)
 
     def xSectorSize(self) -> int:  # noqa: N802
         """Return the size of an atomic write, in bytes."""

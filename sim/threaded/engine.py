@@ -18,6 +18,7 @@ from weakref import WeakValueDictionary
 from ..frames import is_program
 from ..runtime.trio_driver import LivelockError, close_coroutine
 from .carriers import GreenletCarrier, choose_carrier
+from .lost_tasks import TaskCollector
 from .preemption import Preemptor
 from .thread import SimThread
 from .wrappers import advise_async_def
@@ -70,6 +71,7 @@ class ThreadEngine:
         self.held: dict[object, Hold] = {}
         self.waiters: dict[object, list[Any]] = {}
         self.asyncio_tasks: WeakValueDictionary[int, asyncio.Task[Any]] = WeakValueDictionary()
+        self.task_collector = TaskCollector(self.now())
         self.current: SimThread | None = None
         self._counts: dict[str, int] = {}
         self._error: BaseException | None = None

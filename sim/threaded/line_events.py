@@ -78,7 +78,10 @@ class _Monitor:
             tool = _Monitor.tool = free[0]
             monitoring.use_tool_id(tool, "killpoint")
             monitoring.register_callback(tool, monitoring.events.LINE, _on_monitored_line)
-            monitoring.set_events(tool, monitoring.events.LINE)
+            # The first line of a one-line function has an event only while some tool monitors starts, as a profiler does.
+            for event in (monitoring.events.PY_START, monitoring.events.PY_RESUME):
+                monitoring.register_callback(tool, event, _on_monitored_start)
+            monitoring.set_events(tool, monitoring.events.LINE | monitoring.events.PY_START | monitoring.events.PY_RESUME)
         _Monitor.users += 1
 
     def include(self, frames: Iterable[FrameType]) -> None:
@@ -102,6 +105,10 @@ class _Monitor:
             monitoring: Any = vars(sys)["monitoring"]
             monitoring.set_events(_Monitor.tool, 0)
             monitoring.free_tool_id(_Monitor.tool)
+
+
+def _on_monitored_start(code: CodeType, _offset: int) -> object:
+    return None if own_file_name(code.co_filename) else vars(sys)["monitoring"].DISABLE
 
 
 def _on_monitored_line(code: CodeType, line: int) -> object:

@@ -16,6 +16,7 @@ from typing import Any
 
 from .context import dispatch
 from .thread import SimThread
+from .timeouts import check_timeout
 
 __all__ = ["CONDITION_PROPERTIES", "C_METHODS", "LOCK_METHODS", "RLOCK_METHODS", "Hold"]
 
@@ -34,10 +35,7 @@ class Hold:
 
 def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
     if timeout != -1:
-        if not blocking:
-            raise ValueError("can't specify a timeout for a non-blocking call")
-        if timeout < 0:
-            raise ValueError("timeout value must be a non-negative number")
+        check_timeout(timeout, blocking)
     held = thread.engine.held
     hold = held.get(lock)
     if hold is None:
@@ -80,6 +78,10 @@ def _is_locked(thread: SimThread, lock: object) -> bool:
     return lock in thread.engine.held
 
 
+def _reset(thread: SimThread, lock: object) -> None:
+    thread.engine.held.pop(lock, None)
+
+
 def _depth(thread: SimThread, lock: object) -> int:
     """Return how often the thread has acquired a reentrant lock."""
     hold = thread.engine.held.get(lock)
@@ -88,6 +90,8 @@ def _depth(thread: SimThread, lock: object) -> int:
 
 def _acquire_reentrant(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
     if _depth(thread, lock):
+        if timeout != -1:
+            check_timeout(timeout, blocking)
         thread.engine.held[lock].count += 1
         return True
     return _acquire(thread, lock, blocking, timeout)
@@ -124,8 +128,10 @@ def _put(thread: SimThread, fifo: queue.SimpleQueue[Any], item: object, block: b
 
 
 def _get(thread: SimThread, fifo: queue.SimpleQueue[Any], block: bool = True, timeout: float | None = None) -> object:
-    if block and timeout is not None and timeout < 0:
-        raise ValueError("'timeout' must be a non-negative number")
+    if block and timeout is not None:
+        if timeout < 0:
+            raise ValueError("'timeout' must be a non-negative number")
+        check_timeout(timeout)
     if block and timeout != 0 and fifo.empty():
         waiters = thread.engine.waiters.setdefault(fifo, [])
         waiters.append(thread)
@@ -144,6 +150,10 @@ LOCK_METHODS: dict[str, Callable[..., Any]] = {
     "release": _release,
     "__exit__": _release,
     "locked": _is_locked,
+    "acquire_lock": _acquire,
+    "release_lock": _release,
+    "locked_lock": _is_locked,
+    "_at_fork_reinit": _reset,
 }
 RLOCK_METHODS: dict[str, Callable[..., Any]] = {
     "acquire": _acquire_reentrant,

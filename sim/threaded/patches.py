@@ -61,6 +61,8 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
     yield from loggers.REPLACED
     yield asyncio.BaseEventLoop, "create_future", asyncio_api.create_future
     yield asyncio.BaseEventLoop, "time", asyncio_api.loop_time
+    yield asyncio.BaseEventLoop, "_run_once", asyncio_api.run_once
+    yield asyncio.events, "TimerHandle", asyncio_api.TimerHandle
     yield asyncio.tasks, "Task", asyncio_api.Task
     for kind in (threading.Thread, concurrent.futures.Future, asyncio.tasks._GatheringFuture):  # type: ignore[attr-defined]
         yield kind, "__hash__", threading_api.hash_by_age

@@ -13,6 +13,7 @@ from typing import Any
 
 from .context import dispatch, here
 from .thread import SimThread
+from .timeouts import check_timeout
 
 __all__ = ["IDENTITY", "METHODS", "hash_by_age"]
 
@@ -69,6 +70,12 @@ def _start(thread: SimThread, public: Any) -> None:
 
 def _start_raw(thread: SimThread, function: Callable[..., object], args: tuple[Any, ...], kwargs: dict[str, Any] | None = None) -> int:
     """Simulate `_thread.start_new_thread`, whose threads do not keep the process alive."""
+    if not callable(function):
+        raise TypeError("first arg must be callable")
+    if not isinstance(args, tuple):
+        raise TypeError("2nd arg must be a tuple")
+    if not isinstance(kwargs, dict | None):
+        raise TypeError("optional 3rd arg must be a dictionary")
     public = threading.Thread(target=function, args=args, kwargs=kwargs, daemon=True)
     _start(thread, public)
     return public.ident or 0
@@ -81,6 +88,8 @@ def _join(thread: SimThread, public: Any, timeout: float | None = None) -> None:
         raise RuntimeError("a simulated host cannot join a real thread" if real else "cannot join thread before it is started")
     if other is thread:
         raise RuntimeError("cannot join current thread")
+    if timeout is not None and not other.done:
+        check_timeout(max(timeout, 0))
     other.joiners.append(thread)
     try:
         thread.wait_for(lambda: not _is_alive(thread, public), timeout, other)

@@ -252,6 +252,8 @@ ALLOWED = {
         for name in ("carriers", "context", "locks", "patches", "thread", "thread_state", "threading_api")
     },
     ("sim/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
+    ("sim/interpose/interpreter.py", "threading"): "replaces its stack size for hosts",
+    ("sim/interpose/unsupported.py", "time"): "refuses to set a clock",
     ("sim/sqlite/connections.py", "threading"): "a lock, which is simulated because a host creates it",
     ("sim/sqlite/native_vfs.py", "threading"): "keeps the state of each simulated thread's call into SQLite",
     ("model/civictrust/health.py", "time"): "a node's own clock, which is simulated where its host is",

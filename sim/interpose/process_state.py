@@ -1,0 +1,65 @@
+"""The settings of one incarnation's process: its user, its priority, its garbage collector and its seeded generator."""
+
+from __future__ import annotations
+
+import gc
+from dataclasses import dataclass, field
+from random import Random
+from typing import NamedTuple, Protocol
+from weakref import WeakKeyDictionary
+
+__all__ = ["Ids", "Incarnation", "ProcessState", "state_of"]
+
+_THRESHOLDS = gc.get_threshold()
+
+
+class Incarnation(Protocol):
+    """A machine, of which only the number of its latest start is needed."""
+
+    incarnation: int
+
+
+class Ids(NamedTuple):
+    """The user ids or the group ids of a process; see credentials(7)."""
+
+    real: int = 0
+    effective: int = 0
+    saved: int = 0
+
+
+@dataclass
+class ProcessState:
+    """The settings that a program has changed.  Each start begins with the defaults.
+
+    Attributes:
+        processors: The affinity, or None for all processors.
+        process_group: The id of the process group.  A process starts in the group and the session of its parent, which is 1.
+        recursion_limit: The limit that the program has set, or None.
+        generator: The generator of the module `random`, once the program has seeded it.
+    """
+
+    incarnation: int
+    user: Ids = field(default_factory=Ids)
+    group: Ids = field(default_factory=Ids)
+    groups: tuple[int, ...] = ()
+    niceness: int = 0
+    processors: frozenset[int] | None = None
+    process_group: int = 1
+    session: int = 1
+    collects_garbage: bool = True
+    thresholds: tuple[int, ...] = _THRESHOLDS
+    recursion_limit: int | None = None
+    switch_interval: float = 0.005
+    stack_size: int = 0
+    generator: Random | None = None
+
+
+_states: WeakKeyDictionary[Incarnation, ProcessState] = WeakKeyDictionary()
+
+
+def state_of(machine: Incarnation) -> ProcessState:
+    """Return the settings of the machine's latest incarnation."""
+    state = _states.get(machine)
+    if state is None or state.incarnation != machine.incarnation:
+        state = _states[machine] = ProcessState(machine.incarnation)
+    return state
