@@ -14,6 +14,9 @@ __all__ = ["getaddrinfo", "getfqdn", "gethostbyaddr", "gethostbyname", "gethostb
 
 _TYPES = ((socket.SOCK_STREAM, socket.IPPROTO_TCP), (socket.SOCK_DGRAM, socket.IPPROTO_UDP))
 
+_SERVICES = {21: "ftp", 22: "ssh", 25: "smtp", 53: "domain", 80: "http", 443: "https"}
+"""The ports that `getnameinfo` names.  The real machine's list would make a run depend on that machine."""
+
 Info = tuple[int, int, int, str, tuple[Any, ...]]
 
 
@@ -32,8 +35,16 @@ def getaddrinfo(
         socket.gaierror: No host has that name.
     """
     name = host.decode("idna") if isinstance(host, bytes) else host
+    if name is None and port is None:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+    if name is not None and not isinstance(name, str):
+        raise TypeError("getaddrinfo() argument 1 must be string or None")
     found = _addresses(machine, name, flags)
-    number = _port(port)
+    number = _port(port, flags)
+    if family not in (0, socket.AF_INET, socket.AF_INET6):
+        raise socket.gaierror(socket.EAI_FAMILY, "ai_family not supported")
+    if family == socket.AF_INET6 and flags & socket.AI_V4MAPPED and name:
+        found = _map_to_v6(found, flags)
     infos: list[Info] = []
     for address in found:
         v6 = ":" in address
@@ -51,21 +62,34 @@ def getaddrinfo(
     return infos
 
 
+def _map_to_v6(addresses: tuple[str, ...], flags: int) -> tuple[str, ...]:
+    """Apply AI_V4MAPPED: map the IPv4 addresses if there is no IPv6 one, or if AI_ALL is set too."""
+    native = tuple(address for address in addresses if ":" in address)
+    if native and not flags & socket.AI_ALL:
+        return native
+    return (*native, *(f"::ffff:{address}" for address in addresses if ":" not in address))
+
+
 def _addresses(machine: Machine, name: str | None, flags: int) -> tuple[str, ...]:
     if not name:
         return ("0.0.0.0", "::") if flags & socket.AI_PASSIVE else ("127.0.0.1", "::1")  # noqa: S104  # the result of a passive lookup
     try:
-        return (canonical(name),)
+        address = canonical(name)
     except OSError:
         return () if flags & socket.AI_NUMERICHOST else resolve(machine.world, name)
+    return (f"::ffff:{address}" if ":" in name and ":" not in address else address,)
 
 
-def _port(port: str | bytes | int | None) -> int:
+def _port(port: str | bytes | int | None, flags: int) -> int:
     text = port.decode() if isinstance(port, bytes) else port
     if text is None or isinstance(text, int):
         return text or 0
+    if not isinstance(text, str):
+        raise OSError("Int or String expected")  # noqa: TRY004  # as in CPython
     if text.isdigit():
         return int(text)
+    if flags & socket.AI_NUMERICSERV:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     try:
         return socket.getservbyname(text)
     except OSError:
@@ -76,9 +100,18 @@ def getnameinfo(machine: Machine, address: tuple[Any, ...], flags: int) -> tuple
     """Simulate `socket.getnameinfo`."""
     where, port = address[0], address[1]
     found = machine_at(machine.world, machine, canonical(where))
-    if found is None or flags & socket.NI_NUMERICHOST:
-        return where, str(port)
-    return found.name, str(port)
+    service = _name_service(port, flags)
+    if found is not None and not flags & socket.NI_NUMERICHOST:
+        return found.name, service
+    if flags & socket.NI_NAMEREQD:
+        raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
+    return where, service
+
+
+def _name_service(port: int, flags: int) -> str:
+    if flags & socket.NI_NUMERICSERV:
+        return str(port)
+    return _SERVICES.get(port, str(port))
 
 
 def gethostname(machine: Machine) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 import socket
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv6Address, ip_address
+from operator import index as as_integer
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -110,18 +111,31 @@ def parse(world: World, family: int, address: object) -> Endpoint:
         OverflowError: The port is out of range.
         socket.gaierror: No host has that name.
     """
-    if not isinstance(address, tuple) or len(address) < 2 or not isinstance(address[0], str) or not isinstance(address[1], int):
+    v6 = family == socket.AF_INET6
+    if not isinstance(address, tuple) or not 2 <= len(address) <= (4 if v6 else 2):
         raise TypeError(f"{socket.AddressFamily(family).name} address must be a tuple (host, port), not {address!r}")
-    host, port = address[0], address[1]
+    host, port = address[0], as_integer(address[1])
+    if isinstance(host, bytes | bytearray):
+        host = host.decode("latin-1")
+    if not isinstance(host, str):
+        raise TypeError(f"str, bytes or bytearray expected, not {type(host).__name__}")
     if not 0 <= port <= 65_535:
         raise OverflowError("port must be 0-65535.")
-    v6 = family == socket.AF_INET6
+    return _find_address(world, host, v6=v6), port
+
+
+def _find_address(world: World, host: str, *, v6: bool) -> str:
     if host == "":
-        return ANYWHERE[v6], port
+        return ANYWHERE[v6]
+    if host == "<broadcast>":
+        host = "255.255.255.255"
     try:
-        return canonical(host), port
+        numeric = canonical(host)
     except OSError:
-        found = [where for where in resolve(world, host) if v6 or ":" not in where]
+        found = resolve(world, host)
         if not found:
             raise socket.gaierror(socket.EAI_NONAME, "Name or service not known") from None
-        return found[-1 if v6 else 0], port
+        return found[v6]
+    if (":" in host) != v6:
+        raise socket.gaierror(socket.EAI_ADDRFAMILY, "Address family for hostname not supported")
+    return numeric

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, TypeVar
+from zlib import crc32
 
-from .address import ANYWHERE
+from .address import ANYWHERE, Endpoint
 
 if TYPE_CHECKING:
     from .options import SocketOptions
     from .socket import SimSocket
 
-__all__ = ["conflict", "covers"]
+__all__ = ["conflict", "covers", "share_port"]
+
+_Receiver = TypeVar("_Receiver")
 
 
 def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> bool:
@@ -23,6 +26,13 @@ def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> b
         return False
     has = other.bound[0]
     return address == has or covers(address, wanting.options, has) or covers(has, other.options, address)
+
+
+def share_port(receivers: list[_Receiver], source: Endpoint) -> _Receiver:
+    """Choose among the receivers that share a port with SO_REUSEPORT.  As on Linux, a hash of the sender's endpoint decides."""
+    if len(receivers) == 1:
+        return receivers[0]
+    return receivers[crc32(f"{source[0]} {source[1]}".encode()) % len(receivers)]
 
 
 def covers(address: str, options: SocketOptions, what: str) -> bool:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 from collections import deque
 from collections.abc import Callable
 from errno import EADDRINUSE, EADDRNOTAVAIL, ECONNREFUSED, ECONNRESET, ENETUNREACH, ETIMEDOUT
@@ -11,27 +10,25 @@ from socket import getdefaulttimeout
 from typing import TYPE_CHECKING
 
 from .address import ANYWHERE, Endpoint, addresses_of, is_loopback, machine_at, source_for
-from .ports import conflict
+from .descriptors import FIRST_DESCRIPTOR, DescriptorTable
+from .errors import check_socket_timeout, raise_errno
+from .options import DATAGRAM_BUFFER
+from .ports import conflict, share_port
 from .segment import ACK, DATAGRAM, RST, SYN, UNREACHABLE, Segment
 from .tcp import TcpConnection, TcpListener
 
 if TYPE_CHECKING:
     from ..machine import Delivery, Machine
+    from .datagram_socket import DatagramSocket
     from .socket import SimSocket
 
-__all__ = ["DATAGRAM_BUFFER", "LOOPBACK", "NetworkStack"]
+__all__ = ["DATAGRAM_BUFFER", "FIRST_DESCRIPTOR", "LOOPBACK", "NetworkStack"]
 
 FIRST_EPHEMERAL, LAST_EPHEMERAL = 32768, 60999
 """Linux's range of ephemeral ports."""
 
-FIRST_DESCRIPTOR = 1_000_000
-"""Descriptors of simulated sockets begin far above real ones."""
-
 LOOPBACK = 0.000_02
 """The latency of the loopback interface, in seconds."""
-
-DATAGRAM_BUFFER = 212_992
-"""The size of a socket's datagram receive buffer, in bytes.  Datagrams that do not fit are dropped."""
 
 
 class NetworkStack:
@@ -43,28 +40,28 @@ class NetworkStack:
         self.network = machine.world.network
         self.connections: dict[tuple[Endpoint, Endpoint], TcpConnection] = {}
         self.listeners: dict[int, list[TcpListener]] = {}
-        self.datagrams: dict[int, list[SimSocket]] = {}
-        self.sockets: dict[int, SimSocket] = {}
+        self.datagrams: dict[int, list[DatagramSocket]] = {}
+        self.bound: dict[SimSocket, None] = {}
+        """The sockets that have a port."""
+        self.descriptors = DescriptorTable(self._count_files)
+        self.sockets = self.descriptors.open
+        self.limits: dict[int, tuple[int, int]] = {}
+        """The resource limits that the running process has set, other than the one on descriptors."""
         self.looped: deque[Delivery] = deque()
         """Loopback segments that have been sent but not yet received."""
         self._next_port = FIRST_EPHEMERAL
-        self._descriptors = FIRST_DESCRIPTOR
         self.default_timeout = getdefaulttimeout()
         """The timeout of the running process's new sockets, in seconds."""
 
     def set_default_timeout(self, seconds: float | None) -> None:
         """Simulate `socket.setdefaulttimeout`."""
-        if seconds is not None and not seconds >= 0:
-            raise ValueError("Timeout value out of range")
-        self.default_timeout = None if seconds is None else float(seconds)
+        self.default_timeout = check_socket_timeout(seconds)
+
+    def _count_files(self) -> int:
+        files = self.machine.files
+        return len(files.open) if files is not None and files.alive else 0
 
     # -- ports ------------------------------------------------------------------------------------
-
-    def register(self, socket: SimSocket) -> int:
-        """Give a socket a descriptor."""
-        self._descriptors += 1
-        self.sockets[self._descriptors] = socket
-        return self._descriptors
 
     def local_address(self, address: str) -> None:
         """Check that an address belongs to this machine.
@@ -73,7 +70,7 @@ class NetworkStack:
             OSError: The address is not local.
         """
         if address not in ANYWHERE and not is_loopback(address) and address not in addresses_of(self.machine.index):
-            self.raise_error(EADDRNOTAVAIL)
+            raise_errno(EADDRNOTAVAIL)
 
     def claim(self, socket: SimSocket, address: str, port: int) -> int:
         """Return the port to bind to: `port` itself, or a free ephemeral port if it is 0.
@@ -81,17 +78,20 @@ class NetworkStack:
         Raises:
             OSError: The port is in use.
         """
-        if port:
-            if any(conflict(socket, other, address, port) for other in self.sockets.values()):
-                self.raise_error(EADDRINUSE)
-            return port
+        if not port:
+            port = self._find_free_port()
+        elif any(conflict(socket, other, address, port) for other in self.bound):
+            raise_errno(EADDRINUSE)
+        self.bound[socket] = None
+        return port
+
+    def _find_free_port(self) -> int:
         for _ in range(FIRST_EPHEMERAL, LAST_EPHEMERAL):
             port = self._next_port
             self._next_port = port + 1 if port < LAST_EPHEMERAL else FIRST_EPHEMERAL
-            if not any(other.bound is not None and other.bound[1] == port for other in self.sockets.values()):
+            if not any(other.bound is not None and other.bound[1] == port for other in self.bound):
                 return port
-        self.raise_error(EADDRINUSE)
-        raise AssertionError("unreachable")
+        return raise_errno(EADDRINUSE)
 
     def listen(self, listener: TcpListener, port: int) -> None:
         """Accept connections on a port from now on."""
@@ -114,9 +114,9 @@ class NetworkStack:
             OSError: No host has the address, or these two endpoints are already connected.
         """
         if machine_at(self.world, self.machine, remote[0]) is None:
-            self.raise_error(ENETUNREACH)
+            raise_errno(ENETUNREACH)
         if (local, remote) in self.connections:
-            self.raise_error(EADDRNOTAVAIL)
+            raise_errno(EADDRNOTAVAIL)
         connection = TcpConnection(self, local, remote)
         connection.socket = socket
         self.connections[local, remote] = connection
@@ -221,8 +221,7 @@ class NetworkStack:
             self.transmit(Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other))
 
     def _handshake(self, segment: Segment) -> None:
-        address, port = segment.target
-        listener = self._listener(address, port)
+        listener = self._find_listener(segment.target, segment.source)
         if listener is None:
             self.refuse(segment)
         elif listener.full:
@@ -232,6 +231,10 @@ class NetworkStack:
             connection.listener = listener
             connection.other = segment.origin
             self.connections[segment.target, segment.source] = connection
+            caller = segment.origin
+            if caller is not None and caller.socket is not None:
+                connection.capacity = listener.socket.options.capacity_to(caller.socket.options)
+                caller.capacity = caller.socket.options.capacity_to(listener.socket.options)
             connection.answer(segment)
 
     def _admit(self, connection: TcpConnection, listener: TcpListener, segment: Segment) -> None:
@@ -245,13 +248,16 @@ class NetworkStack:
             connection.arrive(segment)
         listener.socket.wake(readers=True, writers=False)
 
-    def _listener(self, address: str, port: int) -> TcpListener | None:
+    def _find_listener(self, target: Endpoint, source: Endpoint) -> TcpListener | None:
         """Return the listener for an address.  An exact match beats a wildcard, and an IPv4 wildcard beats a dual-stack one."""
+        address, port = target
         v6 = ":" in address
         some = [item for item in self.listeners.get(port, ()) if item.address == address]
         some += [item for item in self.listeners.get(port, ()) if item.address == ANYWHERE[v6]]
         some += [item for item in self.listeners.get(port, ()) if not v6 and item.address == "::" and not item.v6_only]
-        return some[0] if some else None
+        if not some:
+            return None
+        return share_port([item for item in some if item.address == some[0].address], source)
 
     def lost(self, segment: Segment) -> None:
         """Report a dropped segment to its sender, which will retransmit it."""
@@ -313,17 +319,21 @@ class NetworkStack:
             OSError: No host has the target address.
         """
         if machine_at(self.world, self.machine, target[0]) is None:
-            self.raise_error(ENETUNREACH)
+            raise_errno(ENETUNREACH)
         if self.crosses(target[0]):
             self.transmit(Segment(DATAGRAM, source, target, self, 0, data))
 
     def _datagram(self, segment: Segment) -> None:
         address, port = segment.target
         sockets = [socket for socket in self.datagrams.get(port, ()) if socket.takes(address, segment.source)]
-        if sockets:
-            sockets[-1].datagram(segment.source, segment.data)
-        else:
+        if not sockets:
             self.transmit(Segment(UNREACHABLE, segment.target, segment.source, self))
+            return
+        sockets = [socket for socket in sockets if socket.peer is not None] or sockets
+        receiver = sockets[-1]
+        if receiver.options.reuse_port:
+            receiver = share_port([socket for socket in sockets if socket.bound == receiver.bound], segment.source)
+        receiver.datagram(segment.source, segment.data)
 
     def _unreachable(self, segment: Segment) -> None:
         for socket in self.datagrams.get(segment.target[1], ()):
@@ -339,26 +349,32 @@ class NetworkStack:
 
     def process_killed(self) -> None:
         """Release the sockets of a killed process, in order of creation."""
-        for socket in list(self.sockets.values()):
-            socket.release()
+        for description in list(self.descriptors.live):
+            description.release()
         self._empty()
 
     def process_ended(self) -> None:
         """Close the sockets of a process that exited by itself."""
-        for socket in self.sockets.values():
-            for watch in socket.waiting.watches:
-                watch.task = None  # closing delivers loopback segments, which must not wake the threads of the dead process
-        for socket in list(self.sockets.values()):
-            socket.close()
+        live = self.descriptors.live
+        for description in live:
+            description.fence()  # closing delivers loopback segments, which must not wake the threads of the dead process
+        while live:
+            description = next(iter(live))
+            self.catch_up(at_once=not description.awaited)
+            if description in live:  # a fault at a delivery may have released everything
+                del live[description]
+                description.release()
         self._empty()
 
     def _empty(self) -> None:
         self.listeners.clear()
         self.datagrams.clear()
+        self.bound.clear()
+        self.limits.clear()
+        self.descriptors.clear()
         self.default_timeout = getdefaulttimeout()
-        self.sockets.clear()
 
     @staticmethod
     def raise_error(error: int) -> None:
         """Raise an OSError with this errno."""
-        raise OSError(error, os.strerror(error))
+        raise_errno(error)

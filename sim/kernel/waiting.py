@@ -79,8 +79,8 @@ class SocketWaiters:
         tasks[direction] = current_task()
         return self._parked[direction]
 
-    def wake(self, *, readers: bool, writers: bool) -> None:
-        """Wake the pollers and the selected waiters, and run their host unless it is already running."""
+    def wake(self, *, readers: bool, writers: bool, run: bool = True) -> None:
+        """Wake the pollers and the selected waiters.  With `run`, run their host unless it is already running."""
         tasks, machine = self._tasks, self._machine
         engine = machine.engine
         if engine is None or not (tasks or self.watches):
@@ -97,7 +97,7 @@ class SocketWaiters:
         if writers and "write" in tasks:
             engine.reschedule(tasks.pop("write"), _WOKEN)
             woken = True
-        if woken and machine.world.running is not machine:
+        if woken and run and machine.world.running is not machine:
             machine.world.run(machine)
 
     def interrupt(self) -> None:

@@ -1,7 +1,7 @@
 """trio sockets on top of simulated ones.
 
 Most of `trio.socket` runs unchanged, including connecting, streams, listeners and TLS.  Where trio would call a method of a real socket,
-this module calls the same method of a `SimSocket`.  It uses private names of trio (see `trio_driver.py`).
+this module calls the same method of a `HostSocket`.  It uses private names of trio (see `trio_driver.py`).
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ from trio import _socket as trio_socket
 from trio._socket import _resolver, _socket_factory, _SocketType
 
 from ..interpose import dns as names
-from ..kernel.socket import SimSocket
+from ..interpose.host_socket import HostSocket, as_bytes, create_socket, split_type
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
 checkpoint_if_cancelled = trio.lowlevel.checkpoint_if_cancelled
 cancel_shielded_checkpoint = trio.lowlevel.cancel_shielded_checkpoint
 _STREAM = stdlib.SOCK_STREAM
-_NONBLOCK, _CLOEXEC = int(getattr(stdlib, "SOCK_NONBLOCK", 0)), int(getattr(stdlib, "SOCK_CLOEXEC", 0))
 
 __all__ = ["MODULES", "TrioSocket", "hooks", "make"]
 
@@ -38,10 +37,14 @@ _original_init = _SocketType.__init__
 
 @wraps(_original_init)
 def _wrap_socket(self: Any, sock: Any) -> None:
-    """Let trio accept real sockets while `socket.socket` is replaced.
+    """Let trio wrap simulated sockets, and accept real ones while `socket.socket` is replaced.
 
     trio checks the exact type, and other threads may run their own event loops with real sockets during a simulation.
     """
+    if isinstance(sock, HostSocket):
+        self.__class__ = TrioSocket
+        TrioSocket.__init__(self, sock)
+        return
     if type(sock) is not _REAL_SOCKET:
         _original_init(self, sock)
         return
@@ -56,14 +59,14 @@ _SocketType.__init__ = _wrap_socket  # type: ignore[method-assign]
 class TrioSocket(_SocketType):
     """A `trio.socket.SocketType` of a simulated host."""
 
-    _sock: SimSocket  # type: ignore[assignment]  # it has the methods that are called
+    _sock: HostSocket
 
-    def __init__(self, sock: SimSocket) -> None:
-        self._owned = sock
-        self._sock = sock.core
+    def __init__(self, sock: HostSocket) -> None:
+        self._sock = sock
+        self._handle = sock._simulated
         self._did_shutdown_SHUT_WR = False
         sock.setblocking(False)
-        sock.awaited = True
+        self._handle.core.awaited = True
 
     async def _nonblocking_helper(self, wait_fn: Callable[..., Awaitable[None]], fn: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
         """Run a socket operation like trio, using the simulated socket's method of the same name."""
@@ -86,40 +89,54 @@ class TrioSocket(_SocketType):
 
     async def recv(self, buflen: int, flags: int = 0, /) -> bytes:
         """Receive at most `buflen` bytes."""
-        sock = self._sock
-        if sock.type != _STREAM:
-            return await self._nonblocking_helper(trio.lowlevel.wait_readable, SimSocket.recv, buflen, flags)  # type: ignore[no-any-return]
+        handle = self._handle
+        if flags or type(buflen) is not int or buflen <= 0 or handle.core.type != _STREAM:
+            return await self._nonblocking_helper(trio.lowlevel.wait_readable, HostSocket.recv, buflen, flags)  # type: ignore[no-any-return]
         await checkpoint_if_cancelled()
-        data = sock.receive_now(buflen, flags)
+        data = handle.enter().receive_now(buflen)
         if data is not None:
-            await sock.pass_by()
+            await self._yield_to_others()
             return data
         while data is None:
-            await sock.wait("read")
-            data = sock.receive_now(buflen, flags)
+            await handle.core.wait("read")
+            data = handle.enter().receive_now(buflen)
         return data
 
-    async def send(self, data: Any, flags: int = 0, /) -> int:  # noqa: ARG002  # the flags have no effect here
+    async def send(self, data: Any, flags: int = 0, /) -> int:
         """Send at least one byte, waiting for buffer space if necessary.  Return the number of bytes."""
-        sock = self._sock
+        if flags:
+            return await self._nonblocking_helper(trio.lowlevel.wait_writable, HostSocket.send, data, flags)  # type: ignore[no-any-return]
         await checkpoint_if_cancelled()
-        sent = sock.send_now(data)
+        sent = self._send_now(data)
         if sent is not None:
-            await sock.pass_by()
+            await self._yield_to_others()
             return sent
         while sent is None:
-            await sock.wait("write")
-            sent = sock.send_now(data)
+            await self._handle.core.wait("write")
+            sent = self._send_now(data)
         return sent
+
+    def _send_now(self, data: Any) -> int | None:
+        try:
+            return self._handle.enter().send_now(as_bytes(data))
+        except BlockingIOError:  # the program is dead
+            return None
+
+    async def _yield_to_others(self) -> None:
+        """Yield to other runnable tasks, if there are any, without checking for cancellation."""
+        core = self._handle.core
+        machine = core.machine
+        if machine.engine is None or core.fenced or not machine.engine.alone(machine.world.trap):
+            await cancel_shielded_checkpoint()
 
     async def accept(self) -> tuple[TrioSocket, Any]:
         """Wait for the next connection, and return it with the peer's address."""
-        sock, address = await self._nonblocking_helper(trio.lowlevel.wait_readable, SimSocket.accept)
+        sock, address = await self._nonblocking_helper(trio.lowlevel.wait_readable, HostSocket.accept)
         return TrioSocket(sock), address
 
     def is_readable(self) -> bool:
         """True if receiving would not wait."""
-        return self._sock.readable
+        return self._handle.core.readable
 
     def close(self) -> None:
         """Close the socket and wake the tasks that wait for it."""
@@ -153,21 +170,14 @@ class _Resolver(trio.abc.HostnameResolver):
         return names.getnameinfo(self._machine, sockaddr, flags)
 
 
-def make(machine: Machine, family: int, type: int, proto: int) -> SimSocket:  # noqa: A002
+def make(machine: Machine, family: int, type: int, proto: int) -> HostSocket:  # noqa: A002
     """Create a socket on `machine`.
 
     Raises:
         OSError: The family or type is not simulated.
     """
-    blocking, type = not type & _NONBLOCK, type & ~(_NONBLOCK | _CLOEXEC)  # noqa: A001
-    if family not in (stdlib.AF_INET, stdlib.AF_INET6) or type not in (stdlib.SOCK_STREAM, stdlib.SOCK_DGRAM):
-        named = (family, stdlib.AddressFamily), (type, stdlib.SocketKind)
-        kind = ", ".join(next((member.name for member in members if member == value), str(value)) for value, members in named)
-        raise OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {kind})")
-    sock = SimSocket(machine, family, type, proto)
-    if not blocking:
-        sock.setblocking(False)
-    return sock.hand_over()
+    kind, nonblocking = split_type(type)
+    return HostSocket.adopt(create_socket(machine.kernel(), family, kind, proto), nonblocking=nonblocking)
 
 
 def hooks(machine: Machine) -> Mapping[Any, Any]:

@@ -1,149 +1,157 @@
 """`socket.socketpair` and `os.pipe`, which event loops use to wake themselves.
 
-Both ends are in one process, so the data cause no event, pass no injection point and take no time.  The buffer has no limit.
+Both ends are in one process, so the data cause no event, pass no injection point and take no time.
 """
 
 from __future__ import annotations
 
-import errno
 import fcntl
 import os
 import socket
+import stat
 from collections.abc import Callable
-from select import POLLERR, POLLHUP, POLLIN, POLLOUT
-from typing import Any, Self
+from errno import EBADF, ECONNRESET, EINVAL, EISCONN, EPIPE
+from functools import partial
+from select import PIPE_BUF, POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRBAND, POLLWRNORM
+from typing import Any, NoReturn
 
-from ..fs.paths import fail
+from ..interpose import file_locks, socket_descriptors
+from ..interpose.host_socket import HostSocket, split_type
+from ..kernel.description import PEEK, Bytes, Description
+from ..kernel.errors import raise_errno, refuse
+from ..kernel.options import POLLRDHUP
 from ..kernel.socket import SimSocket
-from ..kernel.tcp import would_block
-from ..kernel.waiting import SocketWaiters
-from .context import here
+from ..kernel.stack import NetworkStack
 from .thread import SimThread
 
-__all__ = ["DESCRIPTOR_FUNCTIONS", "FUNCTIONS", "SOCKET_FUNCTIONS", "PipeEnd"]
+__all__ = ["FUNCTIONS", "PairSocket", "PipeEnd"]
+
+_PIPE_SIZE = 65_536
 
 
-class PipeEnd:
-    """One end of a socket pair or a pipe.  The kernel lists it among its sockets, so that it can be polled."""
+class _Channel:
+    """The bytes that travel in one direction.
 
-    family, type, proto = socket.AF_UNIX, socket.SOCK_STREAM, 0
-    bound, listening = None, False
-    peer: PipeEnd
-    _files, _closing = 0, False
-    makefile, _decref_socketios = SimSocket.makefile, SimSocket._decref_socketios
+    Attributes:
+        open: False once the writer has finished.
+        heard: False once the reader has finished.
+    """
 
-    def __init__(self, thread: SimThread, *, reads: bool = True, writes: bool = True) -> None:
-        machine = thread.engine.machine
-        self._engine, self._stack = thread.engine, machine.kernel()
-        self._reads, self._writes = reads, writes
-        self._buffer = bytearray()
-        self._timeout: float | None = None
-        self._numbers: list[int] = []
-        self.waiting = SocketWaiters(machine)
-        self.duplicate()
+    def __init__(self, writer: Description, reader: Description) -> None:
+        self._writer, self._reader = writer, reader
+        self.buffer = bytearray()
+        self.open = self.heard = True
+        self._filled = False
+        """Whether a writer may be waiting for room."""
+
+    def has_room(self, size: int, capacity: int) -> bool:
+        """Return True if `size` more bytes fit.  Otherwise the next read wakes the writer."""
+        if len(self.buffer) + size <= capacity:
+            return True
+        self._filled = True
+        return False
+
+    def write(self, data: Bytes, capacity: int) -> int | None:
+        """Append as much of `data` as fits.  Return the number of bytes, or None if the call would block."""
+        if not self.open or not self.heard:
+            raise_errno(EPIPE)
+        if not self.has_room(len(data), capacity):
+            data = data[: max(capacity - len(self.buffer), 0)]
+            if not data:
+                return None
+        self.buffer += data
+        # The caller is the host itself, or runs it next.
+        self._reader.wake(readers=True, writers=False, run=False)
+        return len(data)
+
+    def read(self, size: int, flags: int) -> bytes | None:
+        """Return at most `size` bytes, empty bytes at the end of the stream, or None if the call would block."""
+        if not self.buffer and self.open and self.heard:
+            return None
+        data = bytes(self.buffer[:size])
+        if not flags & PEEK:
+            del self.buffer[:size]
+            if self._filled:
+                self._filled = False
+                self._writer.wake(readers=False, writers=True, run=False)
+        return data
+
+
+class PipeEnd(Description):
+    """One end of a pipe.  `access` is O_RDONLY or O_WRONLY."""
+
+    mode = stat.S_IFIFO | 0o600
+    channel: _Channel
+    other: PipeEnd
+
+    def __init__(self, stack: NetworkStack, access: int) -> None:
+        super().__init__(stack)
+        self.access = access
+
+    def receive_now(self, size: int, flags: int = 0) -> bytes | None:
+        """Read at most `size` bytes, or return None if the call would block."""
+        if self.access != os.O_RDONLY:
+            raise_errno(EBADF)
+        return self.channel.read(size, flags)
+
+    def send_now(self, data: Bytes) -> int | None:
+        """Write as much of `data` as fits.  Up to PIPE_BUF bytes are written whole or not at all."""
+        if self.access != os.O_WRONLY:
+            raise_errno(EBADF)
+        if len(data) <= PIPE_BUF and not self.broken and not self.channel.has_room(len(data), _PIPE_SIZE):
+            return None
+        return self.channel.write(data, _PIPE_SIZE)
+
+    def release(self) -> None:
+        """Close this end, and wake the other one."""
+        if self.access == os.O_RDONLY:
+            self.channel.heard = False
+        else:
+            self.channel.open = False
+        self.other.wake(readers=True, writers=True, run=False)
+
+    @property
+    def readable(self) -> bool:
+        """True if reading would not wait."""
+        return bool(self.channel.buffer) or not self.channel.open
+
+    @property
+    def writable(self) -> bool:
+        """True if writing would not wait."""
+        return self.broken or self.channel.has_room(PIPE_BUF, _PIPE_SIZE)
+
+    @property
+    def broken(self) -> bool:
+        """True if the reading end is closed."""
+        return not self.channel.heard
+
+    @property
+    def unread(self) -> int:
+        """The number of bytes in the pipe."""
+        return len(self.channel.buffer)
 
     @property
     def events(self) -> int:
         """The current `poll` events."""
-        readable = self._buffer or (self._reads and not self.peer._writes)
-        closed = 0 if self.peer._numbers else POLLHUP if self._reads else POLLERR
-        return (POLLIN if readable else 0) | (POLLOUT if self._writes else 0) | closed
+        channel = self.channel
+        if self.access == os.O_RDONLY:
+            mask = POLLIN | POLLRDNORM if channel.buffer else 0
+            return mask if channel.open else mask | POLLHUP
+        mask = POLLOUT | POLLWRNORM if channel.has_room(PIPE_BUF, _PIPE_SIZE) else 0
+        return mask if channel.heard else mask | POLLERR
 
-    read_events = events
 
-    def duplicate(self) -> int:
-        """Return a new descriptor for this end."""
-        self._numbers.append(self._stack.register(self))  # type: ignore[arg-type]  # it has what the kernel uses
-        return self._numbers[-1]
+class PairSocket(SimSocket):
+    """One of a pair of UNIX stream sockets."""
 
-    def fileno(self) -> int:
-        """Return the descriptor, or -1 after `close`."""
-        return self._numbers[0] if self._numbers else -1
+    incoming: _Channel
+    outgoing: _Channel
+    other: PairSocket
+    has_peer = True
 
-    def send(self, data: Any, _flags: int = 0) -> int:
-        """Append `data` to the other end's buffer."""
-        if not self._numbers or not (self._writes or self._reads):
-            fail(errno.EBADF)
-        if not self._writes or not self.peer._reads:
-            fail(errno.EPIPE)
-        self.peer._buffer += data
-        self.peer._notify()
-        return memoryview(data).nbytes
-
-    def sendall(self, data: Any, _flags: int = 0) -> None:
-        """Send all of `data`."""
-        self.send(data)
-
-    def recv(self, size: int, flags: int = 0) -> bytes:
-        """Return at most `size` bytes, or none once the other end is closed."""
-        if not self._numbers or not self._reads:
-            fail(errno.EBADF)
-        if not self.events & POLLIN:
-            if self._timeout == 0.0 or flags & socket.MSG_DONTWAIT or here.thread is None:
-                raise would_block()
-            here.thread.wait_until(lambda: bool(self.events & POLLIN), (self.waiting,), self._timeout)
-            if not self.events & POLLIN:
-                raise TimeoutError("timed out")
-        data = bytes(self._buffer[:size])
-        if not flags & socket.MSG_PEEK:
-            del self._buffer[:size]
-        return data
-
-    def recv_into(self, buffer: Any, nbytes: int = 0, flags: int = 0) -> int:
-        """Receive into a buffer."""
-        view = memoryview(buffer).cast("B")
-        data = self.recv(nbytes or len(view), flags)
-        view[: len(data)] = data
-        return len(data)
-
-    def sendmsg(self, buffers: Any) -> int:
-        """Send several buffers as one."""
-        return self.send(b"".join(buffers))
-
-    def shutdown(self, how: int) -> None:
-        """End the sending direction, unless `how` is `SHUT_RD`."""
-        if how != socket.SHUT_RD:
-            self._writes = False
-            self.peer._notify()
-
-    def close(self, number: int | None = None) -> None:
-        """Close one descriptor, by default the first.  Without `number`, the objects from `makefile` keep it open."""
-        if number is None and self._files:
-            self._closing = True
-            return
-        if self._numbers:
-            number = self._numbers[0] if number is None else number
-            self._numbers.remove(number)
-            self._stack.sockets.pop(number, None)
-        if not self._numbers:
-            self._reads = self._writes = False
-            self.peer._notify()
-
-    def release(self) -> None:
-        """Do nothing when the process is killed, because both ends die."""
-
-    def _notify(self) -> None:
-        # Only mark the waiters as runnable.  The caller is the host itself, or runs it next.
-        for watch in self.waiting.watches:
-            if watch.task is not None:
-                task, watch.task = watch.task, None
-                self._engine.reschedule(task, None)
-
-    def setblocking(self, flag: bool) -> None:
-        """Set the blocking mode."""
-        self._timeout = None if flag else 0.0
-
-    def getblocking(self) -> bool:
-        """Return True unless the end is non-blocking."""
-        return self._timeout != 0.0
-
-    def settimeout(self, seconds: float | None) -> None:
-        """Set the timeout in seconds."""
-        self._timeout = seconds
-
-    def gettimeout(self) -> float | None:
-        """Return the timeout in seconds."""
-        return self._timeout
+    def __init__(self, stack: NetworkStack) -> None:
+        super().__init__(stack, socket.AF_UNIX, socket.SOCK_STREAM, 0)
+        self._error = 0
 
     def getsockname(self) -> str:
         """Return the empty address of an unnamed socket."""
@@ -151,91 +159,126 @@ class PipeEnd:
 
     getpeername = getsockname
 
-    def setsockopt(self, *_: object) -> None:
-        """Accept an option.  None has an effect on an unlimited buffer."""
+    def parse_address(self, address: object) -> NoReturn:  # noqa: ARG002  # no address would work
+        """Raise EISCONN for `connect` and `sendto`."""
+        raise_errno(EISCONN)
 
-    set_inheritable = setsockopt
+    connect = parse_address
 
-    def getsockopt(self, level: int, option: int) -> int:
-        """Return the socket's type for `SO_TYPE`, and 0 for other options."""
-        return self.type if (level, option) == (socket.SOL_SOCKET, socket.SO_TYPE) else 0
+    def take_error(self) -> int:
+        """Return and clear the pending errno, or return 0."""
+        error, self._error = self._error, 0
+        return error
 
-    def __enter__(self) -> Self:
-        return self
+    def receive_now(self, size: int, flags: int = 0) -> bytes | None:
+        """Return at most `size` bytes, empty bytes at the end of the stream, or None if the call would block."""
+        if self._error and not self.incoming.buffer:
+            raise_errno(self.take_error())
+        return self.incoming.read(size, flags)
 
-    def __exit__(self, *_: object) -> None:
-        self.close()
+    def send_now(self, data: Bytes) -> int | None:
+        """Send as much of `data` as fits.  Return the number of bytes, or None if the call would block."""
+        return self.outgoing.write(data, self.options["SO_SNDBUF"])
+
+    def shutdown(self, how: int) -> None:
+        """End one direction, or both, and wake the calls that are blocked on either socket."""
+        self._end(how)
+        self.wake(readers=True, writers=True, run=False)
+
+    def release(self) -> None:
+        """Close this socket.  If it has unread data, the other one gets ECONNRESET."""
+        if self.incoming.buffer:
+            self.other._error = ECONNRESET
+            self.incoming.buffer.clear()
+        self._end(socket.SHUT_RDWR)
+
+    def _end(self, how: int) -> None:
+        if how != socket.SHUT_WR:
+            self.incoming.heard = False
+        if how != socket.SHUT_RD:
+            self.outgoing.open = False
+        self.other.wake(readers=True, writers=True, run=False)
+
+    @property
+    def exhausted(self) -> bool:
+        """True if no more bytes can arrive."""
+        return not (self.incoming.open and self.incoming.heard)
+
+    @property
+    def broken(self) -> bool:
+        """True if sending would fail."""
+        return not (self.outgoing.open and self.outgoing.heard)
+
+    @property
+    def readable(self) -> bool:
+        """True if receiving would not wait."""
+        return bool(self.incoming.buffer) or self.exhausted
+
+    @property
+    def writable(self) -> bool:
+        """True if sending would not wait."""
+        return self.broken or self.outgoing.has_room(1, self.options["SO_SNDBUF"])
+
+    @property
+    def unread(self) -> int:
+        """The number of received bytes that the program has not read."""
+        return len(self.incoming.buffer)
+
+    @property
+    def events(self) -> int:
+        """The current `poll` events."""
+        mask = 0
+        if self.readable:
+            mask |= POLLIN | POLLRDNORM
+        if self.writable:
+            mask |= POLLOUT | POLLWRNORM | POLLWRBAND
+        if self.exhausted:
+            mask |= POLLRDHUP
+        if self.exhausted and self.broken:
+            mask |= POLLHUP
+        if self._error:
+            mask |= POLLERR
+        return mask
 
 
-def _connect(one: PipeEnd, other: PipeEnd) -> tuple[PipeEnd, PipeEnd]:
-    one.peer, other.peer = other, one
-    return one, other
+def _socketpair(thread: SimThread, family: int | None = None, type: int = socket.SOCK_STREAM, proto: int = 0) -> tuple[Any, Any]:  # noqa: A002
+    kind, nonblocking = split_type(type)
+    if family not in (None, socket.AF_UNIX) or kind != socket.SOCK_STREAM or proto:
+        refuse("this kind of socket pair", "it has only stream socket pairs")
+    stack = thread.engine.machine.kernel()
+    stack.descriptors.check_room(2)
+    one, other = PairSocket(stack), PairSocket(stack)
+    one.other, other.other = other, one
+    one.outgoing = other.incoming = _Channel(one, other)
+    other.outgoing = one.incoming = _Channel(other, one)
+    return HostSocket.adopt(one, nonblocking=nonblocking), HostSocket.adopt(other, nonblocking=nonblocking)
 
 
-def _socketpair(thread: SimThread, family: int | None = None, type: int = socket.SOCK_STREAM, proto: int = 0) -> tuple[PipeEnd, PipeEnd]:  # noqa: A002
-    if family not in (None, socket.AF_UNIX) or type != socket.SOCK_STREAM or proto:
-        raise OSError(errno.EOPNOTSUPP, "a simulated host has only stream socket pairs")
-    return _connect(PipeEnd(thread), PipeEnd(thread))
-
-
-def _pipe(thread: SimThread, flags: int = 0) -> tuple[int, int]:
-    reader, writer = _connect(PipeEnd(thread, writes=False), PipeEnd(thread, reads=False))
-    for end in (reader, writer):
-        end.setblocking(not flags & os.O_NONBLOCK)
-    return reader.fileno(), writer.fileno()
-
-
-def _read(end: Any, _number: int, size: int) -> bytes:
-    return bytes(end.recv(size))
-
-
-def _write(end: Any, _number: int, data: Any) -> int:
-    return int(end.send(data))
-
-
-def _close(end: Any, number: int) -> None:
-    if isinstance(end, PipeEnd):
-        end.close(number)
-    else:
-        end.close()
-
-
-def _set_inheritable(_end: Any, _number: int, _flag: bool) -> None:
-    """Do nothing, because a host has no child processes."""
-
-
-def _set_blocking(end: Any, _number: int, flag: bool) -> None:
-    end.setblocking(flag)
-
-
-def _get_blocking(end: Any, _number: int) -> bool:
-    return bool(end.getblocking())
-
-
-def _fcntl(end: Any, _number: int, command: int, argument: int = 0) -> int:
-    if command == fcntl.F_SETFL:
-        end.setblocking(not argument & os.O_NONBLOCK)
-    return os.O_NONBLOCK if command == fcntl.F_GETFL and not end.getblocking() else 0
+def _pipe2(thread: SimThread, flags: int, /) -> tuple[int, int]:
+    if flags & getattr(os, "O_DIRECT", 0):
+        refuse("pipes in packet mode", "leave out O_DIRECT", EINVAL)
+    if flags & ~(os.O_NONBLOCK | os.O_CLOEXEC):
+        raise_errno(EINVAL)
+    stack = thread.engine.machine.kernel()
+    stack.descriptors.check_room(2)
+    reader, writer = PipeEnd(stack, os.O_RDONLY), PipeEnd(stack, os.O_WRONLY)
+    reader.other, writer.other = writer, reader
+    reader.channel = writer.channel = _Channel(writer, reader)
+    reader.nonblocking = writer.nonblocking = bool(flags & os.O_NONBLOCK)
+    numbers = stack.descriptors.add(reader), stack.descriptors.add(writer)
+    for number in numbers:
+        stack.descriptors.set_inheritable(number, not flags & os.O_CLOEXEC)
+    return numbers
 
 
 FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     (socket, "socketpair", _socketpair),
-    (os, "pipe", _pipe),
-    (os, "pipe2", _pipe),
+    (os, "pipe", lambda thread: _pipe2(thread, os.O_CLOEXEC)),
+    (os, "pipe2", _pipe2),
 )
 """Functions that create ends, as (module, name, function that takes the calling thread first)."""
 
-DESCRIPTOR_FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
-    (os, "read", _read),
-    (os, "write", _write),
-    (os, "close", _close),
-    (os, "dup", lambda end, _number: end.duplicate()),
-    (os, "set_blocking", _set_blocking),
-    (os, "get_blocking", _get_blocking),
-    (os, "set_inheritable", _set_inheritable),
-    (fcntl, "fcntl", _fcntl),
-)
-"""Functions that take a descriptor, as (module, name, function that takes the end and the descriptor first)."""
-
-SOCKET_FUNCTIONS = (_read, _write, _close, _set_inheritable, _set_blocking, _get_blocking, _fcntl)
-"""The functions of `DESCRIPTOR_FUNCTIONS` that also apply to network sockets."""
+DESCRIPTOR_FUNCTIONS = tuple((os, name, function) for name, function in socket_descriptors.OS_FUNCTIONS.items() if hasattr(os, name))
+_FCNTL = partial(socket_descriptors.extend(file_locks.FUNCTIONS)["fcntl"])
+FUNCTIONS += ((fcntl, "fcntl", lambda thread, *args, real=fcntl.fcntl: _FCNTL(thread.engine.machine, real, *args)),)
+SOCKET_FUNCTIONS = tuple(function for _, _, function in DESCRIPTOR_FUNCTIONS)

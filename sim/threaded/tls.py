@@ -7,9 +7,9 @@ import ssl
 from collections.abc import Callable
 from contextlib import suppress
 from socket import MSG_PEEK
-from typing import Any, Self
+from typing import Any, NoReturn, Self
 
-from ..kernel.socket import SimSocket
+from ..interpose.host_socket import REAL_SOCKET, HostSocket, make_file
 
 __all__ = ["TlsSocket"]
 
@@ -24,21 +24,21 @@ class TlsSocket:
     def __init__(
         self,
         context: ssl.SSLContext,
-        sock: SimSocket,
+        sock: HostSocket,
         server_side: bool = False,
         do_handshake_on_connect: bool = True,
         suppress_ragged_eofs: bool = True,
         server_hostname: str | None = None,
         session: ssl.SSLSession | None = None,
     ) -> None:
-        self._socket, self._files, self._closing = sock, 0, False
+        self._socket, self._io_refs, self._closed = sock, 0, False
         self.do_handshake_on_connect, self.suppress_ragged_eofs = do_handshake_on_connect, suppress_ragged_eofs
         if context.check_hostname and not server_hostname:
             raise ValueError("check_hostname requires server_hostname")
         self._incoming, self._outgoing, self._unsent = ssl.MemoryBIO(), ssl.MemoryBIO(), b""
         self._missing = 0  # the bytes of the current record that have not arrived
         self._tls = context.wrap_bio(self._incoming, self._outgoing, server_side, server_hostname, session)
-        if do_handshake_on_connect and sock.peer is not None:
+        if do_handshake_on_connect and sock._simulated.core.has_peer:
             try:
                 self.do_handshake()
             except (OSError, ValueError):
@@ -101,7 +101,8 @@ class TlsSocket:
         try:
             self._run(self._tls.do_handshake)
         finally:
-            self._socket.settimeout(timeout)
+            if self._socket.fileno() != -1:
+                self._socket.settimeout(timeout)
 
     def connect(self, address: tuple[Any, ...]) -> None:
         """Connect, and perform the handshake unless it was disabled."""
@@ -160,18 +161,23 @@ class TlsSocket:
         while view:
             view = view[self.send(view, flags) :]
 
-    def unwrap(self) -> SimSocket:
+    def unwrap(self) -> HostSocket:
         """End the TLS session, and return the plain socket."""
         self._run(self._tls.unwrap)
         return self._socket
 
     def close(self) -> None:
         """Close the socket once its files are closed too."""
-        self._closing = True
-        if not self._files:
+        self._closed = True
+        if not self._io_refs:
             self._socket.close()
 
-    makefile, sendfile, _decref_socketios = SimSocket.makefile, SimSocket.sendfile, SimSocket._decref_socketios
+    def dup(self) -> NoReturn:
+        """Raise NotImplementedError, as `ssl.SSLSocket` does."""
+        raise NotImplementedError("Can't dup() SSLSocket instances")
+
+    makefile, sendfile = make_file, HostSocket.sendfile
+    _decref_socketios = REAL_SOCKET._decref_socketios  # type: ignore[attr-defined]
 
     def __enter__(self) -> Self:
         return self

@@ -16,7 +16,7 @@ TYPE_ONLY_UPWARD = {
         "clock", "fs.locks", "fs.process", "interpose.current", "interpose.descriptors", "interpose.dns", "interpose.escapes",
         "interpose.file_locks", "interpose.files", "interpose.host_signals", "interpose.listing", "interpose.logs",
         "interpose.memory_maps", "interpose.metadata", "interpose.mutexes", "interpose.patching", "interpose.polling", "interpose.posix",
-        "interpose.randomness", "interpose.threads", "interpose.times", "interpose.unsupported", "kernel.address", "kernel.socket",
+        "interpose.randomness", "interpose.threads", "interpose.times", "interpose.unsupported", "kernel.address",
         "kernel.stack", "kernel.waiting", "runtime.stacks", "runtime.trio_sockets", "runtime.watchdog", "sqlite.vfs",
         "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "threaded.engine", "interpose.c_calls",
         "runtime.trio_deadlocks", "runtime.wait_cycles",
