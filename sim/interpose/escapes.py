@@ -30,6 +30,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
 
 __all__ = ["POLICIES", "VARIABLE", "WRITING", "EscapeError", "is_importing_package", "raise_after_c_call", "report", "stop_host", "watch"]
+__all__ += ["is_importing_shared_module"]
 
 POLICIES = ("error", "warn")
 
@@ -140,6 +141,12 @@ def _host_frames(caller: FrameType) -> list[FrameType]:
 def is_importing_package(caller: FrameType) -> bool:
     """Return True if `caller` runs as part of the import of an installed module."""
     return any(_is_package_body(frame) and frame.f_globals.get("__name__") != "__main__" for frame in _host_frames(caller))
+
+
+def is_importing_shared_module(caller: FrameType) -> bool:
+    """Return True if `caller` is the body of a module of the standard library, or runs as part of the import of an installed module."""
+    is_standard = caller.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names
+    return (is_standard and caller.f_code.co_name == "<module>") or is_importing_package(caller)
 
 
 def stop_host(machine: Machine, function: str, argument: str, advice: str, caller: FrameType) -> bool:

@@ -115,9 +115,7 @@ def _interrupt_main(_machine: Incarnation, signum: int = signal.SIGINT) -> None:
 
 def _register_fork_hooks(_machine: Incarnation, **hooks: Callable[[], object]) -> None:
     """Drop the hooks, because a host cannot fork.  A module that stays loaded after the run keeps the hooks that its import registers."""
-    caller = sys._getframe(2)
-    is_standard = caller.f_globals.get("__name__", "").partition(".")[0] in sys.stdlib_module_names
-    if escapes.is_importing_package(caller) or (is_standard and caller.f_code.co_name == "<module>"):
+    if escapes.is_importing_shared_module(sys._getframe(2)):
         _register_at_fork(**hooks)
 
 

@@ -34,6 +34,7 @@ from ..threaded.threading_api import IDENTITY
 from . import (
     c_calls,
     escapes,
+    exit_hooks,
     files,
     foreign,
     host_signals,
@@ -157,6 +158,7 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *refusals.REFUSED,
     *refusals.IGNORED,
     *interpreter.FUNCTIONS,
+    *exit_hooks.FUNCTIONS,
     *logs.REFUSED,
     *(entry for entry in mutexes.REPLACED if not isinstance(getattr(*entry[:2]), type)),
     *host_signals.REPLACED,

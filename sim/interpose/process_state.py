@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import gc
+from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
 from typing import NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
-__all__ = ["Ids", "Incarnation", "ProcessState", "state_of"]
+__all__ = ["Ids", "Incarnation", "ProcessState", "forget_state", "state_of"]
 
 _THRESHOLDS = gc.get_threshold()
 
@@ -36,6 +37,8 @@ class ProcessState:
         process_group: The id of the process group.  A process starts in the group and the session of its parent, which is 1.
         recursion_limit: The limit that the program has set, or None.
         generator: The generator of the module `random`, once the program has seeded it.
+        exit_hooks: The functions that were given to `atexit`, each with its call.
+        previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
 
     incarnation: int
@@ -52,6 +55,15 @@ class ProcessState:
     switch_interval: float = 0.005
     stack_size: int = 0
     generator: Random | None = None
+    exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)
+    previous: ProcessState | None = None
+
+    def run_exit_hooks(self) -> None:
+        """Call the hooks of `atexit`, the latest first."""
+        hooks, self.exit_hooks = self.exit_hooks, []
+        for _function, call in reversed(hooks):
+            call()
+        self.exit_hooks.clear()  # Python does not call a hook that another one registers
 
 
 _states: WeakKeyDictionary[Incarnation, ProcessState] = WeakKeyDictionary()
@@ -61,5 +73,10 @@ def state_of(machine: Incarnation) -> ProcessState:
     """Return the settings of the machine's latest incarnation."""
     state = _states.get(machine)
     if state is None or state.incarnation != machine.incarnation:
-        state = _states[machine] = ProcessState(machine.incarnation)
+        state = _states[machine] = ProcessState(machine.incarnation, previous=state)
     return state
+
+
+def forget_state(machine: Incarnation) -> None:
+    """Drop the settings of all incarnations.  Call this only during teardown."""
+    _states.pop(machine, None)

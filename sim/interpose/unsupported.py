@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import atexit
 import errno
 import faulthandler
 import inspect
@@ -152,17 +151,11 @@ REFUSED = tuple(_modules())
 """The functions that raise an error in a host, as (module, name, replacement)."""
 
 
-def _no_exit(_machine: Machine, function: Any = None, *_: Any, **__: Any) -> Any:
-    return function
-
-
 _FAULT_HANDLERS = ("enable", "disable", "register", "unregister", "dump_traceback_later", "cancel_dump_traceback_later")
 
 IGNORED: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
-    (atexit, "register", _no_exit),
-    (atexit, "unregister", _no_exit),
     (trio.from_thread, "run", from_thread_run),
     (trio.from_thread, "run_sync", from_thread_run_sync),
 )
 IGNORED += tuple((faulthandler, name, lambda *_, **__: None) for name in _FAULT_HANDLERS)
-"""Further replacements: `atexit` and `faulthandler` are ignored, and `trio.from_thread` uses the host's event loop."""
+"""Further replacements: `faulthandler` is ignored, and `trio.from_thread` uses the host's event loop."""

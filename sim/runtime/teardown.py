@@ -17,6 +17,7 @@ from weakref import WeakSet
 
 from ..interpose import current as running
 from ..interpose import logs
+from ..interpose.process_state import forget_state
 from ..machine import Machine
 from . import finalizers
 from .watchdog import NeverYieldsError, watchdog
@@ -44,6 +45,7 @@ def tear_down_programs(world: World, dead: list[tuple[Machine, Engine | ThreadEn
                 dead.clear()
                 for machine in world.machines.values():
                     machine.forget()
+                    forget_state(machine)
                 world.estate.settle()
     logs.forget(world)
     open_worlds.discard(world)

@@ -16,6 +16,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
 from ..frames import is_program
+from ..interpose.process_state import state_of
 from ..runtime.trio_driver import LivelockError, close_coroutine
 from .carriers import GreenletCarrier, choose_carrier
 from .lost_tasks import TaskCollector
@@ -78,7 +79,7 @@ class ThreadEngine:
         self._carrier = choose_carrier()
         self._os_thread = 0
         self._preemptor: Preemptor | None = None
-        self.main = self.spawn(partial(self._run_main, program, loop))
+        self.main = self.spawn(partial(self._run_process, program, loop))
 
     def now(self) -> float:
         """Return the time on the host's clock, in seconds."""
@@ -124,6 +125,24 @@ class ThreadEngine:
         queue = _threads_queues.get(thread.public) if thread.public is not None else None
         return not thread.daemon and (queue is None or thread.waiting_for is not queue)
 
+    def _start_exit_hooks(self) -> bool:
+        """Run the main thread again for the hooks of `atexit`.  Return False if there are none, or if the program continues on trio."""
+        state = state_of(self.machine)
+        if self.trio_main is not None or not state.exit_hooks:
+            return False
+        ended, self.main = self.main, self.spawn(state.run_exit_hooks)
+        self.main.ident = ended.ident
+        return True
+
+    def _run_process(self, program: Callable[[], Any], loop: str) -> None:
+        try:
+            self._run_main(program, loop)
+        except (SystemExit, KeyboardInterrupt) as error:
+            # These end the process without waiting for its other threads, unless the status is 0.
+            if not self.poisoned and getattr(error, "code", 1) not in (None, 0):
+                state_of(self.machine).run_exit_hooks()
+            raise
+
     def _run_main(self, program: Callable[[], Any], loop: str) -> None:
         try:
             result = program()
@@ -165,6 +184,8 @@ class ThreadEngine:
             if not runnable:
                 self.may_be_trio = False
                 if self.main.done and not any(map(self.keeps_process_alive, self.threads)):
+                    if self._start_exit_hooks():
+                        continue
                     self.finished = True
                     return None
                 return timers[0][0] if timers else inf

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import _thread
+import os
+import sys
 import threading
 import weakref
 from collections.abc import Callable
@@ -66,6 +68,15 @@ def _start(thread: SimThread, public: Any) -> None:
     _attach(thread.engine.spawn(public.run if context is None else partial(context.run, public.run)), public)
     thread.engine.may_be_trio = False
     thread.yield_to_others()
+
+
+_real_get_ident = _thread.get_ident
+
+
+def _get_ident(thread: SimThread) -> int:
+    """Simulate `_thread.get_ident`.  The import system gets the real one, because all hosts share its locks."""
+    is_import = sys._getframe(2).f_code.co_filename.startswith("<frozen importlib")
+    return _real_get_ident() if is_import else thread.ident
 
 
 def _start_raw(thread: SimThread, function: Callable[..., object], args: tuple[Any, ...], kwargs: dict[str, Any] | None = None) -> int:
@@ -133,6 +144,9 @@ IDENTITY = tuple((threading, name, dispatch(getattr(threading, name), function))
 
 METHODS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     (_thread, "start_new_thread", _start_raw),
+    (_thread, "get_ident", _get_ident),
+    (_thread, "get_native_id", _native_id),
+    (os, "sched_yield", lambda thread: thread.sleep(0)),
     (threading.Thread, "start", _start),
     (threading.Thread, "join", _join),
     (threading.Thread, "is_alive", _is_alive),

@@ -1,5 +1,7 @@
 """A host's settings take effect in its own process, end with it, and never reach the real one."""
 
+import _thread
+import atexit
 import gc
 import locale
 import os
@@ -189,6 +191,37 @@ def test_writing_a_file_that_was_opened_outside_is_an_escape(tmp_path, runtime, 
         (crash,) = crashes(start(runtime(lambda: write(file))))
     assert "escapes from the simulated host" in crash
     assert (tmp_path / "log").read_bytes() == b""
+
+
+def test_interrupt_main_interrupts_the_host():
+    def main():
+        threading.Timer(0.1, _thread.interrupt_main).start()
+        try:
+            time.sleep(0.5)
+        except KeyboardInterrupt:
+            return "interrupted"
+
+    assert in_host(main) == "interrupted"
+
+
+@pytest.mark.parametrize("ending", ["return", "exit", "kill"])
+def test_exit_hooks_run_last_unless_the_process_is_killed(ending):
+    calls = []
+
+    def main(host):
+        atexit.register(calls.append, "first")
+        atexit.register(lambda: calls.append(threading.current_thread().name))
+        atexit.unregister(atexit.register(calls.clear))
+        threading.Timer(1.5, calls.append, ["thread"]).start()
+        if ending == "exit":
+            sys.exit()
+
+    world = start(main)
+    if ending == "kill":
+        world.kill(world.machines["n1"])
+    world.advance(2)
+    world.bury()
+    assert calls == ([] if ending == "kill" else ["thread", "MainThread", "first"])
 
 
 def test_closing_the_standard_descriptors_leaves_the_real_ones_open():

@@ -1,5 +1,6 @@
 """Timeouts, timers, lost tasks and moved databases behave as in CPython on Linux."""
 
+import _thread
 import asyncio
 import cProfile
 import gc
@@ -54,6 +55,16 @@ def test_joins_queues_and_reentrant_locks_refuse_an_endless_timeout(simulate):
     seen = []
     simulate(main)
     assert seen == [OverflowError] * 3
+
+
+def test_each_thread_has_its_own_low_level_identity(simulate):
+    def note():
+        seen[_thread.get_ident()] = threading.get_ident()
+
+    seen = {}
+    simulate(lambda host: (note(), threading.Thread(target=note).start()))
+    assert len(seen) == 2
+    assert list(seen) == list(seen.values())
 
 
 def test_equal_sleeps_end_in_the_order_in_which_they_began(simulate):
