@@ -1,6 +1,7 @@
 """Partitions cut hosts off from the system, from outsiders and from clients."""
 
 from random import Random
+from typing import ClassVar
 
 import pytest
 import trio
@@ -34,7 +35,7 @@ async def worker(host):
 
 class Trio(Scenario):
     hosts = dict.fromkeys(("n1", "n2", "n3"), echo)
-    outsiders = {"broker": echo}
+    outsiders: ClassVar = {"broker": echo}
     clients = 1
 
     @operation()
@@ -43,7 +44,7 @@ class Trio(Scenario):
 
 
 class Alone(Trio):
-    hosts = {"n1": worker}
+    hosts: ClassVar = {"n1": worker}
     faults = faults.partitions()
 
 

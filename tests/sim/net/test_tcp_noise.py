@@ -3,6 +3,7 @@
 import asyncio
 import socket
 import time
+from typing import ClassVar
 
 import pytest
 import trio
@@ -62,7 +63,7 @@ def serve_on_trio(check):
 
 def scenario_of(serve, check):
     class Lines(Scenario):
-        hosts = {"n1": serve(check)}
+        hosts: ClassVar = {"n1": serve(check)}
         loop = "asyncio" if serve is serve_on_asyncio else "trio"
         clients = 1
 
