@@ -79,6 +79,7 @@ def _close(machine: Machine, real: Real, fd: int) -> None:
     if fd in files.open:
         files.close(fd)
     elif fd not in _STANDARD:  # the simulator still needs those
+        report_change("os.close", fd)
         real(fd)
 
 

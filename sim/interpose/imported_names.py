@@ -4,7 +4,7 @@ Each module is searched once for globals and class attributes that hold a replac
 while a world is driven, and the original afterwards.  A module that is first imported during a run starts with the replacements, and gets
 the originals too.
 
-Cost: about 0.3 microseconds per reference each time that driving starts and stops.
+Cost: one pass over each module, and a few lookups per reference each time that driving starts and stops.
 """
 
 from __future__ import annotations
@@ -15,6 +15,8 @@ import sys
 from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import Any
+
+from . import current as running
 
 __all__ = ["Replacements", "restore_originals", "search_modules"]
 
@@ -121,14 +123,31 @@ def _is_standard(name: str, namespace: dict[str, Any]) -> bool:
 def _search_module(name: str, namespace: dict[str, Any]) -> None:
     if "killpoint" in _packages(name, namespace):
         return
-    # The standard library has a replacement only if it was imported during a run.
-    wanted = _originals.keys() if _is_standard(name, namespace) else _wanted
+    wanted: Any = _wanted
+    if _is_standard(name, namespace):
+        if not running.driven():
+            return
+        wanted = _originals.keys()  # it was imported during a run, so it may have taken replacements
     _search(namespace, namespace, wanted)
-    for value in list(namespace.values()):
-        if issubclass(type(value), type):
-            attributes = type.__getattribute__(value, "__dict__")
-            if attributes.get("__module__") == name:
-                _search(value, attributes, wanted)
+    for kind in _list_classes(name, namespace):
+        _search(kind, _attributes(kind), wanted)
+
+
+def _attributes(kind: type) -> Mapping[str, Any]:
+    """Return the namespace of a class without calling its metaclass."""
+    return type.__getattribute__(kind, "__dict__")  # type: ignore[no-any-return]
+
+
+def _list_classes(module: str, namespace: Mapping[str, Any]) -> list[type]:
+    """Return the classes that a module defines, including nested ones."""
+    found: dict[int, type] = {}
+    namespaces = [namespace]
+    for names in namespaces:
+        for value in list(names.values()):
+            if issubclass(type(value), type) and id(value) not in found and _attributes(value).get("__module__") == module:
+                found[id(value)] = value
+                namespaces.append(_attributes(value))
+    return list(found.values())
 
 
 def _search(owner: Any, namespace: Mapping[str, Any], wanted: Any) -> None:

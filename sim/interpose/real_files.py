@@ -8,6 +8,7 @@ Cost: about 0.5 microseconds for each `write` of a file object while a world is 
 
 from __future__ import annotations
 
+import fcntl
 import io
 import os
 import stat
@@ -23,11 +24,11 @@ from .native import TypeMethods
 
 __all__ = ["NATIVES", "report_change"]
 
-_FILE_IO, _fstat = io.FileIO, os.fstat
+_FILE_IO, _fstat, _fcntl = io.FileIO, os.fstat, fcntl.fcntl
 
 
 def _is_data_file(descriptor: int) -> bool:
-    """Return True for a regular file, unless the standard output or error goes to it, as under pytest."""
+    """Return True for a regular file that is open for writing, unless the standard output or error goes to it, as under pytest."""
     try:
         status = _fstat(descriptor)
     except (OSError, OverflowError):
@@ -36,7 +37,9 @@ def _is_data_file(descriptor: int) -> bool:
         with suppress(OSError):
             if os.path.samestat(status, _fstat(stream)):
                 return False
-    return stat.S_ISREG(status.st_mode)
+    with running.outside():
+        is_writable = _fcntl(descriptor, fcntl.F_GETFL) & (os.O_WRONLY | os.O_RDWR)
+    return stat.S_ISREG(status.st_mode) and bool(is_writable)
 
 
 def report_change(function: str, descriptor: object, name: object = None) -> None:

@@ -17,7 +17,8 @@ from os import pipe, read, rename, write
 from socket import socket, socketpair
 
 class Store:
-    move = rename
+    class Backend:
+        move = rename
 
 def use():
     reader, writer = pipe()
@@ -28,7 +29,7 @@ def use():
         server.bind(("127.0.0.1", 80))
         assert isinstance(server, socket)
     open("a", "w").close()
-    Store().move("a", "b")
+    Store.Backend().move("a", "b")
     return read(reader, 9), right.recv(9)
 """
 
@@ -57,7 +58,7 @@ def test_imported_names_work_in_each_run_and_are_restored_after_it(library, impo
         assert run(lambda host: results.append(importlib.import_module(library).use())) == []
         module = sys.modules[library]
         assert module.rename is os.rename
-        assert vars(module.Store)["move"] is os.rename
+        assert vars(module.Store.Backend)["move"] is os.rename
         assert module.pipe is os.pipe
         assert module.socket is sys.modules["socket"].socket
     assert results == [(b"piped", b"paired")] * 2
