@@ -5,6 +5,7 @@ from __future__ import annotations
 import errno
 import os
 from operator import index
+from stat import S_ISGID
 from typing import TYPE_CHECKING, Any
 
 from ..interpose import threads
@@ -170,8 +171,10 @@ class HostFiles:
     def set_owner(self, created: Location) -> None:
         """Give a new file, directory or link to the effective user and group of the process."""
         node, state = created.parent.find(created.name), state_of(self.machine)
-        if node is not None:
-            node.owner, node.group = state.user.effective, state.group.effective
+        assert node is not None
+        node.owner = state.user.effective
+        if not created.parent.mode & S_ISGID:  # such a directory passes on its own group
+            node.group = state.group.effective
 
     # -- descriptors ------------------------------------------------------------------------------
 
