@@ -85,6 +85,12 @@ def _check_size(size: Any, call: str) -> int:
     return number
 
 
+def _check_ancillary(item: Any) -> tuple[int, int, Bytes]:
+    if len(item) != 3:
+        raise TypeError("[sendmsg ancillary data items]() argument must be a sequence of length 3")
+    return check_int(item[0]), check_int(item[1]), as_bytes(item[2])
+
+
 def split_type(type: int) -> tuple[int, bool]:  # noqa: A002  # the standard library's name
     """Return the kind of socket in the argument `type`, and whether it has the flag SOCK_NONBLOCK."""
     number = check_int(type)
@@ -437,12 +443,7 @@ class HostSocket(REAL_SOCKET):
     def sendmsg(self, buffers: Iterable[Any], ancdata: Iterable[Any] = (), flags: int = 0, address: Any = None, /) -> int:
         """Send several buffers as one."""
         parts = [as_bytes(buffer) for buffer in buffers]
-        control = list(ancdata)
-        for item in control:
-            if len(item) != len(("level", "type", "data")):
-                raise TypeError("[sendmsg ancillary data items]() argument must be a sequence of length 3")
-            check_int(item[0]), check_int(item[1]), as_bytes(item[2])
-        if control:
+        if [_check_ancillary(item) for item in ancdata]:
             refuse("ancillary data", "send the values in the message itself", EINVAL)
         if len(parts) > _MOST_BUFFERS:
             raise_errno(EMSGSIZE)

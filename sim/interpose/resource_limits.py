@@ -36,7 +36,7 @@ def _set_limits(stack: NetworkStack, which: int, limits: Iterable[int]) -> None:
     """Set the soft and hard limit.  The program runs as the superuser, so it may raise both."""
     _get_limits(stack, which)
     values = tuple(map(index, limits))
-    if len(values) != len(("soft", "hard")):
+    if len(values) != 2:
         raise ValueError("expected a tuple of 2 integers")
     soft, hard = values
     if soft % 2**64 > hard % 2**64:  # they are unsigned in C

@@ -43,17 +43,19 @@ def _initialize(self: Any, *args: Any, **kwargs: Any) -> None:
     HostSocket.__init__(self, *args, **kwargs)
 
 
-@cache
 def _find_attribute(name: str) -> Any:
     """Return an attribute of `socket.socket`.  A method also works on a simulated socket, as in `socket.socket.send(self, data)`."""
-    real, simulated = getattr(REAL_SOCKET, name), vars(HostSocket).get(name)
-    if not callable(simulated):
-        return real
+    if callable(vars(HostSocket).get(name)):
+        return _dispatch_method(name)
+    return getattr(REAL_SOCKET, name)
 
-    @wraps(real)
+
+@cache
+def _dispatch_method(name: str) -> Callable[..., Any]:
+    @wraps(getattr(REAL_SOCKET, name))
     def either(self: Any, *args: Any, **kwargs: Any) -> Any:
-        method = simulated if isinstance(self, HostSocket) else real
-        return method(self, *args, **kwargs)
+        kind = HostSocket if isinstance(self, HostSocket) else REAL_SOCKET
+        return getattr(kind, name)(self, *args, **kwargs)
 
     return either
 

@@ -9,6 +9,7 @@ import struct
 import termios
 from collections.abc import Callable, Iterable
 from errno import EFAULT, EINVAL, ENOTTY, ESPIPE
+from functools import partial
 from operator import index
 from typing import Any
 
@@ -18,7 +19,8 @@ from .host_socket import as_bytes, writable_view
 
 __all__ = ["FCNTL_FUNCTIONS", "OS_FUNCTIONS", "extend"]
 
-Functions = dict[str, Callable[..., Any]]
+Function = Callable[..., Any]
+Functions = dict[str, Function]
 
 
 def _read(description: Description, _number: int, size: int) -> bytes:
@@ -123,8 +125,8 @@ FCNTL_FUNCTIONS: Functions = {"fcntl": _fcntl, "ioctl": _ioctl}
 """The functions of `fcntl`, in the same form."""
 
 
-def _route(for_files: Callable[..., Any], for_sockets: Callable[..., Any], *, takes_objects: bool) -> Callable[..., Any]:
-    def route(machine: Any, real: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
+def _route(for_files: Function, for_sockets: Function, *, takes_objects: bool) -> Function:
+    def route(machine: Any, real: Function, *args: Any, **kwargs: Any) -> Any:
         if machine.stack is not None and args:
             number = args[0]
             if takes_objects and hasattr(number, "fileno"):
@@ -136,10 +138,27 @@ def _route(for_files: Callable[..., Any], for_sockets: Callable[..., Any], *, ta
     return route
 
 
+def _dup2_from_file(for_files: Function, machine: Any, real: Function, fd: int, fd2: int, inheritable: bool = True) -> Any:
+    if machine.stack is not None and fd2 in machine.stack.sockets:
+        refuse("os.dup2 from a file to a socket or a pipe", "use os.dup")
+    return for_files(machine, real, fd, fd2, inheritable)
+
+
+def _closerange(for_files: Function, machine: Any, real: Function, low: int, high: int) -> None:
+    if machine.stack is not None:
+        for number in list(machine.stack.sockets):
+            if low <= number < high:
+                machine.stack.descriptors.close(number)
+    for_files(machine, real, low, high)
+
+
 def extend(for_files: Functions) -> Functions:
     """Return the replacements `for_files`, which take the machine and the real function first, extended to sockets and pipes."""
     extended = dict(for_files)
+    for name, wrapper in (("dup2", _dup2_from_file), ("closerange", _closerange)):
+        if name in extended:
+            extended[name] = partial(wrapper, extended[name])
     for name, for_sockets in (OS_FUNCTIONS | FCNTL_FUNCTIONS).items():
-        if name in for_files:
-            extended[name] = _route(for_files[name], for_sockets, takes_objects=name in FCNTL_FUNCTIONS)
+        if name in extended:
+            extended[name] = _route(extended[name], for_sockets, takes_objects=name in FCNTL_FUNCTIONS)
     return extended

@@ -6,6 +6,7 @@ therefore neither wakes a thread that is blocked on it, nor ends its connection 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Awaitable, Callable, Iterable
 from errno import EINVAL
 from socket import MSG_DONTWAIT, MSG_PEEK, MSG_WAITALL
@@ -77,8 +78,8 @@ class Description:
 
     mode = 0
     """The `st_mode` that `os.fstat` reports."""
-    access = 2
-    """The access mode that F_GETFL reports, by default O_RDWR."""
+    access = os.O_RDWR
+    """The access mode that F_GETFL reports."""
 
     def __init__(self, stack: NetworkStack) -> None:
         self.stack = stack
@@ -167,9 +168,10 @@ class Description:
         if self.references or self.fenced:
             return
         self.enter()
-        if self.fenced:  # a fault struck at a delivery, and the kernel has released everything
+        live = self.stack.descriptors.live
+        if self not in live:  # a kill at a delivery, or another thread, has released it
             return
-        del self.stack.descriptors.live[self]
+        del live[self]
         self.release()
         self.linger()
 
