@@ -320,20 +320,31 @@ class Cluster:
         for name in self.paused if host is None else (host,):
             self._require(Resume(target=name))
 
-    def partition(self, host: str, *others: str, shape: str = "isolate") -> None:
-        """Cut one host, or a group of hosts, off from the rest of the system until `heal`.  Clients still reach every host.
+    def partition(self, host: str, *others: str, shape: str = "isolate", outsiders: bool = False, clients: bool = False) -> None:
+        """Cut one host, or a group of hosts, off from the rest of the system until `heal`.
+
+        If the system has only one host and no flag is set, cut that host off from the outsiders and the clients.
 
         Args:
             host: A host's name.  A single host may also be given by its role.
             others: More hosts on the same side.
             shape: For a single host: `"isolate"`, `"inbound"`, `"outbound"`, `"halves"`, `"bridge"` or `"majorities-ring"`.
+            outsiders: For a single host: also cut it off from the outsiders.
+            clients: For a single host: also cut it off from the clients.
 
         Raises:
             ClusterError: the links are already cut, no host has the role, or the budget does not allow it.
         """
         if others and shape != "isolate":
             raise ScenarioError(f"a partition of the shape {shape} takes a single host: name one host, or leave out `shape`")
-        self._require(Split(hosts=(host, *others)) if others else Partition(target=host, shape=shape))
+        if others and (outsiders or clients):
+            raise ScenarioError("a partition from outsiders or clients takes a single host: call partition once for each host")
+        if others:
+            self._require(Split(hosts=(host, *others)))
+            return
+        if len(self.hosts) == 1 and not (outsiders or clients):
+            outsiders = clients = True
+        self._require(Partition(target=host, shape=shape, outsiders=outsiders, clients=clients))
 
     def heal(self) -> None:
         """End all partitions, if there are any."""

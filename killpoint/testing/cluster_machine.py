@@ -28,7 +28,7 @@ __all__ = ["ClusterMachine"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
-NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, disk=2.0)
+NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, disk=2.0, tcp=0.2)
 """The noise of a run that starts with `noisy=True`."""
 
 DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
@@ -239,7 +239,10 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     if "compromise-key" in kinds:
         rules.append(rule(key=st.sampled_from(list(scenario.keys)))(base.compromise_key))
         rules.append(_undo_rule(base.notice_theft, "key", lambda state: state._stolen))
-    others = [kind for kind in mix if kind[0] not in ("kill", "power-loss", "pause", "partition", "compromise-key")]
+    with_rules = ["kill", "power-loss", "pause", "compromise-key"]
+    if len(scenario.hosts) > 1 and not scenario.outsiders:
+        with_rules.append("partition")  # otherwise the mix also draws them, because the rule cuts only links within the system
+    others = [kind for kind in mix if kind[0] not in with_rules]
     if others:
         choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
         rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
