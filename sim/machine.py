@@ -32,6 +32,7 @@ from .clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
 from .entropy import Entropy
+from .interpose.process_state import state_of
 from .kernel.stack import NetworkStack
 from .memory import MemoryLimits
 from .noise import keyed_integer
@@ -88,6 +89,7 @@ class Machine:
         self.last_uuid = 0
         self.files: HostFiles | None = None
         self.loggers: Loggers | None = None
+        self._trio_process: Process | None = None
         self._trio_caller: ThreadEngine | None = None
         self.signals: Signals | None = None
         self.stack: NetworkStack | None = None
@@ -154,6 +156,7 @@ class Machine:
         self.interrupt_main = partial(interrupt_main_thread, engine)
 
     def _start_trio(self, main: Callable[[], Any], process: Process | None = None) -> None:
+        self._trio_process = process
         clock = HostClock(self.world, self.clock)
         self.engine = Engine(main, clock) if process is None else ProcessEngine(main, clock, process)
         self.engine.equip(self.sockets)
@@ -167,7 +170,10 @@ class Machine:
         engine = self.engine
         if not isinstance(engine, ThreadEngine):
             caller = self._trio_caller
-            if caller is None or engine is None or engine.error() is not None:
+            if engine is None or engine.error() is not None:
+                return False
+            caller = caller or self._create_exit_engine()
+            if caller is None:
                 return False
             self.world.retire(self, engine)
             self._use_thread_engine(caller)
@@ -189,10 +195,18 @@ class Machine:
         self._start_trio(main, engine.process)
         return True
 
+    def _create_exit_engine(self) -> ThreadEngine | None:
+        """Return an engine that only runs the `atexit` hooks of a trio program, or None if it has none."""
+        if not state_of(self).exit_hooks:
+            return None
+        engine = ThreadEngine(self, lambda: None, self.world.loop)
+        engine.process = self._trio_process
+        return engine
+
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
         self.handle = self.files = self.loggers = self.signals = self.stack = self._trio_caller = None
-        self.interrupt_main = self.stopping = None
+        self.interrupt_main = self.stopping = self._trio_process = None
         self.held.clear()
         self.armed.clear()
 
