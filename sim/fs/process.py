@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 
 from ..interpose import threads
 from ..interpose.process_state import state_of
+from ..kernel.descriptors import check_room
 from ..noise import keyed_integer
 from .locks import FileLocks
 from .nodes import Directory, Inode, Node, Symlink
@@ -136,6 +137,7 @@ class HostFiles:
         """Open a file or a directory as open(2) does, and return its descriptor."""
         if index(flags) & _UNNAMED:
             fail(errno.EOPNOTSUPP, path)  # as on a file system without O_TMPFILE; `tempfile` then creates a file and removes it
+        self.check_room()
         if flags & O_PATH:
             flags &= O_PATH | _DIRECTORY | _NOFOLLOW
         node: Node | None
@@ -178,8 +180,17 @@ class HostFiles:
 
     # -- descriptors ------------------------------------------------------------------------------
 
+    def check_room(self) -> None:
+        """Raise EMFILE if the process has as many descriptors, of any kind, as it may have."""
+        if self.machine.stack is None:
+            check_room(len(self.open))
+        else:
+            self.machine.stack.descriptors.check_room()
+
     def install(self, file: OpenFile, *, least: int = 0, exactly: int | None = None) -> int:
         """Give an open file the lowest free descriptor from `least` on, or the descriptor `exactly`, which is closed first."""
+        if exactly is None:
+            self.check_room()
         file.descriptors += 1
         if exactly is None:
             exactly = max(self._lowest, least)

@@ -207,6 +207,7 @@ def _sendfile(machine: Machine, real: Real, out_fd: int, in_fd: int, offset: int
     source, target = file_of(machine, in_fd), file_of(machine, out_fd)
     socket = None if machine.stack is None else machine.stack.sockets.get(out_fd)
     if source is not None and socket is not None:
+        socket.enter()
         return _transfer(source, count, offset, lambda data: socket.send(data) if data else 0)
     if source is None or target is None:
         report_change("os.sendfile", out_fd)

@@ -60,7 +60,7 @@ _OPENED_OUTSIDE = "; this real file was opened outside the host, for example at 
 _INSTEAD = {
     **dict.fromkeys(("file.write", "file.truncate", "os.write", "os.pwrite", "os.writev", "os.fsync", "os.fdatasync"), _OPENED_OUTSIDE),
     "sqlite3.connect": "; call `sqlite3.connect`, with `factory=` for a subclass, to use its simulated disk",
-    "socket.__new__": "; a subclass of `socket.socket` is a real socket, so wrap a socket instead",
+    "socket.__new__": "; `_socket.socket` is a real socket, so use `socket.socket` instead",
 }
 """Advice to append to the error, by audit event."""
 

@@ -24,12 +24,9 @@ from functools import partial, wraps
 from types import BuiltinFunctionType, FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from ..kernel.socket import SimSocket, refuse_duplicate
 from ..runtime import finalizers
 from ..runtime.trio_parts import SLEEPING
-from ..runtime.trio_sockets import MODULES, TrioSocket, make
 from ..sqlite import interception
-from ..threaded.pipes import PipeEnd
 from ..threaded.threading_api import IDENTITY
 from . import (
     c_calls,
@@ -46,6 +43,9 @@ from . import (
     posix,
     randomness,
     real_files,
+    resource_limits,
+    socket_class,
+    socket_descriptors,
     system_info,
     temporary,
     times,
@@ -63,42 +63,6 @@ if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["Interposition", "rebind_imported_names"]
-
-_REAL_SOCKET = socket.socket
-
-
-class _SocketClass(type):
-    """The metaclass of the replacement for `socket.socket`.  Hosts get simulated sockets, and other callers get real ones."""
-
-    def __call__(cls, family: int = -1, type: int = -1, proto: int = -1, fileno: int | None = None) -> Any:  # noqa: A002
-        machine = running.machine()
-        if machine is None:
-            return _REAL_SOCKET(family, type, proto, fileno)
-        if fileno is not None:
-            if isinstance(known := machine.kernel().sockets.get(fileno), SimSocket):
-                return known.hand_over()
-            raise OSError(f"descriptor {fileno}: a simulated host has no descriptors of the operating system")
-        return make(machine, socket.AF_INET if family == -1 else family, socket.SOCK_STREAM if type == -1 else type, max(proto, 0))
-
-    def __new__(mcs, name: str, bases: tuple[type, ...], namespace: dict[str, Any]) -> Any:
-        # A module that is imported during a run may subclass `socket.socket`.  Give it the real base class.
-        if not bases:
-            return super().__new__(mcs, name, bases, namespace)
-        real = tuple(_REAL_SOCKET if isinstance(base, _SocketClass) else base for base in bases)
-        return type(name, real, namespace)
-
-    def __instancecheck__(cls, instance: object) -> bool:
-        return isinstance(instance, (_REAL_SOCKET, SimSocket, PipeEnd))
-
-    def __subclasscheck__(cls, kind: type) -> bool:
-        return kind is cls or issubclass(kind, (_REAL_SOCKET, SimSocket, PipeEnd))
-
-    def __getattr__(cls, name: str) -> Any:
-        return getattr(_REAL_SOCKET, name)
-
-
-class _Socket(metaclass=_SocketClass):
-    """The replacement for `socket.socket` while a world is driven."""
 
 
 def _bind_like(real: Callable[..., Any], replacement: Callable[..., Any]) -> Callable[..., Any]:
@@ -146,14 +110,6 @@ def _dispatch_class(real: type, simulated: Callable[..., Any], made: type) -> ty
     return stand_in
 
 
-def _from_stdlib_socket(real: Callable[..., Any]) -> Callable[..., Any]:
-    @wraps(real)
-    def either(sock: Any) -> Any:
-        return TrioSocket(sock) if isinstance(sock, SimSocket) else real(sock)
-
-    return either
-
-
 _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *refusals.REFUSED,
     *refusals.IGNORED,
@@ -162,17 +118,18 @@ _NOT_THERE: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     *logs.REFUSED,
     *(entry for entry in mutexes.REPLACED if not isinstance(getattr(*entry[:2]), type)),
     *host_signals.REPLACED,
-    (socket, "fromfd", lambda _machine, *_, **__: refuse_duplicate()),
-    (socket, "getdefaulttimeout", lambda machine: machine.kernel().default_timeout),
-    (socket, "setdefaulttimeout", lambda machine, seconds: machine.kernel().set_default_timeout(seconds)),
+    *socket_class.SIMULATED,
+    *resource_limits.SIMULATED,
     *polling.DEFAULT_SELECTOR,
 )
 
 _OS = {
     name: _dispatch_with_real(getattr(os, name), simulated)
-    for name, simulated in (posix.FUNCTIONS | locks.OS_FUNCTIONS).items()
+    for name, simulated in socket_descriptors.extend(posix.FUNCTIONS | locks.OS_FUNCTIONS).items()
     if hasattr(os, name)
 }
+
+_FCNTL = socket_descriptors.extend(locks.FUNCTIONS)
 
 _SUPPORTS = {
     name: getattr(os, name) | {either for function, either in _OS.items() if getattr(os, function) in getattr(os, name)}
@@ -198,7 +155,7 @@ def _list_captured_functions() -> Iterator[tuple[Any, str, Any]]:
 _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *_list_captured_functions(),
     *randomness.REPLACED,
-    (socket, "socket", _Socket),
+    *socket_class.REPLACED,
     *((socket, name, _dispatch(getattr(socket, name), getattr(names, name))) for name in names.__all__),
     *((random, name, _dispatch(getattr(random, name), partial(randomness.call_function, name))) for name in randomness.FUNCTIONS),
     *((module, "open", _dispatch_with_real(open, files.open_file)) for module in (builtins, io)),
@@ -210,7 +167,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *system_info.REPLACED,
     *c_calls.REPLACED,
     *((module, name, _dispatch(getattr(module, name), simulated)) for module, name, simulated in _NOT_THERE),
-    *((fcntl, name, _dispatch_with_real(getattr(fcntl, name), simulated)) for name, simulated in locks.FUNCTIONS.items()),
+    *((fcntl, name, _dispatch_with_real(getattr(fcntl, name), simulated)) for name, simulated in _FCNTL.items()),
     (os, "_exit", _dispatch(os._exit, refusals.exit_now)),
     (os, "abort", _dispatch(os.abort, host_signals.abort)),
     *temporary.REPLACED,
@@ -224,7 +181,6 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     (platform, "node", _dispatch(platform.node, lambda machine: machine.name)),
     (uuid, "uuid1", _dispatch(uuid.uuid1, randomness.uuid1)),
     (uuid, "getnode", _dispatch(uuid.getnode, randomness.getnode)),
-    *((module, "from_stdlib_socket", _from_stdlib_socket(module.from_stdlib_socket)) for module in MODULES),
 )
 """All replacements, as (owner, name, replacement).  They are built once, because driving starts and stops often."""
 

@@ -6,7 +6,7 @@ import socket as stdlib
 import stat
 import struct
 from errno import EINVAL, EOPNOTSUPP
-from typing import TYPE_CHECKING, Any, NamedTuple, NoReturn
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from .address import ANYWHERE, Endpoint, format_endpoint, parse
 from .description import Bytes, Description
@@ -20,11 +20,6 @@ __all__ = ["LARGEST_DATAGRAM", "TRUNCATE", "Bytes", "Message", "SimSocket"]
 
 LARGEST_DATAGRAM = 65_507
 TRUNCATE = int(stdlib.MSG_TRUNC)
-
-
-def refuse_duplicate() -> NoReturn:
-    """Raise the error for `fromfd`."""
-    raise OSError(EOPNOTSUPP, "a simulated socket has no descriptor of the operating system; share the socket object")
 
 
 class Message(NamedTuple):
@@ -55,12 +50,6 @@ class SimSocket(Description):
         self.bound: Endpoint | None = None
         self.peer: Endpoint | None = None
         self.options = SocketOptions(family, type, proto)
-
-    def hand_over(self) -> Any:
-        """Return an object for the program."""
-        from ..interpose.host_socket import HostSocket  # noqa: PLC0415  # it imports this module
-
-        return HostSocket(fileno=next(number for number, each in self.stack.sockets.items() if each is self))
 
     # -- addresses --------------------------------------------------------------------------------
 

@@ -15,18 +15,16 @@ import selectors
 import ssl
 import threading
 from collections.abc import Callable, Iterator
-from functools import cache, partial
+from functools import cache
 from typing import Any
 
 import trio
 
 from ..interpose.imported_names import Replacements
 from ..interpose.uvloop_guard import UvloopGuard
-from ..kernel.socket import SimSocket
 from . import asyncio_api, deadlocks, locks, loggers, pipes, real_pollers, threading_api
 from .context import dispatch
 from .epoll import ThreadEpoll
-from .thread import SimThread
 from .tls import TlsSocket
 from .trio_run import run_trio
 
@@ -35,20 +33,10 @@ __all__ = ["ThreadPatches"]
 _ABSENT = object()
 
 
-def _on_pipe(real: Callable[..., Any], simulated: Callable[..., Any], thread: SimThread, descriptor: Any, *args: Any, **kwargs: Any) -> Any:
-    stack = thread.engine.machine.stack
-    number = descriptor.fileno() if isinstance(descriptor, pipes.PipeEnd | SimSocket) else descriptor
-    end = stack.sockets.get(number) if stack is not None and isinstance(number, int) else None
-    if isinstance(end, pipes.PipeEnd) or (end is not None and simulated in pipes.SOCKET_FUNCTIONS):
-        return simulated(end, number, *args)
-    return real(descriptor, *args, **kwargs)
-
-
 def _list_replacements() -> Iterator[tuple[Any, str, object]]:
     functions: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
         *threading_api.METHODS,
         *pipes.FUNCTIONS,
-        *((module, name, partial(_on_pipe, getattr(module, name), function)) for module, name, function in pipes.DESCRIPTOR_FUNCTIONS),
         (select, "epoll", ThreadEpoll),
         (trio, "run", run_trio),
         (ssl.SSLContext, "wrap_socket", lambda _thread, *args, **kwargs: TlsSocket(*args, **kwargs)),

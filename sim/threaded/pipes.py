@@ -5,17 +5,14 @@ Both ends are in one process, so the data cause no event, pass no injection poin
 
 from __future__ import annotations
 
-import fcntl
 import os
 import socket
 import stat
 from collections.abc import Callable
 from errno import EBADF, ECONNRESET, EINVAL, EISCONN, EPIPE
-from functools import partial
 from select import PIPE_BUF, POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRBAND, POLLWRNORM
 from typing import Any, NoReturn
 
-from ..interpose import file_locks, socket_descriptors
 from ..interpose.host_socket import HostSocket, split_type
 from ..kernel.description import PEEK, Bytes, Description
 from ..kernel.errors import raise_errno, refuse
@@ -277,8 +274,3 @@ FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
     (os, "pipe2", _pipe2),
 )
 """Functions that create ends, as (module, name, function that takes the calling thread first)."""
-
-DESCRIPTOR_FUNCTIONS = tuple((os, name, function) for name, function in socket_descriptors.OS_FUNCTIONS.items() if hasattr(os, name))
-_FCNTL = partial(socket_descriptors.extend(file_locks.FUNCTIONS)["fcntl"])
-FUNCTIONS += ((fcntl, "fcntl", lambda thread, *args, real=fcntl.fcntl: _FCNTL(thread.engine.machine, real, *args)),)
-SOCKET_FUNCTIONS = tuple(function for _, _, function in DESCRIPTOR_FUNCTIONS)

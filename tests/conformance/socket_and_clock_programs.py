@@ -1,7 +1,6 @@
 """Programs that use loopback sockets and clocks."""
 
 import contextlib
-import errno
 import http.client
 import os
 import socket
@@ -147,7 +146,7 @@ async def socket_wait_in_event_loop():
         return attempt(client.recv, 1)
 
 
-@differs(in_host=errno.errorcode[errno.EOPNOTSUPP])
+@same
 def duplicated_socket():
     with socket.socket() as sock:
         return attempt(lambda: sock.dup().close())

@@ -511,7 +511,7 @@ server, _ = listener.accept()
 @pytest.mark.parametrize(
     ("source", "line"),
     [
-        ("faulthandler.enable(); sys.stdout.reconfigure(line_buffering=True); print(client.timeout)", "2"),
+        ("faulthandler.enable(); sys.stdout.reconfigure(line_buffering=True); print(client.timeout)", "2.0"),
         ("print(socket.gethostbyname_ex('a'))", "('a', [], ['10.0.0.1'])"),
         ("os.set_inheritable(client.fileno(), True); os.write(client.fileno(), b'x'); print(os.read(server.fileno(), 9))", "b'x'"),
         ("os.close(client.detach()); print(server.recv(9))", "b''"),
@@ -528,8 +528,7 @@ def test_less_common_calls_work(write, source, line):
     ("source", "advice"),
     [
         ("os.openpty()", "script.py:5); use os.pipe"),
-        ("socket.fromfd(client.fileno(), socket.AF_INET, socket.SOCK_STREAM)", "share the socket object"),
-        ("class Mine(socket.socket): pass\nMine()", "wrap a socket instead"),
+        ("client.send(b'x', socket.MSG_OOB)", "MSG_OOB in this call; leave it out"),
     ],
 )
 def test_calls_that_need_a_real_descriptor_fail_with_advice(write, source, advice):
