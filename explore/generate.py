@@ -12,9 +12,12 @@ from random import Random
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
+import msgspec
+
+from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario, ScenarioError
-from ..sim.schedule import Action, Schedule
+from ..sim.schedule import Action, Inject, Schedule
 from .arguments import argument_drawer, draw_argument
 from .calibration import RUNS, FailoverMeasurement, InjectionPoint, collect_injection_points, measure_failover
 from .crashes.script import Script
@@ -238,11 +241,26 @@ def crossings(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False
     """
     found = _injection_points.get(scenario)
     if found is None:
-        schedules = (generate(scenario, 0, number, where=()) for number in range(RUNS))
+        schedules = (_for_calibration(generate(scenario, 0, number, where=())) for number in range(RUNS))
         found = collect_injection_points(scenario, takewhile(lambda _schedule: not stop(), schedules))
         if not stop():
             _injection_points[scenario] = found
     return found
+
+
+def _for_calibration(schedule: Schedule) -> Schedule:
+    """Return the schedule without TCP noise, and with cuts only within the system.
+
+    The nemeses choose evenly among the injection points, so points that only these disturbances reach would dilute the protocol's own.
+    """
+    actions: list[Action] = []
+    for action in schedule.actions:
+        if isinstance(action, Inject) and isinstance(action.fault, Partition | Flap | Swizzle):
+            fault = msgspec.structs.replace(action.fault, system=True, outsiders=False, clients=False)
+            actions.append(Inject(action.at, fault, action.boundary))
+        else:
+            actions.append(action)
+    return schedule.replace(actions=tuple(actions), noise=msgspec.structs.replace(schedule.noise, tcp=0.0))
 
 
 def cached_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
