@@ -115,6 +115,7 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
     hosts = () if issubclass(scenario, Script) else scenario.hosts  # a script is meant to return
     tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
+    tally.liveness = [prop.name for prop in scenario.mutant(mutant).liveness]
     tally.needs_calls = not issubclass(scenario, Script)
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}

@@ -18,7 +18,7 @@ import pytest
 
 from .cli.errors import is_bad_input
 from .explore.options import PROFILES, ExploreOptions, as_seed, current, use
-from .pytest_summary import PREFIX, write_summary
+from .pytest_summary import INTERRUPTED, PREFIX, write_summary
 from .stale_schedules import Explored
 
 if TYPE_CHECKING:
@@ -173,8 +173,12 @@ def pytest_testnodedown(node: _WorkerController) -> None:
 def pytest_runtest_protocol(item: pytest.Item) -> Generator[None, object, object]:
     """Set the options for a test.  Any test may create a `Cluster`."""
     options = item.stash[_OPTIONS] = _options(item)
-    with use(options):
-        return (yield)
+    try:
+        with use(options):
+            return (yield)
+    except KeyboardInterrupt:
+        item.config.stash[INTERRUPTED] = item.nodeid, options.notes
+        raise
 
 
 @pytest.hookimpl(wrapper=True)

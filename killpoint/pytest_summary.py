@@ -15,10 +15,13 @@ from .stale_schedules import Explored, orphans, orphans_of_corpus
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
 
-__all__ = ["PREFIX", "write_summary"]
+__all__ = ["INTERRUPTED", "PREFIX", "write_summary"]
 
 PREFIX = "killpoint_"
 """The start of the names of Killpoint's properties in test reports and in JUnit XML."""
+
+INTERRUPTED = pytest.StashKey[tuple[str, dict[str, str]]]()
+"""The id and the notes of the test that Ctrl-C has stopped.  pytest makes no report for it."""
 
 _DETAILED = 5
 """With more passing tests than this, the summary leaves out their counts of faults and operations."""
@@ -28,6 +31,12 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
     """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
     passed, failed = _notes(terminal, "passed"), _notes(terminal, "failed")
     lines = _explored(passed) if config.option.verbose >= 0 else []
+    interrupted = config.stash.get(INTERRUPTED, None)
+    if interrupted is not None:
+        lines += [f"interrupted: {line}" if not line.startswith(" ") else line for line in _explored([interrupted])]
+        passed.append(interrupted)
+    for nodeid, notes in passed:
+        lines += [f"errors: {nodeid}: {line}" for line in notes.get("errors", "").splitlines()]
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
     for key in ("vacuous", "unknown", "stale"):
@@ -58,7 +67,7 @@ def _notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str
 def _explored(passed: Sequence[tuple[str, dict[str, str]]]) -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = ("struck", "novelty") if len(explored) <= _DETAILED else ("novelty",)
+    details = ("struck", "checked", "novelty") if len(explored) <= _DETAILED else ("checked", "novelty")
     lines = []
     for nodeid, notes in explored:
         lines += [f"{nodeid.removesuffix('::runTest')}: {notes['summary']}", *(f"    {notes[key]}" for key in details if key in notes)]

@@ -18,11 +18,13 @@ if TYPE_CHECKING:
     from .graph_cycles import find_cycle
     from .graph_properties import GraphProperty, Violation, graph_property, ordered_pairs
     from .history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Operation, Outcome, Value
+    from .invariants.agreement import Agreement
     from .invariants.recovery import Durable, Progress, Terminal
     from .invariants.revocation import RevocationEnforced
     from .invariants.safety import Converges, NoCrash, NoDuplicates
     from .invariants.selectors import Selector
     from .isolation import Isolation
+    from .judged import Judged, Need
     from .linearizability.checker import Linearizable
     from .models.counter import Counter
     from .models.kv import KeyValue, Mutex
@@ -55,6 +57,7 @@ if TYPE_CHECKING:
     )
 
 __all__ = [
+    "Agreement",
     "Bank",
     "Call",
     "CasRegister",
@@ -78,6 +81,7 @@ __all__ = [
     "Invoke",
     "Isolation",
     "IssuanceLedger",
+    "Judged",
     "KafkaLog",
     "KeyValue",
     "Lease",
@@ -87,6 +91,7 @@ __all__ = [
     "Monotonic",
     "MultiRegister",
     "Mutex",
+    "Need",
     "NoCrash",
     "NoDuplicates",
     "Observe",
@@ -128,6 +133,8 @@ __all__ = [
 _NAMES_BY_MODULE = {
     "models.unordered_queue": ("UnorderedQueue",),
     "invariants.safety": ("Converges", "NoCrash", "NoDuplicates"),
+    "invariants.agreement": ("Agreement",),
+    "judged": ("Judged", "Need"),
     "models.queues": ("FifoQueue", "PriorityQueue", "Stack"),
     "models.counter": ("Counter",),
     "graph_cycles": ("find_cycle",),

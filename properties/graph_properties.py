@@ -23,7 +23,8 @@ from itertools import islice
 from typing import TypeAlias, overload
 
 from .graph import HistoryGraph, Node, TraceEventLike, event_words, graph_of, operations_of
-from .history import Complete, Event, History, Incident, Invoke, Observe, Operation, render
+from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
+from .judged import Judged, Need
 from .verdict import Evidence, Monitor, Status, Verdict
 
 __all__ = ["GraphProperty", "Violation", "graph_property", "ordered_pairs"]
@@ -152,6 +153,13 @@ class _Collector:
 
     def finish(self) -> Verdict:
         return self._property.check(History.simulated(self._events))
+
+    def count_judged(self) -> Judged:
+        if self._property.events:
+            return Judged(len(self._events), "event")
+        succeeded = any(isinstance(event, Complete) and event.outcome is OK for event in self._events)
+        operations = sum(isinstance(event, Invoke) for event in self._events)
+        return Judged(operations, "operation", (Need("a successful operation, or events=True", succeeded),))
 
 
 @overload

@@ -21,7 +21,7 @@ import trio
 
 from ..explore.catalog import find_scenario
 from ..properties.history import History
-from ..properties.invariants.safety import NoCrash
+from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
 from ..sim.call_targets import find_call_targets
 from ..sim.fault import ANY
@@ -362,7 +362,7 @@ class _RealRun:
         world = self.world
         ended = world.now
         events, trace, indices = world.diary.in_order()
-        properties = [NoCrash(), *self.scenario.properties]
+        properties = add_no_crash(self.scenario.properties)
         if self.schedule.budget == "quorum-safe":
             properties += self.scenario.liveness
         counts = world.diary.counts()

@@ -4,23 +4,26 @@
 without effect, operation outcomes, hits on injection points, and verdicts.
 
 A campaign is *vacuous* where it tested nothing, like a Jepsen test that passes because every request failed.  There is a warning for each
-fault kind that was never injected, each operation that never succeeded, and each host that had exited when a run ended.  If operations were
-called and none succeeded, the verdict is unknown.
+fault kind that never changed anything, each operation that never succeeded, each property that judged nothing, and each host that had
+exited when a run ended.  The verdict is unknown if operations were called and none succeeded, or if no run met a need of a property.
 
 A `Tally` keeps counts, never records.  Tallies can be merged, so workers count separately.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
 from ..properties.history import Complete, Invoke, Observe, Outcome
+from ..properties.judged import Judged
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record
 from ..sim.schedule import Action, Inject
+from .checked import describe_idle, describe_unmet
 from .formatting import clean, format_count
+from .handled import describe_refusals, label_error
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
 
@@ -28,6 +31,9 @@ NO_PHASE = "no phase"
 
 SOON = 20
 """A campaign that fails within this many schedules gets no warnings about what it had no time to try."""
+
+FEW = 10
+"""A campaign of fewer schedules gets only a warning for a need of a property that no run met."""
 
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
@@ -43,6 +49,11 @@ class Tally(msgspec.Struct):
         aims: For each role, phase and kill point that the scenario names, the number of runs in which it occurred.
         absent: For each expected host, the number of runs in which its program had returned before the end.
         escapes: For each place where a host reached the real world, the number of runs in which it did.
+        ineffective: The number of injected faults that changed nothing, by kind.
+        judged: What each property judged, by name.
+        liveness: The names of the properties that are checked only in some runs.
+        observed: The names of the hosts' observations, sorted.
+        errors: The number of exceptions that did not end a program, by their handling and then by type and line.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
@@ -70,6 +81,11 @@ class Tally(msgspec.Struct):
     """The number of runs in which each `host.sometimes` condition held."""
     needs_calls: bool = True
     """False for a plain script, which does its work without client calls."""
+    ineffective: dict[str, int] = {}
+    judged: dict[str, Judged] = {}
+    liveness: list[str] = []
+    observed: list[str] = []
+    errors: dict[str, dict[str, int]] = {}
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -106,6 +122,8 @@ class Tally(msgspec.Struct):
             phases = self.struck.setdefault(strike.fault, {})
             if strike.struck:
                 _count(phases, strike.phase or NO_PHASE)
+                if not strike.effective:
+                    _count(self.ineffective, strike.fault)
             else:
                 _count(self.idle.setdefault(strike.fault, {}), strike.effect)
                 self._expect_kill_point(record.schedule.actions[strike.action])
@@ -118,8 +136,10 @@ class Tally(msgspec.Struct):
         running: dict[str | None, bool] = {}
         escaped: dict[str, int] = {}
         seen = {f"kill point {name}" for name in record.statistics.boundaries}
+        observed = set(self.observed)
         for event in record.history:
             if isinstance(event, Observe):
+                observed.update(event.values)
                 seen.update(f"{name} {event.values[name]}" for name in ("role", "phase") if name in event.values)
             elif isinstance(event, Invoke):
                 pending[event.operation] = event.function
@@ -129,6 +149,11 @@ class Tally(msgspec.Struct):
                 running[event.host] = event.kind != "exit"
             elif event.kind == "escape":
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
+        self.observed = sorted(observed)
+        self._add_judged(record.judged)
+        if record.failure is None:  # in a failing run, a refusal may be what ended it
+            for error in record.errors:
+                _count(self.errors.setdefault(error.handling.value, {}), label_error(error), error.times)
         for function in pending.values():
             _count(self.operations.setdefault(function, {}), Outcome.INFO.value)
         for place in escaped:
@@ -151,22 +176,52 @@ class Tally(msgspec.Struct):
             elif verdict.status is not Status.VALID:
                 self.reasons.setdefault(verdict.name, verdict.reason)
 
+    def _add_judged(self, more: Mapping[str, Judged]) -> None:
+        for name, judged in more.items():
+            self.judged[name] = self.judged[name].add(judged) if name in self.judged else judged
+
     def merge(self, other: Tally) -> None:
         """Add the counts of another tally.  `wall_seconds` is added too, so the caller must correct it for parallel workers."""
         self.scenario = self.scenario or other.scenario
         for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("struck", "idle", "operations", "properties"):
+        for name in ("struck", "idle", "operations", "properties", "errors"):
             mine: dict[str, dict[str, int]] = getattr(self, name)
             theirs: dict[str, dict[str, int]] = getattr(other, name)
             for key, counts in theirs.items():
                 into = mine.setdefault(key, {})
                 for inner, number in counts.items():
                     _count(into, inner, number)
-        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions"):
+        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "ineffective"):
             for key, number in getattr(other, name).items():
                 _count(getattr(self, name), key, number)
         self.reasons = {**other.reasons, **self.reasons}
+        self._add_judged(other.judged)
+        self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
+        self.observed = sorted({*self.observed, *other.observed})
+
+    @property
+    def has_failed(self) -> bool:
+        """True if a property failed in any run."""
+        return any(counts.get("invalid") for counts in self.properties.values())
+
+    @property
+    def faults_text(self) -> str:
+        """The number of injected faults and, if it is lower, of those that changed something: `12 faults injected (9 effective)`."""
+        injected = sum(sum(phases.values()) for phases in self.struck.values())
+        effective = injected - sum(self.ineffective.values())
+        text = f"{format_count(injected, 'fault')} injected"
+        return text if effective == injected else f"{text} ({effective:,} effective)"
+
+    @property
+    def unmet(self) -> list[str]:
+        """One sentence for each property with a need that no run met."""
+        return describe_unmet(self.judged, self.operations, self.observed)
+
+    @property
+    def is_untested(self) -> bool:
+        """True if a property could not have failed in any run, and there were enough runs to be sure of that."""
+        return self.schedules >= FEW and bool(self.unmet)
 
     @property
     def in_short(self) -> str:
@@ -196,11 +251,11 @@ class Tally(msgspec.Struct):
     def status(self) -> Status:
         """The overall verdict.
 
-        It is invalid if a property failed in any run.  Otherwise it is unknown if a verdict was unknown, no schedule ran, or every
-        operation was unsuccessful.
+        It is invalid if a property failed in any run.  Otherwise it is unknown if a verdict was unknown, no schedule ran, every
+        operation was unsuccessful, or a property is untested.
         """
         statuses = [status for counts in self.properties.values() for status, number in counts.items() if number]
-        statuses += [Status.UNKNOWN.value] if self.dead is not None or not self.schedules else []
+        statuses += [Status.UNKNOWN.value] if self.dead is not None or not self.schedules or self.is_untested else []
         return next((status for status in (Status.INVALID, Status.UNKNOWN) if status.value in statuses), Status.VALID)
 
     @property
@@ -210,9 +265,12 @@ class Tally(msgspec.Struct):
             return ["No schedule was run."]
         found = []
         # A violation ends the search.  If that happened early, low coverage is expected and needs no warning.
-        cut_short = self.schedules <= SOON and any(counts.get("invalid") for counts in self.properties.values())
+        cut_short = self.schedules <= SOON and self.has_failed
         for kind in sorted(self.struck):
-            if not sum(self.struck[kind].values()):
+            injected = sum(self.struck[kind].values())
+            if injected and injected == self.ineffective.get(kind) and not cut_short:
+                found.append(f"{kind} was injected {format_count(injected, 'time')}, but never changed anything.")
+            if not injected:
                 idle = self.idle.get(kind, {})
                 tried = sum(idle.values()) - idle.get("run-ended", 0)
                 attempts = format_count(tried, "attempt")
@@ -235,8 +293,15 @@ class Tally(msgspec.Struct):
                 found.append(f"{host} was not running at the end of {runs}: its program had returned.")
         for place, number in sorted(self.escapes.items()):
             found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
+        found += describe_refusals(self.errors)
+        if not self.has_failed and self.dead is None:
+            found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped()]
         found += [self.dead] if self.dead is not None and not cut_short else []
         return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
+
+    def _describe_skipped(self) -> list[str]:
+        skipped = [clean(name, 80) for name in self.liveness if name not in self.properties]
+        return [f"{', '.join(skipped)} judged nothing: liveness is checked only in quorum-safe runs."] if skipped else []
 
 
 def as_json(tally: Tally) -> str:

@@ -11,13 +11,16 @@ from rich.table import Table
 from rich.text import Text
 
 from ..properties.verdict import Status
+from .checked import describe_judged
 from .formatting import clean, format_count
+from .handled import describe_errors
 from .stats import NO_PHASE, Tally
 
 __all__ = ["short_summary", "summary_table"]
 
 _NOT_KILL_POINTS = ("send", "deliver", "disk")
 _MEANINGS = {
+    "ineffective": "N of M: only N of the injected faults changed something, for example by holding back a message",
     "nothing": "no effect: the host was already down, paused or partitioned, no host had the role, or the fault did not apply",
     "over-budget": "over budget: a quorum-safe run may not impair this many hosts",
     "never-reached": "not reached: the injection point was not reached before the faults ended",
@@ -30,29 +33,31 @@ _STYLES = {Status.VALID: "bold green", Status.INVALID: "bold red", Status.UNKNOW
 
 
 def short_summary(tally: Tally) -> RenderableType:
-    """Return three lines: the size of the campaign, its faults and operations, and the verdict.
+    """Return the size of the campaign, its faults and operations, what each property judged, and the verdict.
 
     Warnings and the reasons for unknown verdicts come before the last line.  The reasons for failures are left to the caller.
     """
-    injected = sum(sum(phases.values()) for phases in tally.struck.values())
     called = sum(sum(outcomes.values()) for outcomes in tally.operations.values())
     succeeded = sum(outcomes.get("ok", 0) for outcomes in tally.operations.values())
     operations = f", {succeeded:,} of {format_count(called, 'operation')} ok" if called else ""
-    activity = Text(f"{format_count(injected, 'fault')} injected{operations} (--verbose shows the tables)")
-    return Group(_headline(tally), activity, *_verdict(tally, failures=False))
+    activity = Text(f"{tally.faults_text}{operations} (--verbose shows the tables)")
+    checked = [] if tally.has_failed or not tally.judged else [Text(describe_judged(tally.judged))]
+    return Group(_headline(tally), activity, *checked, *_verdict(tally, failures=False))
 
 
 def summary_table(tally: Tally) -> RenderableType:
     """Return the full summary with tables, for a terminal of at least 80 columns."""
     parts: list[RenderableType] = [_headline(tally)]
     if tally.struck:
-        parts += [Padding(_faults(tally), ABOVE), *_meanings(tally.idle.values())]
+        parts += [Padding(_faults(tally), ABOVE), *_meanings([*tally.idle.values(), {"ineffective": len(tally.ineffective)}])]
     tables = [table for table in (_operations(tally), _properties(tally)) if table.row_count]
     if tables:
         # Each table includes its blank line, so the gap remains when a narrow terminal stacks the tables.
         parts += [Columns([Padding(table, (1, 4, 0, 0)) for table in tables], padding=0), *_meanings(tally.operations.values())]
         if any(sum(counts.values()) < tally.schedules for counts in tally.properties.values()):
             parts.append(Padding(Text(FEWER, style="dim"), (0, 0, 0, 2)))
+    if tally.judged:
+        parts.append(Padding(Text(describe_judged(tally.judged)), ABOVE))
     crossed = _kill_points(tally)
     if crossed is not None:
         parts += [Padding(Text("kill points reached", style="dim"), ABOVE), Padding(crossed, (0, 0, 0, 2))]
@@ -98,7 +103,9 @@ def _faults(tally: Tally) -> Table:
         # Leave the cell empty if the hosts report no phases.
         words = ", ".join(f"{clean(phase, 24)} {number:,}" for phase, number in ordered) if [*phases] != [NO_PHASE] else ""
         cells = [_number(idle.get(effect, 0)) for effect in effects]
-        table.add_row(clean(kind, 24), Text(f"{total:,}", style="" if total else "bold yellow"), words, *cells)
+        effective = total - tally.ineffective.get(kind, 0)
+        injected = f"{total:,}" if effective == total else f"{effective:,} of {total:,}"
+        table.add_row(clean(kind, 24), Text(injected, style="" if effective else "bold yellow"), words, *cells)
     return table
 
 
@@ -135,7 +142,8 @@ def _kill_points(tally: Tally) -> Text | None:
 def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
     colour = "red" if tally.status is Status.INVALID else "yellow"
-    lines: list[RenderableType] = [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
+    lines: list[RenderableType] = [Text(line) for line in describe_errors(tally.errors)]
+    lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
     # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
     # The short summary has no table, so it still names a property that was also unknown in an earlier run.
     told = {
@@ -157,6 +165,8 @@ def _explain_verdict(tally: Tally) -> str:
         return f"{len(failed)} {of} failed: {', '.join(clean(name, 60) for name in failed)}"
     if tally.dead is not None:
         return "vacuous: no operation was ever ok, so the properties were not tested"
+    if tally.is_untested:
+        return f"none {of} failed, but {len(tally.unmet)} could not have failed (see above)"
     undecided = [name for name, counts in tally.properties.items() if counts.get("unknown")]
     if undecided:
         return f"none {of} failed, {len(undecided)} undecided: {', '.join(clean(name, 60) for name in undecided)}"

@@ -32,6 +32,7 @@ __all__ = [
     "noise_text",
     "operation_lines",
     "operations_table",
+    "output_lines",
     "override_text",
     "run_lines",
     "schedule_lines",
@@ -48,6 +49,8 @@ RECOVERY_LABEL = "all faults end"
 
 _ASKED = 3
 """The most hosts that are named as the recipients of one call."""
+_OUTPUT, _OUTPUT_ROWS = 30, 4
+"""The most log lines in a failure report, and the most rows of one that has line breaks."""
 _NONE: Mapping[int, str] = MappingProxyType({})
 _SHAPES = {
     "isolate": "partition {} from all other hosts of the system",
@@ -86,6 +89,23 @@ def failing_lines(record: Record) -> list[str]:
 def failure_lines(record: Record) -> list[str]:
     """Return the report of a failed run: the invalid verdicts, then the schedule with the effect of each action."""
     return [*failing_lines(record), f"Schedule ({conditions_text(record)}):", *run_lines(record)]
+
+
+def output_lines(record: Record) -> list[str]:
+    """Return the last lines that the hosts printed or logged, under a heading.  Return no lines if there was no output."""
+    shown = record.logs[-_OUTPUT:]
+    if not shown:
+        return []
+    rows = []
+    for log in shown:
+        level = "" if log.level == "print" else f"{log.level}: "
+        first, *more = log.text.split("\n")[:_OUTPUT_ROWS]
+        rows.append((seconds(log.time), clean(log.host, 40), clean(level + first, 300)))
+        rows += [("", "", clean(line, 300)) for line in more]
+    heading = "Output of the hosts:"
+    if len(shown) < len(record.logs):
+        heading = f"Output of the hosts (the last {len(shown)} of {len(record.logs):,} lines; `killpoint replay --all` shows all):"
+    return [heading, *indent_lines(columns(rows))]
 
 
 def conditions_text(record: Record, *, seed: bool = True) -> str:

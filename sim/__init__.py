@@ -16,7 +16,7 @@ listed by its dotted name belongs to that layer, not to the layer of its package
 7. Fault kinds and scenarios: `budget`, `cpu`, `faults`, `scenario`, `operations`, `cancelling`, `validation`, `hash_seed`, `apps.entry`.
 8. All hosts together: `world`, `event_log`, `membership`, `injection`, `runtime.activation`, `runtime.capture`, `runtime.task_order`,
    `runtime.teardown`.
-9. Executing and storing schedules: `schedule_validation`, `codec`, `session`, `rerun`.
+9. Executing and storing schedules: `schedule_validation`, `codec`, `runtime.hangs`, `session`, `rerun`.
 
 A few annotations name a class of a higher layer, nearly always `World` or `Machine`.  `tests/project/test_sim_layers.py`
 checks the order and lists those type-only imports.

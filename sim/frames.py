@@ -9,21 +9,27 @@ from __future__ import annotations
 import inspect
 import os
 import traceback
+from collections.abc import Iterable
 from functools import cache
+from itertools import takewhile
 from pathlib import Path
 from types import CodeType, FrameType
 from typing import Any
 
-__all__ = ["ADVICE", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame", "is_checker"]
-__all__ += ["is_installed", "is_program"]
+__all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
+__all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "locate_own_code", "locate_own_line"]
 
 ADVICE = "_killpoint_advice"
 """The attribute of an exception that holds advice for the crash report."""
+
+FOREIGN = "_killpoint_foreign"
+"""The attribute that marks an exception of a real signal handler.  Such an exception is never the fault of a host."""
 
 _HERE = Path(__file__)
 _TOPS = _HERE.parents[1], _HERE.resolve().parents[1]
 _RUNNERS = ("sim/", "real/", "explore/crashes/script.py")
 _OURS = tuple(f"{top.as_posix()}/{name}" for top in _TOPS for name in _RUNNERS)
+_SIMULATOR = tuple(f"{top.as_posix()}/sim/" for top in _TOPS)
 _EXPLORE = tuple(f"{top.as_posix()}/explore/" for top in _TOPS)
 _CHECKERS = Path(__file__).parent.parent.as_posix() + "/properties/"
 _PYTHON = Path(os.__file__).parent.as_posix() + "/"
@@ -36,6 +42,11 @@ def is_program(filename: str) -> bool:
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False
     return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
+
+
+def is_simulator(filename: str) -> bool:
+    """Return True if the file belongs to the simulator."""
+    return filename.startswith(_SIMULATOR)
 
 
 def is_installed(filename: str) -> bool:
@@ -55,6 +66,27 @@ def defined_at(function: object) -> str:
     unwrapped = inspect.unwrap(function) if callable(function) else function
     code = getattr(unwrapped, "__code__", None) or getattr(unwrapped, "cr_code", None)
     return f"{code.co_filename}:{code.co_firstlineno} in {code.co_qualname}" if isinstance(code, CodeType) else ""
+
+
+def locate_own_line(stack: Iterable[tuple[FrameType, int]]) -> str:
+    """Return `file:line in function` for the first frame of the user's own code in a stack that begins with the innermost frame.
+
+    Fall back to an installed package, then to any frame, and then to "".
+    """
+    places = [(frame.f_code, line) for frame, line in stack]
+    programs = [place for place in places if is_program(place[0].co_filename)]
+    own = [place for place in programs if not is_installed(place[0].co_filename)]
+    candidates = own or programs or places
+    if not candidates:
+        return ""
+    code, line = candidates[0]
+    return f"{code.co_filename}:{line} in {code.co_name}"
+
+
+def locate_own_code(frame: FrameType) -> str:
+    """Return `locate_own_line` for the stack of the running host whose innermost frame is `frame`."""
+    stack = takewhile(lambda entry: entry[0].f_globals.get("__name__") != "killpoint.sim.world", traceback.walk_stack(frame))
+    return locate_own_line(stack)
 
 
 def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:

@@ -6,10 +6,11 @@ property, the user's source line, the cause and the event being checked.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 
 from ..properties._support.interruption import CheckScope, Interrupted
 from ..properties.history import Complete, Event, Incident, Invoke, render
+from ..properties.judged import EventCounts, Judged, collect_judged
 from ..properties.verdict import Monitor, Periodic, Property, Status, Verdict
 from .frames import defined_at
 from .user_errors import AuthorError, describe_user_error, format_location
@@ -18,7 +19,9 @@ __all__ = [
     "InterruptedMonitor",
     "PropertyError",
     "check_events",
+    "count_judged",
     "finish_monitor",
+    "replay_events",
     "start_monitor",
     "validate_feed_result",
     "verdict_after_stop",
@@ -116,13 +119,38 @@ def verdict_after_stop(prop: Property, monitor: Monitor) -> Verdict:
     return Verdict(prop.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")
 
 
+def count_judged(monitors: Iterable[tuple[Property, Monitor]], events: Sequence[Event]) -> dict[str, Judged]:
+    """Return what each property judged, by name.
+
+    Raises:
+        PropertyError: A monitor's `count_judged` raised an exception or did not return a `Judged`.
+    """
+    counts = EventCounts(events)
+    found: dict[str, Judged] = {}
+    for prop, monitor in monitors:
+        try:
+            for name, judged in collect_judged(property_name(prop), monitor, counts):
+                found[name] = found[name].add(judged) if name in found else judged
+        except Exception as error:
+            raise wrap_monitor_error(prop, monitor, error, None, len(events)) from error
+    return found
+
+
 def check_events(prop: Property, events: Sequence[Event]) -> Verdict:
     """Check the events of a finished run against a property and return the verdict.
 
     Raises:
         PropertyError: The property raised an exception or returned an invalid result.
     """
-    monitor = start_monitor(prop)
+    return replay_events(prop, start_monitor(prop), events)
+
+
+def replay_events(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdict:
+    """Feed the events of a finished run to a new monitor and return its verdict.
+
+    Raises:
+        PropertyError: The property raised an exception or returned an invalid result.
+    """
     try:
         with CheckScope(lambda: f"the property {property_name(prop)}, {len(events):,} events"):
             for event in events:

@@ -7,15 +7,17 @@ record with methods for inspecting it.
 from __future__ import annotations
 
 from collections.abc import Mapping
+from enum import StrEnum
 
 import msgspec
 
 from ..properties.history import History, Value
+from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
 from .schedule import Override, Schedule
 from .trace import TraceEvent
 
-__all__ = ["ENDED", "LogLine", "Record", "Statistics", "Strike"]
+__all__ = ["ENDED", "HandledError", "Handling", "LogLine", "Record", "Statistics", "Strike"]
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""
@@ -62,6 +64,30 @@ class LogLine(msgspec.Struct, frozen=True):
     text: str
 
 
+class Handling(StrEnum):
+    """What became of an exception that did not end a host's program."""
+
+    LOGGED = "logged"
+    """The program caught it and logged it."""
+    TOLERATED = "tolerated"
+    """It ended an asyncio task or callback, and its type is among the scenario's `tolerated_errors`."""
+    UNRETRIEVED = "unretrieved"
+    """It ended a task or an executor job, and no code retrieved it."""
+    REFUSED = "refused"
+    """The simulator raised it for a call that it cannot simulate."""
+    ESCAPED = "escaped"
+    """The simulator raised it for a call that would have reached the real system."""
+
+
+class HandledError(msgspec.Struct, frozen=True):
+    """The exceptions of one type from one source line that did not end a program.  `where` is `file:line in function`."""
+
+    handling: Handling
+    error: str
+    where: str
+    times: int
+
+
 class Statistics(msgspec.Struct, frozen=True):
     """Counts of one run."""
 
@@ -104,6 +130,10 @@ class Record(msgspec.Struct, frozen=True):
     """The settings whose values differ from the scenario's defaults."""
     nemeses: tuple[str, ...] = ()
     """The names of the nemeses that drew the schedule, if the run was part of a campaign."""
+    judged: Mapping[str, Judged] = {}
+    """What each property judged, by its name."""
+    errors: tuple[HandledError, ...] = ()
+    """The exceptions that did not end a program."""
 
     @property
     def failure(self) -> Verdict | None:

@@ -44,6 +44,7 @@ from .fs.models import POSIX
 from .machine import SimHost
 from .mix import Cast, FaultMix
 from .noise import keyed_integer
+from .runtime.host_errors import NETWORK_ERRORS
 from .user_errors import format_location
 
 if TYPE_CHECKING:
@@ -198,6 +199,9 @@ class Scenario:
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
         preemption: Whether the threads of a host are preempted between the lines of your own files.  The default is True.
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
+        tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
+            default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
+        check_hangs: Whether a run without faults fails if the system stops answering for good.  The default is True.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
             roles.
@@ -226,6 +230,8 @@ class Scenario:
     loop: ClassVar[str] = "trio"
     preemption: ClassVar[bool] = True
     hash_seed: ClassVar[int | None] = None
+    tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
+    check_hangs: ClassVar[bool] = True
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0

@@ -16,11 +16,13 @@ import weakref
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import Any
 
+from msgspec.structs import replace
 from trio.lowlevel import Abort, current_task, wait_task_rescheduled
 
-from ..properties.history import INFO, Complete, History, Invoke, Outcome, Value
-from ..properties.invariants.safety import NoCrash
-from ..properties.verdict import Property
+from ..properties.history import INFO, OK, Complete, History, Invoke, Outcome, Value
+from ..properties.invariants.safety import add_no_crash
+from ..properties.judged import Judged
+from ..properties.verdict import Property, Verdict
 from .budget import impaired
 from .call_targets import find_call_targets
 from .cancelling import Canceller
@@ -32,11 +34,12 @@ from .fs.models import LEGACY, MODELS
 from .hash_seed import require_hash_seed
 from .injection import has_active_faults, inject_fault, outcome_detail
 from .machine import Machine
-from .monitoring import check_events, finish_monitor, start_monitor, verdict_after_stop
+from .monitoring import count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
 from .noise import NoiseSource
 from .operations import execute_operation, execute_without_trio
 from .payload import copy_values, encode_recorded
 from .record import ENDED, Record, Statistics, Strike
+from .runtime.hangs import Prober, add_waits, describe_waits, find_silence
 from .runtime.trio_deadlocks import check_trio_tasks
 from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
@@ -151,6 +154,10 @@ class Session:
         self._calmed: float | None = None
         self._survived = False
         """Whether no more hosts than the system tolerates have lasting damage; known when all faults have ended."""
+        self._last_unanswered = -1.0
+        """When an operation last ended without success."""
+        self._waits: list[str] = []
+        """The stacks of all hosts, if a call did not succeed after faults had ended."""
         self._record: Record | None = None
         self._cut_short: bool | None = None
         """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
@@ -176,7 +183,8 @@ class Session:
             machine = self.world.machines[name]
             machine.handle_type = Client
             self._desks[name] = _ClientState(machine)
-        self.properties: list[Property] = [NoCrash(), *self.scenario.properties]
+        self.world.event_log.errors.tolerated = self.scenario.tolerated_errors
+        self.properties: list[Property] = add_no_crash(self.scenario.properties)
         if budget == "quorum-safe":
             self.properties += self.scenario.liveness
         if not judge:
@@ -443,6 +451,8 @@ class Session:
         if log.trace is not None:
             detail = {"process": invoke.process, "operation": invoke.operation, "outcome": str(ended), "result": result, "error": error}
             log.traced(index, "complete", desk.machine.name, invoke.index, detail)
+        if ended is not OK:
+            self._last_unanswered = world.now
         if ended is INFO:
             desk.processes += 1
             desk.process = f"{desk.machine.name}.{desk.processes}"
@@ -467,7 +477,7 @@ class Session:
         if self._record is None:
             try:
                 self.calm()
-                self._record = self._make_record()
+                self._record = self._check_hang(self._make_record())
             finally:
                 self.close()
         return self._record
@@ -512,6 +522,8 @@ class Session:
         if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
             self._calmed = world.now
         world.incident("calm")
+        began = world.now
+        world.event_log.unretrieved.begin_recovery()
         world.noise.calm()
         world.end_faults()
         world.network.heal_all()
@@ -530,6 +542,30 @@ class Session:
             if spec.final and client is not None and not self.stopped:
                 self._final(client, spec)
                 self._check_deadlocks()
+        world.event_log.unretrieved.check(world.machines)
+        if self._last_unanswered >= began or self._has_open_call():
+            self._waits = describe_waits(world.machines.values())
+
+    def _has_open_call(self) -> bool:
+        return any(desk.open is not None for desk in self._desks.values())
+
+    def _may_hang(self) -> bool:
+        """Return True if a call did not succeed although no fault was injected and no message was lost."""
+        if self.stopped or not self.properties or not self.scenario.check_hangs:
+            return False
+        if self.world.network.dropped or any(strike.struck for strike in self._strikes):
+            return False
+        return self._last_unanswered >= 0.0 or self._has_open_call()
+
+    def _check_hang(self, record: Record) -> Record:
+        """Add an invalid verdict to a record if the system has stopped answering for good.  See `runtime/hangs.py`."""
+        if record.failure is not None or not self._may_hang():
+            return record
+        silence = find_silence(record.history)
+        if silence is None:
+            return record
+        verdict = Prober(self.world, self.operations, self._actions, self._call, self._has_open_call).check(silence)
+        return record if verdict is None else replace(record, verdicts=(*record.verdicts, verdict))
 
     def _check_deadlocks(self) -> None:
         for machine in self.world.machines.values():
@@ -548,12 +584,14 @@ class Session:
         """Return True if this is an unlimited run that must check liveness.  Quorum-safe runs monitor liveness from the start."""
         return self.scenario.survives_outages and self._header.budget != "quorum-safe"
 
-    def _make_record(self) -> Record:
+    def _collect_verdicts(self) -> tuple[list[Verdict], dict[str, Judged]]:
+        """Return the verdicts of the run, and what each property judged."""
         world = self.world
         cut_short = world.stopped if self._cut_short is None else self._cut_short
         # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
         verdicts = [world.verdict] if world.verdict is not None and not self.properties else []
-        for prop, monitor in zip(self.properties, world.monitors, strict=True):
+        monitors = list(zip(self.properties, world.monitors, strict=True))
+        for prop, monitor in monitors:
             if world.verdict is not None and monitor is world.violated:
                 verdicts.append(world.verdict)
             elif cut_short:
@@ -561,7 +599,17 @@ class Session:
             else:
                 verdicts.append(finish_monitor(prop, monitor, world.history))
         if self.properties and self._survived and not cut_short and self._owes_liveness():
-            verdicts += [check_events(prop, world.history) for prop in self.scenario.liveness]
+            for prop in self.scenario.liveness:
+                monitor = start_monitor(prop)
+                monitors.append((prop, monitor))
+                verdicts.append(replay_events(prop, monitor, world.history))
+        if self.properties and not cut_short and (escape := world.event_log.errors.check_escapes()) is not None:
+            verdicts.append(escape)
+        return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.history)
+
+    def _make_record(self) -> Record:
+        world = self.world
+        verdicts, judged = self._collect_verdicts()
         boundaries = {"send": 0, "deliver": 0, "disk": 0}
         for machine in world.machines.values():
             boundaries["send"] += machine.sends
@@ -596,6 +644,8 @@ class Session:
             changed=self._changed,
             missed=missed,
             asked=find_call_targets(self._actions, missed, world.trace, world.system) if world.trace is not None else {},
+            judged=judged,
+            errors=world.event_log.errors.summarize(),
         )
 
 
@@ -638,7 +688,8 @@ def run(
             for action in schedule.actions:
                 session._apply(action)
             session.calm()
-            session._bury()  # teardown also needs the drive
+            if not session._may_hang():
+                session._bury()  # teardown also needs the drive
         record = session.finish()
     finally:
         session.close()

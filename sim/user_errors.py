@@ -9,11 +9,15 @@ from __future__ import annotations
 from ..properties.history import HistoryError
 from .frames import innermost_user_frame, is_checker
 
-__all__ = ["AuthorError", "describe_user_error", "format_location"]
+__all__ = ["AuthorError", "SimulatorError", "describe_user_error", "format_location"]
 
 
 class AuthorError(ValueError):
     """A property, fault or fault generator of the scenario failed."""
+
+
+class SimulatorError(AuthorError):
+    """The simulator's own code failed while it ran a host.  The run has no verdict."""
 
 
 def describe_user_error(error: Exception) -> str:

@@ -17,7 +17,7 @@ from .fs.models import MODELS
 from .mix import FaultMix
 from .scenario import Scenario
 
-__all__ = ["first_scenario_problem", "scenario_problems"]
+__all__ = ["first_scenario_problem", "list_properties_in", "scenario_problems"]
 
 NEAR = 0.82
 """The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
@@ -29,6 +29,8 @@ NAMES = ("roles", "phases", "keys", "killpoints")
 
 SELECTORS = ("acknowledged", "surviving", "select", "pending")
 """The fields of built-in properties that may hold the name of an operation."""
+
+_HYPOTHESIS_MARKS = ("hypothesis_stateful_invariant", "hypothesis_stateful_rule", "hypothesis_stateful_initialize_rule")
 
 _valid: WeakSet[type[Scenario]] = WeakSet()
 
@@ -95,9 +97,57 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     for name, values in scenario.settings.items():
         if not isinstance(values, Sequence) or isinstance(values, str) or not values:
             yield f"setting {name!r} is a sequence of values to draw from, the simplest first, and not {values!r}"
+    yield from _check_placement(scenario)
+    yield from _check_error_options(scenario)
     yield from _misnamed_operations([*scenario.properties, *scenario.liveness], list(scenario.operations()))
     for name, spec in scenario.operations().items():
         yield from _check_operation(name, spec.function, tuple(spec.arguments))
+
+
+def list_properties_in(value: object) -> list[object]:
+    """Return the properties that a class attribute is or holds."""
+    if isinstance(value, Mapping):
+        value = list(value.values())
+    members = value if isinstance(value, list | tuple | set | frozenset) else [value]
+    return [member for member in members if _is_property(member)]
+
+
+def _is_property(value: object) -> bool:
+    """Return True for a property.  Threads and servers also have `name` and `start`, and are excluded."""
+    if isinstance(value, type) or not isinstance(value, Property):
+        return False
+    return not hasattr(value, "join") and not hasattr(value, "stop") and not inspect.iscoroutinefunction(value.start)
+
+
+def _check_placement(scenario: type[Scenario]) -> Iterator[str]:
+    """Report properties and Hypothesis rules in places where nothing would run them."""
+    listed: list[object] = []
+    for kind in scenario.__mro__:
+        listed += [*list_properties_in(vars(kind).get("properties")), *list_properties_in(vars(kind).get("liveness"))]
+    for prop in listed:  # the list grows
+        listed += list_properties_in(getattr(prop, "properties", ()))
+        listed += list_properties_in(getattr(prop, "each", ()))
+    for kind in scenario.__mro__:
+        for name, value in vars(kind).items():
+            if any(hasattr(value, mark) for mark in _HYPOTHESIS_MARKS):
+                place = "a subclass of machine(...) or of ClusterMachine"
+                yield f"`{name}` is a Hypothesis rule or invariant, which a scenario never runs: move it to {place}"
+            elif not name.startswith("_") and any(prop not in listed for prop in list_properties_in(value)):
+                remedy = "add it to `properties`, or begin the name with _ if it is meant to be unused"
+                yield f"`{name}` holds a property that would never be checked: {remedy}"
+
+
+def _check_error_options(scenario: type[Scenario]) -> Iterator[str]:
+    tolerated: object = scenario.tolerated_errors
+    if not isinstance(tolerated, tuple | list | set | frozenset):
+        yield f"`tolerated_errors` is a tuple of exception types or their names, and not {_kind(tolerated)}"
+        return
+    for kind in tolerated:
+        if not isinstance(kind, str) and not (isinstance(kind, type) and issubclass(kind, BaseException)):
+            yield f"`tolerated_errors` holds {_kind(kind)}, which is neither an exception type nor a name"
+    hangs: object = scenario.check_hangs
+    if not isinstance(hangs, bool):
+        yield f"`check_hangs` is True or False, and not {hangs!r}"
 
 
 def _check_versions(scenario: type[Scenario]) -> Iterator[str]:

@@ -50,6 +50,7 @@ from .payload import encode
 from .record import LogLine
 from .runtime.activation import Drive
 from .runtime.finalizers import FinalizerTracker
+from .runtime.host_errors import unwrap_group
 from .runtime.task_order import arrange
 from .runtime.teardown import collect, open_worlds, tear_down_programs
 from .runtime.trio_driver import Engine, LivelockError, TaskTrap
@@ -479,14 +480,13 @@ class World:
     def _handle_slice_error(self, machine: Machine, engine: Engine | ThreadEngine, error: BaseException) -> None:
         """Handle a slice that raised: a livelock, a watchdog timeout, an interrupt, or a damaged event loop."""
         self.running = None
-        cause = self.drive.culprit(error.__cause__ or error)
+        cause = unwrap_group(error.__cause__ or error)
         if isinstance(error, LivelockError):
             self.crash(machine, "LivelockError", str(error), engine.where(), ())
         elif not self.drive.check():
             if isinstance(cause, KeyboardInterrupt | NeverYieldsError) and not isinstance(cause, HostInterrupt):
                 raise cause
-            where, lines = self.drive.describe(cause)
-            self.crash(machine, type(cause).__name__, self.drive.text(cause), where, lines)
+            self.event_log.errors.report(machine, cause)
         if machine.engine is engine:
             self._stop(machine)
 
@@ -610,12 +610,11 @@ class World:
         if error is None or (machine.stopping is not None and is_clean_exit(error)):
             self.event_log.emit("exit", machine.name, None, {})
         else:
-            error = self.drive.culprit(error)
+            error = unwrap_group(error)
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, HostInterrupt):
                 self._stop(machine)
                 raise error
-            where, lines = self.drive.describe(error)
-            self.crash(machine, type(error).__name__, self.drive.text(error), where, lines)
+            self.event_log.errors.report(machine, error)
         self._stop(machine)
 
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:

@@ -17,6 +17,7 @@ from ...sim.scenario import Scenario
 from ...sim.session import run
 from ..generate import generate_named
 from ..nemeses.base import NemesisLike
+from .fault_free import find_fault_free_failure
 
 __all__ = ["search"]
 
@@ -48,6 +49,8 @@ def search(
                 return None
             schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             record = run(schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions]), scenario)
+            if record.failure is None:
+                record = find_fault_free_failure(scenario, number, record) or record
             record = msgspec.structs.replace(record, nemeses=nemeses)
             each(number, record)
             if record.failure is not None:

@@ -21,6 +21,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 import msgspec
 
 from ...properties.history import Event, Observe
+from ...properties.judged import Judged
 from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.frames import innermost_user_frame
@@ -74,6 +75,9 @@ class _CheckMonitor:
         if not self._times:
             return Verdict("check", Status.UNKNOWN, "check() did not return before the run ended; it may be blocked")
         return Verdict("check", Status.VALID, f"it found nothing wrong, {self._times} times")
+
+    def count_judged(self) -> Judged:
+        return Judged(self._times, "call")
 
 
 class Script(Scenario):

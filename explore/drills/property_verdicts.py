@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from ...properties.invariants.safety import NoCrash
+from ...properties.invariants.safety import add_no_crash
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
 from ...sim.monitoring import PropertyError, check_events
@@ -28,7 +28,7 @@ def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]
     Raises:
         PropertyError: A property raised an exception.
     """
-    properties: list[Property] = [NoCrash(), *scenario.properties]
+    properties: list[Property] = add_no_crash(scenario.properties)
     if record.schedule.budget == "quorum-safe":
         properties += scenario.liveness
     return (*record.verdicts, *(_verdict(prop, record) for prop in properties))

@@ -9,9 +9,10 @@ from typing import Any, TypeAlias
 
 from ..properties.consistency import GUARANTEES
 from ..properties.isolation import Isolation
+from ..properties.models.revealing import functions_of
 from ..properties.models.unordered_queue import UnorderedQueue
 from ..properties.registry import BUILT_IN, ISOLATION, LOCKING, Checker, all_checkers, find_checker
-from ..properties.specification import Call, Specification, UnknownFunctionError
+from ..properties.specification import Specification
 from ..properties.workloads import Workload
 from .normalize import SYNONYMS
 
@@ -97,15 +98,6 @@ def keyless_functions(name: str) -> frozenset[str]:
     """Return `Checker.keyless` of the named checker, or an empty set if there is no such checker."""
     checker = find_checker(name)
     return frozenset(() if checker is None else checker.keyless)
-
-
-def functions_of(specification: Specification) -> tuple[str, ...]:
-    """Return the functions that a specification lists in its `UnknownFunctionError`, or () if it raises none."""
-    try:
-        specification.step(specification.initial, Call("", None))
-    except UnknownFunctionError as error:
-        return error.functions
-    return ()
 
 
 def functions_known(name: str) -> Sequence[str] | None:

@@ -10,9 +10,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from ..properties.history import OK, Operation, Outcome, Value
+from ..properties.history import OK, Operation, Outcome
 from ..properties.linearizability.checker import Linearizable
 from ..properties.models.registers import CasRegister
+from ..properties.models.revealing import BLIND_WRITES, UPDATES, contains_read
 from ..properties.specification import Specification
 from ..properties.verdict import Status, Verdict
 from .catalog import CHECKERS, MODELS, functions_of
@@ -20,19 +21,11 @@ from .limits import Limits
 
 __all__ = ["reject_short_history", "reject_vacuous"]
 
-BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put", "set", "write"})
-"""Blind writes: functions that succeed in any state and whose results reveal nothing about it."""
-
-UPDATES = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "increment", "remove"})
-"""Updates that reveal nothing either, except on a set, where the result may say whether the set changed."""
-
 OUTCOMES = frozenset({"stats", "unhandled-errors"})
 """Models that check only how operations ended."""
 
 DENSEST = 1e-5
 """If events are on average closer together than this many seconds, the timestamps are probably in the wrong unit."""
-
-READS = frozenset({"r", "read"})
 
 
 def reject_vacuous(verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation]) -> Verdict:
@@ -71,19 +64,12 @@ TRANSACTIONAL = frozenset({"list-append", "multi-register", "rw-register"})
 def _reveals_state(name: str, one: Operation) -> bool:
     """Return True if this successful operation could reveal a violation."""
     if name in TRANSACTIONAL:
-        return _reads(one.argument) or _reads(one.result)
+        return contains_read(one.argument) or contains_read(one.result)
     function = one.function.lower()
     if function in UPDATES:
         answer = one.result[-1] if isinstance(one.result, tuple) and one.result else one.result
         return name == "set" and isinstance(answer, int) and answer in (0, 1)
     return function not in BLIND_WRITES or name == "versioned-register"
-
-
-def _reads(transaction: Value) -> bool:
-    """Return True if the transaction contains a read, at any depth."""
-    if not isinstance(transaction, tuple):
-        return False
-    return any(isinstance(part, tuple) and ((part[:1] and part[0] in READS) or _reads(part)) for part in transaction)
 
 
 def reject_short_history(

@@ -12,11 +12,12 @@ from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monit
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.options import current
-from ..report.formatting import clean
+from ..report.formatting import clean, format_count
 from ..sim.record import Record
 from ..sim.user_errors import AuthorError
 from .config import NO_SETTINGS, Config, configure
-from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError
+from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError, UntestedError
+from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
 from .progress import Progress
 from .regressions import Regressions
@@ -40,6 +41,7 @@ class MachineTestCase(unittest.TestCase):
     def runTest(self) -> None:  # noqa: N802  # unittest's name
         """Fail with one short error if a property, rule or invariant fails in any run, or if no operation ever succeeds."""
         kind, options = self.killpoint_machine, current()
+        refuse_misplaced_checks(type(self), "the TestCase", kind.scenario)
         config = configure(kind, self.settings, options)
         with monitor_checks(CheckTimer(options.tell, limit=check_time_limit())):
             failed = _run_test(kind, config)
@@ -76,13 +78,16 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     except AuthorError as error:
         again = config.again(max(tally.schedules + 1, progress.batch_end))
         raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} reproduces it") from error
+    except KeyboardInterrupt:
+        progress.write_notes(failed=False)
+        raise
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     if isinstance(found, StepsFailure):
-        return report_steps(kind, config, found, progress.again)
+        return report_steps(kind, config, found, progress.again, tried=tally.schedules)
     if found is not None:
         try:
-            failed = shrink_and_report(kind, config, found, progress.again)
+            failed = shrink_and_report(kind, config, found, progress.again, tried=tally.schedules)
         except AuthorError as error:
             which = f"Raised while shrinking schedule {tally.schedules} of {config.name}"
             raise AuthorError(f"{error}.  {which}; {progress.again} reproduces it") from error
@@ -90,6 +95,9 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         return failed
     if tally.dead is not None:
         return NothingSucceededError(tally.dead)
+    if tally.is_untested:
+        tried = f"Tried:    {format_count(tally.schedules, 'schedule')}"
+        return UntestedError("\n".join([*tally.unmet, tried, f"Seed:     {progress.again}"]))
     if "unknown" in config.options.notes and (kind.fail_on_unknown or config.options.fail_on_unknown):
         return UndecidedError(f"Some verdicts were unknown.  {config.options.notes['unknown']}\nSeed:     {progress.again}")
     if tally.never_held and (kind.require_sometimes or config.options.require_sometimes):

@@ -21,7 +21,7 @@ from ..explore.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
-from ..report.text import failing_lines, run_lines, strike_text
+from ..report.text import failing_lines, output_lines, run_lines, strike_text
 from ..run import Run
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
@@ -33,6 +33,7 @@ from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ..sim.schedule_validation import find_unknown_names
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
+from .script_gaps import warn_about_gaps
 from .scripts import is_final_attempt, save_script, script_path
 
 __all__ = ["Cluster", "PendingCall"]
@@ -563,8 +564,11 @@ class Cluster:
         if undecided and self._check and self._saves and self._options.fail_on_unknown:
             raise UndecidedError("\n".join(map(str, undecided)))
         unreached = [each for each in record.strikes if each.action in self._awaited and not each.struck]
-        for strike in unreached if self._check else ():
+        if self._check and unreached:
+            strike = unreached[0]
             raise ClusterError(f"{strike.fault} (step {strike.action + 1}) {strike_text(strike, at_length=True)}")
+        if self._check and self._saves:
+            warn_about_gaps(record, self._kind, self._options)
 
     def _finish(self) -> Record:
         if self._record is None:
@@ -623,7 +627,8 @@ class Cluster:
             if self._saves and is_final_attempt():
                 self.save(path)
                 report = explain_crashes(record, self.scenario)
-            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *crash_report_lines(report), *_commands(path)]
+            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *crash_report_lines(report)]
+            lines += [*output_lines(record), *_commands(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 

@@ -18,6 +18,7 @@ __all__ = [
     "NothingSucceededError",
     "PropertyFailedError",
     "UndecidedError",
+    "UntestedError",
     "is_failure",
 ]
 
@@ -64,12 +65,18 @@ class UndecidedError(AssertionError):
     in_its_own_words = True
 
 
+class UntestedError(AssertionError):
+    """A property depends on an operation or an observation that never occurred or never succeeded, so it could not have failed."""
+
+    in_its_own_words = True
+
+
 class ClusterError(AssertionError):
     """A step of a script did not happen: a fault had no effect, no client was free, or a wait timed out."""
 
 
 class KillpointWarning(UserWarning):
-    """A Hypothesis setting cannot apply to a Killpoint test."""
+    """A Hypothesis setting cannot apply to a Killpoint test, or a script has left a property untested."""
 
 
 def is_failure(error: BaseException) -> bool:

@@ -30,6 +30,7 @@ from ..strategies import GeneratedSchedules
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError, is_failure
+from .misplaced import refuse_misplaced_checks
 from .progress import events_of
 from .stateful import MachineRun, UnshrunkFailure
 
@@ -83,6 +84,7 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if not (isinstance(cls.scenario, type) and issubclass(cls.scenario, Scenario)):
             raise ScenarioError(f"{cls.__name__}.scenario must be a Scenario class, not {cls.scenario!r}")
+        refuse_misplaced_checks(cls, cls.__name__, cls.scenario)
         if cls.budget not in (None, "quorum-safe", "unlimited"):
             raise ScenarioError(f"budget {cls.budget!r} is neither quorum-safe nor unlimited")
         problem = first_scenario_problem(cls.scenario.mutant(cls.mutant))

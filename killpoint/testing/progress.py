@@ -10,7 +10,9 @@ from typing import Any
 from hypothesis.statistics import describe_statistics
 
 from ..explore.campaign.coverage import Novelty
+from ..report.checked import describe_judged
 from ..report.formatting import format_count
+from ..report.handled import describe_errors
 from ..report.stats import Tally
 from ..sim.record import Record
 from .config import Config
@@ -75,18 +77,19 @@ class Progress:
     def write_notes(self, *, failed: bool) -> None:
         """Leave the summary where the pytest plugin finds it."""
         tally, options = self.tally, self.config.options
-        injected = sum(number for phases in tally.struck.values() for number in phases.values())
         repeats = tally.schedules - len(self._digests)
         undecided = sum(counts.get("unknown", 0) for counts in tally.properties.values())
         parts = [
             format_count(tally.schedules, "schedule") + (f" ({format_count(repeats, 'repeat')})" if repeats else ""),
             f"{tally.virtual_seconds:,.0f} virtual seconds",
-            f"{format_count(injected, 'fault')} injected",
+            tally.faults_text,
             *([f"{format_count(undecided, 'verdict')} unknown"] if undecided and not failed else []),
         ]
         idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
+        notes["errors"] = "\n".join(describe_errors(tally.errors))
         if not failed:
+            notes["checked"] = describe_judged(tally.judged)
             notes["novelty"] = self._novelty_line()
         if undecided and not failed:
             notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())

@@ -16,7 +16,8 @@ from ..explore.finding import being_shrunk, compare_with_ext4, file_name, found,
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
 from ..explore.shrink.shrinker import Shrinker
 from ..report.crash_report import crash_report_lines
-from ..report.text import conditions_text, failing_lines, run_lines, schedule_lines
+from ..report.formatting import format_count
+from ..report.text import conditions_text, failing_lines, output_lines, run_lines, schedule_lines
 from ..sim.record import Record
 from .config import Config
 from .errors import PropertyFailedError
@@ -29,28 +30,33 @@ if TYPE_CHECKING:
 __all__ = ["report_run", "report_steps", "shrink_and_report"]
 
 
-def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, again: str = "") -> PropertyFailedError:
-    """Shrink a failing run, unless the settings forbid that, and save it.  `again` holds the options that found it."""
+def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, again: str = "", *, tried: int = 0) -> PropertyFailedError:
+    """Shrink a failing run, unless the settings forbid that, and save it.
+
+    `again` holds the options that found it, and `tried` is the number of schedules up to and including this one.
+    """
     options = config.options
     if not config.has_phase(Phase.shrink):
         path = save(record, kind.scenario, options.folder, config.name)
-        return report_run(kind, config, record, path, "Not shrunk, because the settings leave out Phase.shrink", again)
+        return report_run(kind, config, record, path, "Not shrunk, because the settings leave out Phase.shrink", again, tried=tried)
     shrinker = Shrinker(kind.scenario, record)
     finding = found(kind.scenario, shrinker, folder=options.folder, name=config.name, saved=lambda path: options.tell(being_shrunk(path)))
-    lines = [*finding.summary_lines(), *_commands(config, finding.path, again)]
+    lines = [*finding.summary_lines(), *output_lines(finding.record), *_commands(config, finding.path, again, tried)]
     return PropertyFailedError(lines, finding.path, options.replay_command(finding.path), kind.scenario, finding.record)
 
 
-def report_run(kind: type[BaseMachine], config: Config, record: Record, path: Path, heading: str, again: str = "") -> PropertyFailedError:
+def report_run(
+    kind: type[BaseMachine], config: Config, record: Record, path: Path, heading: str, again: str = "", *, tried: int = 0
+) -> PropertyFailedError:
     """Describe a failing run that is saved in `path`."""
     lines = [*failing_lines(record), f"{heading}: {path}; {conditions_text(record, seed=False)}:"]
     lines += [*run_lines(add_contacted_hosts(record, kind.scenario)), *_disk_lines(record, kind)]
-    lines += _commands(config, path, again)
+    lines += [*output_lines(record), *_commands(config, path, again, tried)]
     return PropertyFailedError(lines, path, config.options.replay_command(path), kind.scenario, record)
 
 
 def report_steps(
-    kind: type[BaseMachine], config: Config, failure: StepsFailure, again: str = "", path: Path | None = None
+    kind: type[BaseMachine], config: Config, failure: StepsFailure, again: str = "", path: Path | None = None, *, tried: int = 0
 ) -> BaseException:
     """Describe an example that Hypothesis has shrunk, and save it unless it came from `path`.
 
@@ -67,11 +73,14 @@ def report_steps(
         schedule = [f"Schedule ({conditions_text(run, seed=False)}):", *run_lines(add_contacted_hosts(run, kind.scenario))]
     else:
         schedule = ["Schedule:", *schedule_lines(run)] if run.actions else []
+    ending = _commands(config, path, again, tried)
+    if isinstance(run, Record):
+        ending = [*output_lines(run), *ending]
     if violated and isinstance(run, Record):
         schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + _disk_lines(run, kind)
-        lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *_commands(config, path, again)]
+        lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *ending]
         return PropertyFailedError(lines, path, replay, kind.scenario, run)
-    error.add_note("\n".join([*schedule, *_commands(config, path, again)]))
+    error.add_note("\n".join([*schedule, *ending]))
     config.options.notes.update(schedule=str(path), replay=replay)
     return error
 
@@ -80,7 +89,12 @@ def _disk_lines(record: Record, kind: type[BaseMachine]) -> list[str]:
     return crash_report_lines(explain_crashes(record, kind.scenario)) + ext4_lines(compare_with_ext4(record, kind.scenario))
 
 
-def _commands(config: Config, path: Path, again: str) -> list[str]:
+def _commands(config: Config, path: Path, again: str, tried: int) -> list[str]:
     options = config.options
     look = f"killpoint replay {shlex.quote(str(options.portable(path)))} --html run.html"
-    return [f"Replay:   {options.replay_command(path)}", f"Look:     {look}", *([f"Seed:     {again}"] if again else [])]
+    lines = [f"Replay:   {options.replay_command(path)}", f"Look:     {look}"]
+    if tried:
+        lines.insert(0, f"Tried:    {format_count(tried, 'schedule')}")
+    if again:
+        lines.append(f"Seed:     {again}")
+    return lines

@@ -10,11 +10,25 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 
 from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
+from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .fault_context import FaultContext
-from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, arguments_of, exemption_reason, format_items, results_of, selector_name
+from .selectors import (
+    NEVER_CALM,
+    SHOWN,
+    Pairing,
+    Selector,
+    arguments_of,
+    exemption_reason,
+    format_items,
+    need_selection,
+    results_of,
+    selector_name,
+)
 
 __all__ = ["Durable", "Progress", "Terminal"]
+
+_AT_END = " after faults have ended, with @operation(final=True)"
 
 
 @dataclass(frozen=True)
@@ -77,7 +91,7 @@ class _DurabilityMonitor:
         if self._seen is None:
             return Verdict(name, Status.UNKNOWN, "no final read succeeded after faults ended, so the surviving items are unknown")
         audit, survivors = self._seen
-        due = {item: by for item, by in self._promised.items() if by.completed is not None and by.completed < audit.invoked}
+        due = self._find_due(audit)
         lost = {item: by for item, by in due.items() if item not in survivors}
         if not lost:
             # Items acknowledged after the final read began need not appear in it.
@@ -92,6 +106,16 @@ class _DurabilityMonitor:
         operations = (*(by.id for by in lost.values()), audit.id)
         reason = f"{len(lost)} of {len(due)} acknowledged items are not in the last {audit.function}, by {audit.who}: {format_items(lost)}"
         return Verdict(name, Status.INVALID, reason, Evidence("lost", tuple(lines), operations, (audit.invoked,)))
+
+    def _find_due(self, audit: Operation) -> dict[Value, Operation]:
+        """Return the items that were acknowledged before `audit` began, each with its operation."""
+        return {item: by for item, by in self._promised.items() if by.completed is not None and by.completed < audit.invoked}
+
+    def count_judged(self) -> Judged:
+        acknowledged = need_selection(self._property.acknowledged, met=bool(self._promised))
+        surviving = need_selection(self._property.surviving, _AT_END, met=self._seen is not None)
+        count = 0 if self._seen is None else len(self._find_due(self._seen[0]))
+        return Judged(count, "acknowledged item", (acknowledged, surviving))
 
 
 @dataclass(frozen=True)
@@ -166,6 +190,13 @@ class _TerminalMonitor:
                 name, Status.INVALID, f"{still} in the last {operation.function}, by {operation.who}: {format_items(items)}", evidence
             )
         return Verdict(name, Status.VALID, f"all {self._count} operations ended" if self._count else "there were no operations")
+
+    def count_judged(self) -> Judged:
+        if self._property.pending is None:
+            need = Need("an operation", self._count > 0)
+        else:
+            need = need_selection(self._property.pending, _AT_END, met=self._last is not None)
+        return Judged(self._count, "operation", (need,))
 
 
 @dataclass(frozen=True)
@@ -256,6 +287,11 @@ class _ProgressMonitor:
         refused = f", except {self._refused} that failed, which may_fail allows" if self._refused else ""
         reason = f"all {self._count} operations{which} invoked in the recovery phase succeeded{refused}"
         return Verdict(self._property.name, Status.VALID, reason)
+
+    def count_judged(self) -> Judged:
+        functions = tuple(sorted(self._property.functions or ()))
+        call = f"a call of {' or '.join(functions)}" if functions else "a call"
+        return Judged(self._count, "operation", (Need(f"{call}{_AT_END}", self._count > 0, operations=functions),))
 
     def _open(self) -> Iterator[Invoke]:
         return (invoke for invoke in self._operations.open.values() if self._applies_to(invoke.function, invoke.index))

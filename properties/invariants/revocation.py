@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from ..history import Event, HistoryError, Incident, Observe, Value, render
+from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Status, Verdict
 
 __all__ = ["RevocationEnforced"]
@@ -54,6 +55,8 @@ class _RevocationMonitor:
         self._stolen: dict[Value, None] = {}
         self._tested: set[Value] = set()
         self._unsigned: tuple[Value, Value] | None = None
+        self._late_tokens = 0
+        self._has_accepted = False
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") == "compromise-key":
@@ -67,7 +70,9 @@ class _RevocationMonitor:
             self._signed.setdefault(item, event)
         if (item := _item(event, prop.rejected)) is not None and self._signed_too_late(item):
             self._tested.add(item[0])
+            self._late_tokens += 1
         if (item := _item(event, prop.accepted)) is not None:
+            self._has_accepted = True
             if self._signed_too_late(item):
                 return self._violation(item, event)
             if item[0] in self._revoked and item not in self._signed:
@@ -95,6 +100,12 @@ class _RevocationMonitor:
             return Verdict(self._property.name, Status.UNKNOWN, gap)
         reason = "no token that was signed after a revocation was accepted" if self._revoked else "no key was stolen or revoked"
         return Verdict(self._property.name, Status.VALID, reason)
+
+    def count_judged(self) -> Judged:
+        prop = self._property
+        observed = {prop.signed: bool(self._signed), prop.revoked: bool(self._revoked), prop.accepted: self._has_accepted}
+        needs = tuple(Need.for_observation(name, met=met) for name, met in observed.items())
+        return Judged(self._late_tokens, "revoked token", needs)
 
     def _gap(self) -> str:
         """Return why the run does not show that revocation works, or an empty string if it does."""

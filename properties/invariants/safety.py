@@ -15,10 +15,11 @@ from dataclasses import dataclass
 from typing import ClassVar
 
 from ..history import Complete, Event, HistoryError, Incident, Invoke, Observe, Operation, Value, render
-from ..verdict import Evidence, Monitor, Status, Verdict
-from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, results_of, selector_name
+from ..judged import Judged, Need
+from ..verdict import Evidence, Monitor, Property, Status, Verdict
+from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, need_selection, results_of, selector_name
 
-__all__ = ["Converges", "NoCrash", "NoDuplicates"]
+__all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash"]
 
 
 @dataclass(frozen=True)
@@ -43,6 +44,12 @@ class NoCrash:
         return _CrashMonitor(self)
 
 
+def add_no_crash(properties: Iterable[Property]) -> list[Property]:
+    """Return the properties with `NoCrash()` before them, unless they have a `NoCrash` that may allow some exceptions."""
+    given = list(properties)
+    return given if any(isinstance(prop, NoCrash) for prop in given) else [NoCrash(), *given]
+
+
 FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
 CALLERS = 3
 """The number of calling frames shown for a crash."""
@@ -58,9 +65,14 @@ class _CrashMonitor:
     def __init__(self, prop: NoCrash) -> None:
         self._property = prop
         self._allowed: Counter[str] = Counter()
+        self._starts = 0
 
     def feed(self, event: Event) -> Verdict | None:
-        if not isinstance(event, Incident) or event.kind != "crash":
+        if not isinstance(event, Incident):
+            return None
+        if event.kind in ("start", "restart"):
+            self._starts += 1
+        if event.kind != "crash":
             return None
         error = str(event.detail.get("error", "exception"))
         kind = error.partition(":")[0].strip()
@@ -85,6 +97,9 @@ class _CrashMonitor:
         allowed = ", ".join(f"{kind} ({count} time{'' if count == 1 else 's'})" for kind, count in self._allowed.items())
         besides = f", except for allowed crashes: {allowed}" if allowed else ""
         return Verdict(self._property.name, Status.VALID, f"no host's program crashed{besides}")
+
+    def count_judged(self) -> Judged:
+        return Judged(self._starts, "program start")
 
 
 @dataclass(frozen=True)
@@ -130,12 +145,18 @@ class _DuplicateMonitor:
         self._select = results_of(prop.select) if isinstance(prop.select, str) else prop.select
         self._first: dict[Value, Operation] = {}
         self._items = 0
+        self._applied = False
+        """Whether any operation or observation was selected, even one without items."""
 
     def feed(self, event: Event) -> Verdict | None:
         operation = self._operations.feed(event)
         if operation is None or self._select is None:
             return None
-        chosen = tuple(self._select(operation) or ())
+        selected = self._select(operation)
+        if selected is None:
+            return None
+        self._applied = True
+        chosen = tuple(selected)
         if not self._property.across:
             return self._check_distinct(chosen, operation.describe(), event, operation)
         for item in chosen:
@@ -176,6 +197,12 @@ class _DuplicateMonitor:
         within = "" if self._property.across else f" in any one {'answer' if self._property.observed is None else 'observation'}"
         return Verdict(self._property.name, Status.VALID, f"{reason}{within}")
 
+    def count_judged(self) -> Judged:
+        prop = self._property
+        if prop.observed is not None:
+            return Judged(self._items, "item", (Need.for_observation(prop.observed, met=self._applied),))
+        return Judged(self._items, "item", (need_selection(prop.select, met=self._applied),))
+
 
 class _ObservedDuplicates(_DuplicateMonitor):
     kinds = (Observe,)
@@ -184,6 +211,7 @@ class _ObservedDuplicates(_DuplicateMonitor):
         key = self._property.observed
         if not isinstance(event, Observe) or key is None or key not in event.values:
             return None
+        self._applied = True
         items = event.values[key]
         if not isinstance(items, tuple):
             raise HistoryError(f"{event.host} observed {key}={render(items)}, but NoDuplicates needs a tuple of items")
@@ -286,6 +314,11 @@ class _ConvergenceMonitor:
             parties.setdefault(value, []).append(host)
         sides = " against ".join(", ".join(hosts) for hosts in sorted(parties.values(), key=len))
         return Verdict(name, Status.INVALID, f"live hosts disagree on {key}: {sides}", evidence)
+
+    def count_judged(self) -> Judged:
+        reported = sum(last is not None for last in self._last.values())
+        need = Need.for_observation(self._property.key, met=bool(self._last))
+        return Judged(reported if self._calm and reported > 1 else 0, "final value", (need,))
 
     def _silent_peers(self, reporters: Iterable[str]) -> tuple[str, ...]:
         """Return the live hosts that never observed the key, but look like peers: all their observation names are common to `reporters`."""

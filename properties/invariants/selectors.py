@@ -6,8 +6,10 @@ from collections.abc import Callable, Iterable
 from typing import TypeAlias
 
 from ..history import Complete, Event, HistoryError, Invoke, Operation, Value, operation_of, render
+from ..judged import Need
 
-__all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "exemption_reason", "format_items", "results_of", "selector_name"]
+__all__ = ["NEVER_CALM", "SHOWN", "Pairing", "Selector", "arguments_of", "exemption_reason", "format_items", "need_selection", "results_of"]
+__all__ += ["selector_name"]
 
 Selector: TypeAlias = "Callable[[Operation], Iterable[Value] | None]"
 """A function that returns an operation's items, or None if it does not apply to the operation.  An empty result means "found no items"."""
@@ -65,6 +67,13 @@ def results_of(function: str) -> Selector:
 def arguments_of(function: str) -> Selector:
     """Return a selector that yields the argument of each ok call of `function` as a single item."""
     return lambda operation: (operation.argument,) if operation.function == function and operation.ok else None
+
+
+def need_selection(selector: Selector | str | None, when: str = "", *, met: bool) -> Need:
+    """Return the need that a selector applies to some operation.  `when` narrows it in words, such as ` after faults have ended`."""
+    if isinstance(selector, str):
+        return Need(f"a successful {selector}{when}", met, operations=(selector,))
+    return Need(f"an operation that {selector_name(selector)} applies to{when}", met)
 
 
 def selector_name(selector: Selector | str | None) -> str:

@@ -87,7 +87,7 @@ class Isolation:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=_is_final)
+        return BatchMonitor(self, growth=2, for_good=_is_final, transactional=True)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the isolation level.

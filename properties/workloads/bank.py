@@ -47,6 +47,7 @@ class Bank(Workload):
     accounts: frozenset[Value] | None = None
 
     functions: ClassVar[frozenset[str]] = frozenset({"transfer", "read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = frozenset({"deposit", "withdraw"})
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS)
 

@@ -39,6 +39,7 @@ class CausalReverse(Workload):
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"write", "read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     lasting: ClassVar[frozenset[str]] = frozenset({"causal-reverse", "unexpected", "aborted-read"})
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

@@ -111,3 +111,7 @@ class _ComposeMonitor:
 
     def finish(self) -> Verdict:
         return composed([monitor.finish() for monitor in self._monitors])
+
+    def list_parts(self) -> list[tuple[str, Monitor]]:
+        """Return the name and monitor of each part, so that the summary counts them separately."""
+        return [(part.name, monitor) for part, monitor in zip(self._property.properties, self._monitors, strict=True)]

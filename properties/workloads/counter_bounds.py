@@ -43,6 +43,7 @@ class CounterBounds(Workload):
     initial: int = 0
 
     functions: ClassVar[frozenset[str]] = frozenset({*SIGNS, "read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = CHANGES
     lasting: ClassVar[frozenset[str]] = frozenset({"below-bounds", "above-bounds"})
 

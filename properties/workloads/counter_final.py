@@ -42,6 +42,7 @@ class CounterFinal(Workload):
     initial: int = 0
 
     functions: ClassVar[frozenset[str]] = frozenset({*SIGNS, "read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = CHANGES
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

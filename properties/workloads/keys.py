@@ -11,6 +11,7 @@ from ..history import Operation, Value, render
 from ..isolation import Isolation
 from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
+from ..models.revealing import list_revealing
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .findings import count_noun
 from .workload import Workload
@@ -43,8 +44,12 @@ class ByKey:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        lasting = self.each.lasting if isinstance(self.each, Workload) else frozenset()
-        return BatchMonitor(self, growth=2, for_good=lambda verdict: verdict.evidence is not None and verdict.evidence.kind in lasting)
+        each = self.each
+        if isinstance(each, Workload):
+            return BatchMonitor(self, growth=2, for_good=each._for_good, revealing=each.revealing)
+        transactional = bool(each.workload)
+        revealing = () if isinstance(each, Isolation) else list_revealing(each.specification)
+        return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing, transactional=transactional)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check each key's operations and return the overall verdict.

@@ -73,6 +73,7 @@ class Lease(Workload):
     strict: bool = False
 
     functions: ClassVar[frozenset[str]] = frozenset({"acquire", "renew", "release", "write"})
+    revealing: ClassVar[tuple[str, ...]] = ("acquire", "renew", "write")
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS)
 
     def __post_init__(self) -> None:
@@ -81,7 +82,7 @@ class Lease(Workload):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._for_good, whole=True)
+        return BatchMonitor(self, growth=2, for_good=self._for_good, whole=True, revealing=self.revealing)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.  Other functions' operations only help to match processes to clients.

@@ -46,6 +46,7 @@ class LongFork(Workload):
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"txn"})
+    revealing: ClassVar[tuple[str, ...]] = ("txn",)
     lasting: ClassVar[frozenset[str]] = frozenset({"long-fork", "unexpected", "aborted-read"})
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

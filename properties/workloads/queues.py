@@ -40,6 +40,7 @@ class TotalQueue(Workload):
     exactly_once: bool = False
 
     functions: ClassVar[frozenset[str]] = frozenset({"enqueue", "dequeue", "drain"})
+    revealing: ClassVar[tuple[str, ...]] = ("dequeue", "drain")
     lasting: ClassVar[frozenset[str]] = frozenset({"unexpected", "aborted-read", "duplicate"})
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

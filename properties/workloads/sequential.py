@@ -31,6 +31,7 @@ class SequentialInserts(Workload):
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     lasting: ClassVar[frozenset[str]] = frozenset({"insert-missed"})
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

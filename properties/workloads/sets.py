@@ -96,6 +96,7 @@ class SetFinal(Workload):
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({*ADDS, "read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = REMOVES
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
@@ -143,6 +144,7 @@ class SetFull(Workload):
     linearizable: bool = False
 
     functions: ClassVar[frozenset[str]] = frozenset({*ADDS, "read"})
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = REMOVES
     lasting: ClassVar[frozenset[str]] = frozenset({"duplicate", "unexpected", "aborted-read", "stale"})
 

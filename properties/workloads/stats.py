@@ -12,10 +12,12 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
 
+from .._support.batch_monitor import BatchMonitor
 from ..history import OK, Operation, Outcome
+from ..judged import Judged, Need
 from ..refusals import refused
 from ..specification import SpecificationError
-from ..verdict import Verdict
+from ..verdict import Monitor, Verdict
 from .findings import Findings, count_noun
 from .workload import Workload
 
@@ -25,8 +27,21 @@ LISTED = 12
 """The maximum number of functions or error classes listed."""
 
 
+class _OutcomeMonitor(BatchMonitor):
+    def count_judged(self) -> Judged:
+        """Count all completed operations, because their outcomes are what is judged."""
+        return Judged(len(self._completed), "outcome", (Need("a completed operation", bool(self._completed)),))
+
+
 @dataclass(frozen=True)
-class Stats(Workload):
+class _OutcomeWorkload(Workload):
+    def start(self) -> Monitor:
+        """Return a new monitor that checks the history each time its length doubles."""
+        return _OutcomeMonitor(self, growth=2, for_good=self._for_good)
+
+
+@dataclass(frozen=True)
+class Stats(_OutcomeWorkload):
     """Every function succeeded at least once.  The verdict also counts each function's `ok`, `fail` and `info` outcomes.
 
     A compare-and-set or lock attempt that returned false counts as `fail`, whatever was recorded.  A function that never succeeded makes
@@ -70,7 +85,7 @@ def _describe_never_ok(function: str, by_end: dict[Outcome, int]) -> str:
 
 
 @dataclass(frozen=True)
-class UnhandledErrors(Workload):
+class UnhandledErrors(_OutcomeWorkload):
     """Count the errors of operations with unknown outcome by class, and give an example of each.
 
     An error's class is its first word if that word stands alone, precedes a colon or follows an opening bracket, as in

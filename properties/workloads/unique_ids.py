@@ -25,6 +25,7 @@ class UniqueIds(Workload):
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"generate"})
+    revealing: ClassVar[tuple[str, ...]] = ("generate",)
     lasting: ClassVar[frozenset[str]] = frozenset({"duplicate-id"})
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

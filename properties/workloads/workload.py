@@ -32,11 +32,13 @@ class Workload(ABC):
         functions: The functions to check, or None for all.
         unfit: Functions that change the object in ways that the checker does not model.  A history with one is rejected.
         lasting: The evidence kinds that no later operation can repair.  They end a run early.
+        revealing: The functions whose results can show a violation.  A search needs one of them to succeed.  Empty means any function.
     """
 
     functions: ClassVar[frozenset[str] | None] = None
     unfit: ClassVar[frozenset[str]] = frozenset()
     lasting: ClassVar[frozenset[str]] = frozenset()
+    revealing: ClassVar[tuple[str, ...]] = ()
 
     @property
     def name(self) -> str:
@@ -45,7 +47,7 @@ class Workload(ABC):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._for_good)
+        return BatchMonitor(self, growth=2, for_good=self._for_good, revealing=self.revealing)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the workload.

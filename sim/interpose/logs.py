@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from zlib import crc32
 
 from . import current as running
-from . import threads
+from . import logged_errors, threads
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -93,6 +93,7 @@ def _wrap_record_init(real: Callable[..., None]) -> Callable[..., None]:
         real(record, *args, **kwargs)
         machine = running.machine()
         if machine is not None:
+            logged_errors.note_record(machine, record)
             record.relativeCreated = round((record.created - machine.began) * 1000, 3)
             # Real threads are reused, so derive the id from the thread's name.  The main thread gets the process id.
             record.thread = record.process if threads.in_main_thread() else crc32((record.threadName or "").encode())
@@ -107,6 +108,7 @@ def _shut_down(_machine: Machine, *_: Any) -> None:
 REPLACED = (
     (logging.Logger, "setLevel", _wrap_set_level(_set_level)),
     (logging.LogRecord, "__init__", _wrap_record_init(logging.LogRecord.__init__)),
+    *logged_errors.REPLACED,
 )
 REFUSED: tuple[tuple[Any, str, Callable[..., Any]], ...] = ((logging, "shutdown", _shut_down),)
 

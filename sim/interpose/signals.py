@@ -1,8 +1,8 @@
 """Keep the real process's signal handlers outside the simulation.
 
 CPython can call a handler in the middle of a host's code.  The handler must still get the real terminal and process, for example on Ctrl-C.
-While the main thread drives a world, each handler is therefore wrapped to run outside every host.  An exception of the handler ends
-the run, and is never reported as a crash of the host that it interrupted.
+While the main thread drives a world, each handler is therefore wrapped to run outside every host.  If an exception of the handler
+ends the host that it interrupted, the run raises it and reports no crash.
 """
 
 from __future__ import annotations
@@ -14,6 +14,7 @@ from functools import wraps
 from types import FrameType
 from typing import Any
 
+from ..frames import FOREIGN
 from ..threaded.context import as_real_thread
 from . import current as running
 
@@ -28,13 +29,11 @@ Handler = Callable[[int, FrameType | None], Any]
 def _from_outside(handler: Handler) -> Handler:
     @wraps(handler)
     def handle(number: int, frame: FrameType | None) -> Any:
-        found = running.current()
         try:
             with running.outside(), as_real_thread():
                 return handler(number, frame)
         except BaseException as error:
-            if found is not None and found[0].running is not None:
-                found[0].drive.abort(error)
+            vars(error)[FOREIGN] = True
             raise
 
     return handle

@@ -27,6 +27,7 @@ from ..runtime.trio_parts import from_thread_run, from_thread_run_sync
 from ..threaded.context import here
 from . import current as running
 from . import host_signals
+from .refused_calls import note_refusal
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -52,7 +53,7 @@ def describe_caller() -> str:
 
 def _make_refusal(what: str) -> Callable[..., NoReturn]:
     def refuse(machine: Machine, *_: Any, **__: Any) -> NoReturn:
-        raise RuntimeError(f"{machine.name} is a simulated host: it has no {what}{describe_caller()}")
+        raise note_refusal(RuntimeError(f"{machine.name} is a simulated host: it has no {what}{describe_caller()}"))
 
     return refuse
 
@@ -75,7 +76,7 @@ def _wait_in_thread(wait: Callable[..., Any]) -> Callable[..., Any]:
 def _lack_call(name: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
     """Fail like a kernel without the system call `name`, so that libraries fall back to another one."""
     advice = "use os.pipe, a temporary file or a timer instead"
-    raise OSError(errno.ENOSYS, f"{machine.name} is a simulated host: it has no os.{name}{describe_caller()}; {advice}")
+    raise note_refusal(OSError(errno.ENOSYS, f"{machine.name} is a simulated host: it has no os.{name}{describe_caller()}; {advice}"))
 
 
 def _exists(machine: Machine, path: str) -> bool:

@@ -15,11 +15,9 @@ from __future__ import annotations
 import gc
 import logging
 import sys
-import traceback
 from types import TracebackType
 from typing import TYPE_CHECKING
 
-from ..frames import ADVICE, is_program
 from ..interpose import current as running
 from ..interpose.patching import Interposition
 from ..threaded.patches import ThreadPatches
@@ -36,8 +34,6 @@ __all__ = ["Drive"]
 
 _STREAMS = {"stdout": "print", "stderr": "stderr", "__stdout__": "print", "__stderr__": "stderr"}
 """The captured streams of `sys`, with the log level of their lines."""
-
-_NO_ASYNCIO = 'this code runs on trio or in a plain thread; set `loop = "asyncio"` in the scenario, or call asyncio.run from a plain `def`'
 
 
 class Drive:
@@ -122,7 +118,7 @@ class Drive:
     def abort(self, error: BaseException) -> None:
         """Stop the run, and raise `error` when the outermost `with` block ends.  The running host cannot catch it there."""
         self._world.stopped = True
-        self._aborted = error
+        self._aborted = self._aborted or error
 
     def check(self) -> bool:
         """Return True if the watchdog interrupted the last slice.  If so, record a crash of that host and stop the run."""
@@ -137,31 +133,3 @@ class Drive:
         if not world.stopped:
             world.crash(alarm.machine, "NeverYields", watchdog.complaint(), alarm.where, ())
             world.stopped = True
-
-    @staticmethod
-    def culprit(error: BaseException) -> BaseException:
-        """Unwrap exception groups that contain a single exception."""
-        while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
-            error = error.exceptions[0]
-        return error
-
-    @staticmethod
-    def text(error: BaseException) -> str:
-        """Return an exception's message, even if `str` fails.  Add advice if the program tried to use asyncio."""
-        try:
-            message = str(error)
-        except Exception:  # noqa: BLE001  # `__str__` is user code
-            return f"a {type(error).__name__} whose text cannot be made"
-        if ADVICE in vars(error):
-            return f"{message} ({vars(error)[ADVICE]})"
-        return f"{message}: {_NO_ASYNCIO}" if message == "no running event loop" else message
-
-    @staticmethod
-    def describe(error: BaseException) -> tuple[str, tuple[str, ...]]:
-        """Return `file:line in function` of a program's exception, and its traceback without simulator and trio frames."""
-        every = traceback.extract_tb(error.__traceback__)
-        frames = [frame for frame in every if is_program(frame.filename)] or every[-1:]
-        where = f"{frames[-1].filename}:{frames[-1].lineno} in {frames[-1].name}" if frames else "nowhere"
-        lines = [line.rstrip() for line in traceback.format_list(frames)]
-        lines += [line.rstrip() for line in traceback.format_exception_only(error)]
-        return where, tuple(lines)

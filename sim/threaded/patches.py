@@ -22,7 +22,7 @@ import trio
 
 from ..interpose.imported_names import Replacements
 from ..interpose.uvloop_guard import UvloopGuard
-from . import asyncio_api, deadlocks, locks, loggers, pipes, real_pollers, threading_api
+from . import asyncio_api, background_errors, deadlocks, locks, loggers, pipes, real_pollers, threading_api
 from .context import dispatch
 from .epoll import ThreadEpoll
 from .tls import TlsSocket
@@ -47,6 +47,7 @@ def _list_replacements() -> Iterator[tuple[Any, str, object]]:
     if (selector := getattr(selectors, "EpollSelector", None)) is not None:
         yield selector, "_selector_cls", staticmethod(dispatch(selector._selector_cls, ThreadEpoll))
     yield from loggers.REPLACED
+    yield from background_errors.REPLACED
     yield asyncio.BaseEventLoop, "create_future", asyncio_api.create_future
     yield asyncio.BaseEventLoop, "time", asyncio_api.loop_time
     yield asyncio.BaseEventLoop, "_run_once", asyncio_api.run_once

@@ -19,7 +19,7 @@ TYPE_ONLY_UPWARD = {
         "interpose.randomness", "interpose.threads", "interpose.times", "interpose.unsupported", "kernel.address",
         "kernel.stack", "kernel.waiting", "runtime.stacks", "runtime.trio_sockets", "runtime.watchdog", "sqlite.vfs",
         "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "threaded.engine", "interpose.c_calls",
-        "runtime.trio_deadlocks", "runtime.wait_cycles",
+        "runtime.trio_deadlocks", "runtime.wait_cycles", "runtime.host_errors", "interpose.logged_errors", "threaded.background_errors",
     ],
     "world": [
         "apps.process", "faults.cancellation", "faults.preemption", "faults.shutdown",

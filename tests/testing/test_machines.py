@@ -264,10 +264,10 @@ def rules_of(kind):
 def test_the_rules_follow_the_scenario_and_can_be_removed():
     class Other(Steps):
         scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks()})
-        call_read = None
+        call_write = None
 
     assert rules_of(Steps) == {"advance", "call_read", "call_write", "pause", "resume", "partition", "heal"}
-    assert rules_of(Other) == {"advance", "call_write", "kill", "kill_at", "restart", "inject"}
+    assert rules_of(Other) == {"advance", "call_read", "kill", "kill_at", "restart", "inject"}
     assert "clock-" in run_test(Other, examples=10)["struck"]
 
 

@@ -78,6 +78,7 @@ class KafkaLog(Workload):
     isolated_sends: bool = False
 
     functions: ClassVar[frozenset[str]] = frozenset({"send", "poll", "txn", "assign", "subscribe"})
+    revealing: ClassVar[tuple[str, ...]] = ("poll", "txn")
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS) - {"lost-write", "unseen"}
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

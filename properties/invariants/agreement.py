@@ -1,0 +1,101 @@
+"""Check agreement, the safety property of consensus: at most one value is ever decided for each key."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from ..history import Event, HistoryError, Observe, Value, render
+from ..judged import Judged, Need
+from ..verdict import Evidence, Monitor, Status, Verdict
+
+__all__ = ["Agreement"]
+
+
+@dataclass(frozen=True)
+class Agreement:
+    """No two hosts, and no two incarnations of a host, ever observe different values for one key, such as a log slot.
+
+    A host reports each decision with `host.observe(decided=(slot, value))` for `Agreement("decided")`, or with
+    `host.observe(slot=slot, decided=value)` for `Agreement("decided", key="slot")`.  A host that changes its own decision also fails.
+    The check does not depend on clients, so it finds a disagreement that no read happens to reveal.
+
+    Cost: one dictionary entry per key.  The evidence's kind is `disagreement`.
+
+    Attributes:
+        observed: The name of the observation.
+        key: The name of the observation that holds the key.  By default `observed` is a pair of key and value.
+
+    Example:
+        >>> from killpoint.properties import verdict_of
+        >>> events = [Observe(1, 0.1, "n1", 1, {"decided": (7, "a")}), Observe(2, 0.2, "n2", 1, {"decided": (7, "b")})]
+        >>> verdict_of(Agreement("decided"), events).reason
+        "n1 and n2 disagree on 7: 'a' against 'b'"
+    """
+
+    observed: str
+    key: str | None = None
+
+    @property
+    def name(self) -> str:
+        """The name used in verdicts, such as `Agreement(decided)`."""
+        return f"Agreement({self.observed})"
+
+    def start(self) -> Monitor:
+        """Return a monitor for one run."""
+        return _AgreementMonitor(self)
+
+
+class _AgreementMonitor:
+    kinds = (Observe,)
+
+    def __init__(self, prop: Agreement) -> None:
+        self._property = prop
+        self._first: dict[Value, tuple[Value, Observe]] = {}
+        self._compared = 0
+
+    def feed(self, event: Event) -> Verdict | None:
+        if not isinstance(event, Observe) or self._property.observed not in event.values:
+            return None
+        key, value = self._read_decision(event)
+        agreed, first = self._first.setdefault(key, (value, event))
+        if first is event:
+            return None
+        self._compared += 1
+        if value == agreed:
+            return None
+        return self._report(key, (agreed, first), (value, event))
+
+    def _read_decision(self, event: Observe) -> tuple[Value, Value]:
+        name, key = self._property.observed, self._property.key
+        observed = event.values[name]
+        if key is not None:
+            if key not in event.values:
+                raise HistoryError(f"{event.host} observed {name} without {key}, but Agreement needs both in one call of host.observe")
+            return event.values[key], observed
+        if not isinstance(observed, tuple) or len(observed) != 2:
+            advice = "a pair (key, value), or key= with the name of the observation that holds the key"
+            raise HistoryError(f"{event.host} observed {name}={render(observed)}, but Agreement needs {advice}")
+        return observed[0], observed[1]
+
+    def _report(self, key: Value, earlier: tuple[Value, Observe], later: tuple[Value, Observe]) -> Verdict:
+        (agreed, first), (value, second) = earlier, later
+        if first.host != second.host:
+            subject = f"{first.host} and {second.host} disagree"
+        elif first.incarnation != second.incarnation:
+            subject = f"{first.host} before and after a restart disagrees"
+        else:
+            subject = f"{first.host} changed its decision"
+        lines = tuple(f"{event.time:.3f} s  {event.host} observes {render(seen)} for {render(key)}" for seen, event in (earlier, later))
+        hosts = tuple(dict.fromkeys((first.host, second.host)))
+        evidence = Evidence("disagreement", lines, events=(first.index, second.index), hosts=hosts)
+        reason = f"{subject} on {render(key)}: {render(agreed)} against {render(value)}"
+        return Verdict(self._property.name, Status.INVALID, reason, evidence)
+
+    def finish(self) -> Verdict:
+        if not self._compared:
+            return Verdict(self._property.name, Status.VALID, "no key was observed twice, so nothing was compared")
+        return Verdict(self._property.name, Status.VALID, f"all {self._compared} repeated decisions agree")
+
+    def count_judged(self) -> Judged:
+        need = Need.for_observation(self._property.observed, met=bool(self._first))
+        return Judged(self._compared, "repeated decision", (need,))

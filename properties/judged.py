@@ -1,0 +1,114 @@
+"""What a property judged in a run, and what it needs in order to judge anything.
+
+A `valid` verdict alone does not show that a property was tested.  So a monitor can have a method `count_judged()` that returns a `Judged`.
+A search adds these up.  It names each property that judged nothing, and it is not valid if a need was met in none of its runs.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator
+from functools import cached_property
+
+import msgspec
+
+from .history import Event, Observe
+from .verdict import Monitor, kinds_of, observations_of
+
+__all__ = ["EventCounts", "Judged", "Need", "collect_judged"]
+
+
+class Need(msgspec.Struct, frozen=True):
+    """Something that must happen in at least one run of a search, or the property cannot fail.
+
+    Attributes:
+        what: A noun phrase for messages, such as `a successful read`.  It identifies the need across runs.
+        met: Whether it happened in this run.
+        operations: The names of the operations that it refers to.  A summary suggests similar names.
+        observations: The names of the observations that it refers to.
+    """
+
+    what: str
+    met: bool
+    operations: tuple[str, ...] = ()
+    observations: tuple[str, ...] = ()
+
+    @classmethod
+    def for_operation(cls, *names: str, met: bool) -> Need:
+        """Return the need that an operation with one of these names succeeds."""
+        return cls(f"a successful {' or '.join(names)}", met, operations=names)
+
+    @classmethod
+    def for_observation(cls, *names: str, met: bool) -> Need:
+        """Return the need that a host observes one of these names."""
+        return cls(f"an observation of {' or '.join(names)}", met, observations=names)
+
+
+class Judged(msgspec.Struct, frozen=True):
+    """The number of things that a property judged, and its needs.
+
+    Attributes:
+        count: How many things it judged.
+        unit: What it counts, as a noun whose plural ends in s, such as `read`.
+        needs: What must happen in some run.
+
+    Example:
+        >>> first = Judged(0, "read", (Need.for_operation("get", met=False),))
+        >>> both = first.add(Judged(3, "read", (Need.for_operation("get", met=True),)))
+        >>> both.count, both.needs[0].met
+        (3, True)
+    """
+
+    count: int
+    unit: str
+    needs: tuple[Need, ...] = ()
+
+    def add(self, other: Judged) -> Judged:
+        """Return the sum of two counts.  A need is met if it is met in either."""
+        needs = {need.what: need for need in self.needs}
+        for need in other.needs:
+            if need.met or need.what not in needs:
+                needs[need.what] = need
+        return Judged(self.count + other.count, self.unit, tuple(needs[what] for what in sorted(needs)))
+
+
+class EventCounts:
+    """The events of a run, counted by type and by the names that they observe.  Cost: one pass over the events, if any monitor needs it."""
+
+    def __init__(self, events: Iterable[Event]) -> None:
+        self._events = events
+
+    @cached_property
+    def _counts(self) -> Counter[tuple[str, ...] | type[Event]]:
+        return Counter(tuple(event.values) if type(event) is Observe else type(event) for event in self._events)
+
+    def count_received(self, monitor: Monitor) -> Judged:
+        """Count the events that a monitor received.  If it declares observation names, it needs one of them."""
+        kinds, names = kinds_of(monitor), observations_of(monitor)
+        others = observed = 0
+        for key, count in self._counts.items():
+            if not isinstance(key, tuple):
+                others += count * (key in kinds)
+            elif Observe in kinds and (names is None or not names.isdisjoint(key)):
+                observed += count
+        if names is None:
+            return Judged(others + observed, "event")
+        return Judged(observed, "observation", (Need.for_observation(*sorted(names), met=observed > 0),))
+
+
+def collect_judged(name: str, monitor: Monitor, events: EventCounts) -> Iterator[tuple[str, Judged]]:
+    """Yield the name and the count of a property, or those of each of its parts.
+
+    Raises:
+        TypeError: The monitor's `count_judged` did not return a `Judged`.
+    """
+    if hasattr(monitor, "list_parts"):
+        for part_name, part in monitor.list_parts():
+            yield from collect_judged(part_name, part, events)
+    elif hasattr(monitor, "count_judged"):
+        judged = monitor.count_judged()
+        if not isinstance(judged, Judged):
+            raise TypeError(f'count_judged() must return a Judged, such as Judged(3, "read"), and not {judged!r}')
+        yield name, judged
+    else:
+        yield name, events.count_received(monitor)

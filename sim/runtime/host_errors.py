@@ -1,0 +1,171 @@
+"""Report the exceptions of a host: those that end its program, and those that an event loop or a framework catches.
+
+An exception either becomes a `crash` incident, which fails `NoCrash`, or is counted for the summary.  Counting changes neither the history
+nor the digest.
+"""
+
+from __future__ import annotations
+
+import errno
+import traceback
+from collections import Counter
+from collections.abc import Collection
+from opcode import opname
+from typing import TYPE_CHECKING, NamedTuple
+
+from ...properties.verdict import Status, Verdict
+from ..frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_line
+from ..interpose import current as running
+from ..record import HandledError, Handling
+from ..user_errors import SimulatorError
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["NETWORK_ERRORS", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
+
+NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
+    "ConnectionError",
+    "TimeoutError",
+    "CancelledError",
+    "IncompleteReadError",
+    "SSLEOFError",
+    "Unknown",
+    "ClientConnectionError",  # aiohttp
+    "ClientPayloadError",  # aiohttp
+    "TransportError",  # httpx
+    "ConnectionClosed",  # websockets
+    "ClientDisconnect",  # Starlette
+    "BrokenResourceError",  # anyio
+    "EndOfStream",  # anyio
+)
+"""The exceptions that faults normally cause.  They are given by name, because many libraries have a `ConnectionError` of their own."""
+
+_UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN, errno.ENOTCONN)
+"""Connection errors for which Python has no subclass of `OSError`."""
+
+_ACCIDENTS = (AttributeError, IndexError, KeyError, NameError, ZeroDivisionError)
+"""The exceptions that mean a bug if the simulator's code causes them.  A program's bad arguments cause other types."""
+
+_NO_ASYNCIO = 'this code runs on trio or in a plain thread; set `loop = "asyncio"` in the scenario, or call asyncio.run from a plain `def`'
+
+
+class Crash(NamedTuple):
+    """An exception as text.  Keeping the exception itself would keep the program's frames alive."""
+
+    error: str
+    message: str
+    where: str
+    lines: tuple[str, ...]
+
+
+class ErrorLog:
+    """The exceptions of one run that did not end a program.
+
+    Attributes:
+        counts: How often each (handling, exception, source line) occurred.
+        tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
+        reporting: The exception whose crash is being recorded, for a debugger.
+    """
+
+    def __init__(self) -> None:
+        self.counts: Counter[tuple[Handling, str, str]] = Counter()
+        self.tolerated: Collection[type[BaseException] | str] = NETWORK_ERRORS
+        self.reporting: BaseException | None = None
+
+    def count(self, handling: Handling, error: BaseException) -> None:
+        """Count an exception at the line that raised it."""
+        error = unwrap_group(error)
+        self.counts[handling, type(error).__name__, locate(error)] += 1
+
+    def summarize(self) -> tuple[HandledError, ...]:
+        """Return the counts for a record."""
+        return tuple(HandledError(*key, times) for key, times in self.counts.items())
+
+    def check_escapes(self) -> Verdict | None:
+        """Return an unknown verdict if a call escaped.  The program did not crash, so it has caught the error and skipped some work."""
+        for handling, call, where in self.counts:
+            if handling is Handling.ESCAPED:
+                reason = f"the program caught the EscapeError of {call} at {where}, so it ran without that call"
+                return Verdict("NoEscape", Status.UNKNOWN, reason)
+        return None
+
+    def report(self, machine: Machine, error: BaseException, remark: str = "") -> None:
+        """Record an exception as a crash of `machine`.  End the run with `SimulatorError` instead if the simulator's code is at fault."""
+        error = unwrap_group(error)
+        if FOREIGN in vars(error):
+            machine.world.drive.abort(error)
+            return
+        crash = describe_crash(error, remark)
+        if place := _find_simulator_bug(error):
+            called = f", called from {crash.where}" if crash.where != place else ""
+            cause = "this is a bug in Killpoint, or an argument that it does not check"
+            problem = SimulatorError(f"Killpoint's own code raised {crash.error}: {crash.message} at {place}{called}: {cause}")
+            machine.world.drive.abort(problem)
+            return
+        self.reporting = error
+        try:
+            machine.world.crash(machine, *crash)
+        finally:
+            self.reporting = None
+
+
+def unwrap_group(error: BaseException) -> BaseException:
+    """Unwrap exception groups that contain a single exception."""
+    while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
+        error = error.exceptions[0]
+    return error
+
+
+def is_among(error: BaseException, kinds: Collection[type[BaseException] | str]) -> bool:
+    """Return True if an exception, or every exception in a group, has one of the types.  A name matches any base class of that name."""
+    if isinstance(error, BaseExceptionGroup):
+        return all(is_among(member, kinds) for member in error.exceptions)
+    bases = list(type(error).__mro__)
+    if isinstance(error, OSError) and error.errno in _UNREACHABLE:
+        bases.append(ConnectionError)
+    return any(base in kinds or base.__name__ in kinds for base in bases)
+
+
+def locate(error: BaseException) -> str:
+    """Return `file:line in function` for the innermost line of the user's own code in an exception's traceback."""
+    return locate_own_line(reversed(list(traceback.walk_tb(error.__traceback__))))
+
+
+def describe_crash(error: BaseException, remark: str = "") -> Crash:
+    """Describe an exception, with a traceback that leaves out the frames of the simulator and trio."""
+    with running.outside():  # the source lines are on the real disk
+        every = traceback.extract_tb(error.__traceback__)
+        frames = [frame for frame in every if is_program(frame.filename)] or every[-1:]
+        lines = [*traceback.format_list(frames), *traceback.format_exception_only(error)]
+    where = f"{frames[-1].filename}:{frames[-1].lineno} in {frames[-1].name}" if frames else "nowhere"
+    message = _format_message(error)
+    if remark:
+        message = f"{message} ({remark})".lstrip()
+    return Crash(type(error).__name__, message, where, tuple(line.rstrip() for line in lines))
+
+
+def _format_message(error: BaseException) -> str:
+    """Return an exception's message with any advice, even if `str` fails."""
+    try:
+        message = str(error)
+    except Exception:  # noqa: BLE001  # `__str__` is user code
+        return f"a {type(error).__name__} whose text cannot be made"
+    if ADVICE in vars(error):
+        return f"{message} ({vars(error)[ADVICE]})"
+    return f"{message}: {_NO_ASYNCIO}" if message == "no running event loop" else message
+
+
+def _find_simulator_bug(error: BaseException) -> str:
+    """Return `file:line in function` if the simulator's code failed by accident, and "" if it raised the exception for the program."""
+    step = error.__traceback__
+    while step is not None and step.tb_next is not None:
+        step = step.tb_next
+    if step is None or not is_simulator(step.tb_frame.f_code.co_filename):
+        return ""
+    code = step.tb_frame.f_code
+    raised = opname[code.co_code[step.tb_lasti]] in ("RAISE_VARARGS", "RERAISE")
+    forwarded = code.co_name in ("__getattr__", "__getitem__", "__delitem__", "__get__")  # these fail for the caller's name or key
+    if type(error) is AssertionError or (isinstance(error, _ACCIDENTS) and not raised and not forwarded):
+        return f"{code.co_filename}:{step.tb_lineno} in {code.co_name}"
+    return ""
