@@ -461,6 +461,7 @@ An old name maps to a name in the new module, to `module:name`, or to the value 
 """
 
 UNLISTED: Mapping[str, Mapping[str, object]] = {
+    "checking.tested": {"READS": "properties.models.revealing:READS"},
     "checking.advice": {"LOOKING": "BASE_STEPS", "EACH": "STEPS_PER_OPERATION"},
     "checking.catalog": {"COUNTING": frozenset({"dec", "decr", "decrement", "inc", "incr", "increment", "read"})},
     "checking.earliest": {"LOOKS": "MAX_RECHECKED"},

@@ -5,7 +5,7 @@ from __future__ import annotations
 from ..history import Value
 from ..specification import Call, Specification, UnknownFunctionError
 
-__all__ = ["BLIND_WRITES", "UPDATES", "contains_read", "functions_of", "list_revealing"]
+__all__ = ["BLIND_WRITES", "READS", "UPDATES", "contains_read", "functions_of", "list_revealing"]
 
 BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put", "set", "write"})
 """Blind writes: functions that succeed in any state and whose results reveal nothing about it."""
@@ -13,7 +13,7 @@ BLIND_WRITES = frozenset({"append", "delete", "enqueue", "insert", "push", "put"
 UPDATES = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "increment", "remove"})
 """Updates that reveal nothing either, except on a set, where the result may say whether the set changed."""
 
-_READS = frozenset({"r", "read"})
+READS = frozenset({"r", "read"})
 
 _ALWAYS_REVEALING = ("VersionedRegister", "Set")
 """The built-in models whose writes can return a version or a flag."""
@@ -44,4 +44,4 @@ def contains_read(transaction: Value) -> bool:
     if not isinstance(transaction, tuple):
         return False
     parts = (part for part in transaction if isinstance(part, tuple) and part)
-    return any(part[0] in _READS or contains_read(part) for part in parts)
+    return any(part[0] in READS or contains_read(part) for part in parts)

@@ -34,14 +34,7 @@ class _OutcomeMonitor(BatchMonitor):
 
 
 @dataclass(frozen=True)
-class _OutcomeWorkload(Workload):
-    def start(self) -> Monitor:
-        """Return a new monitor that checks the history each time its length doubles."""
-        return _OutcomeMonitor(self, growth=2, for_good=self._for_good)
-
-
-@dataclass(frozen=True)
-class Stats(_OutcomeWorkload):
+class Stats(Workload):
     """Every function succeeded at least once.  The verdict also counts each function's `ok`, `fail` and `info` outcomes.
 
     A compare-and-set or lock attempt that returned false counts as `fail`, whatever was recorded.  A function that never succeeded makes
@@ -56,6 +49,10 @@ class Stats(_OutcomeWorkload):
     hopeless: frozenset[str] = frozenset({"crash", "debug-topic-partitions"})
 
     functions: ClassVar[None] = None
+
+    def start(self) -> Monitor:
+        """Return a new monitor that checks the history at the end of the run."""
+        return _OutcomeMonitor(self)
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         counts: dict[str, dict[Outcome, int]] = {}
@@ -85,7 +82,7 @@ def _describe_never_ok(function: str, by_end: dict[Outcome, int]) -> str:
 
 
 @dataclass(frozen=True)
-class UnhandledErrors(_OutcomeWorkload):
+class UnhandledErrors(Workload):
     """Count the errors of operations with unknown outcome by class, and give an example of each.
 
     An error's class is its first word if that word stands alone, precedes a colon or follows an opening bracket, as in
@@ -100,6 +97,10 @@ class UnhandledErrors(_OutcomeWorkload):
     allowed: frozenset[str] | None = None
 
     functions: ClassVar[None] = None
+
+    def start(self) -> Monitor:
+        """Return a new monitor that checks the history at the end of the run."""
+        return _OutcomeMonitor(self)
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         found: dict[str, list[Operation]] = {}
