@@ -32,6 +32,7 @@ from .clock import MachineClock
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
 from .entropy import Entropy
+from .interpose.exit_status import is_clean_exit
 from .interpose.process_state import state_of
 from .kernel.stack import NetworkStack
 from .memory import MemoryLimits
@@ -170,7 +171,7 @@ class Machine:
         engine = self.engine
         if not isinstance(engine, ThreadEngine):
             caller = self._trio_caller
-            if engine is None or engine.error() is not None:
+            if engine is None or not self.is_normal_end(engine.error()):
                 return False
             caller = caller or self._create_exit_engine()
             if caller is None:
@@ -194,6 +195,10 @@ class Machine:
         use_trio(self.handle)
         self._start_trio(main, engine.process)
         return True
+
+    def is_normal_end(self, error: BaseException | None) -> bool:
+        """Return True if a program that ended with `error` returned, or exited cleanly after a fault's SIGTERM."""
+        return error is None or (self.stopping is not None and is_clean_exit(error))
 
     def _create_exit_engine(self) -> ThreadEngine | None:
         """Return an engine that only runs the `atexit` hooks of a trio program, or None if it has none."""

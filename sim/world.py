@@ -40,7 +40,7 @@ from .fault_ends import FaultEnds
 from .forwarding import Forward
 from .fs.models import POSIX
 from .injection import bind_end
-from .interpose.exit_status import CLEAN_STATUSES, is_clean_exit
+from .interpose.exit_status import CLEAN_STATUSES
 from .interpose.host_signals import HostInterrupt, send_signal
 from .machine import Delivery, Machine
 from .membership import REMOVED, SPARE, Roster
@@ -607,7 +607,7 @@ class World:
     def _on_exit(self, machine: Machine, error: BaseException | None) -> None:
         if machine.stack is not None:
             machine.stack.process_ended()
-        if error is None or (machine.stopping is not None and is_clean_exit(error)):
+        if error is None or machine.is_normal_end(error):
             self.event_log.emit("exit", machine.name, None, {})
         else:
             error = unwrap_group(error)

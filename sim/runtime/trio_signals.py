@@ -10,15 +10,13 @@ from collections.abc import Callable
 from contextlib import suppress
 from typing import NoReturn
 
+import outcome
 import trio
 from trio.lowlevel import Task
 
 from .trio_driver import Engine
 
 __all__ = ["interrupt_main_task"]
-
-_RETRY_SECONDS = 0.001
-"""The time between two attempts to interrupt a main task whose wait cannot be aborted."""
 
 
 def interrupt_main_task(engine: Engine, handler: Callable[[], None]) -> None:
@@ -30,21 +28,33 @@ def interrupt_main_task(engine: Engine, handler: Callable[[], None]) -> None:
             handler()
         except BaseException as error:  # noqa: BLE001  # it belongs to the program
             if runner.main_task is not None and not engine.poisoned:
-                trio.lowlevel.spawn_system_task(_throw, runner.main_task, error)
+                _Interruption(runner.main_task, error).deliver()
 
     with suppress(trio.RunFinishedError):
         runner.entry_queue.run_sync_soon(call_handler)
 
 
-async def _throw(task: Task, error: BaseException) -> None:
-    """Raise `error` in `task` as soon as its wait allows that."""
-    pending = [error]
+class _Interruption(trio.abc.Instrument):
+    """An exception on its way into a task."""
 
-    def raise_error() -> NoReturn:
-        pending.clear()
-        raise error
+    def __init__(self, task: Task, error: BaseException) -> None:
+        self._task = task
+        self._error = error
+        self._raised = False
 
-    while pending:
-        if task._abort_func is not None:
-            task._attempt_abort(raise_error)
-        await trio.sleep(_RETRY_SECONDS)
+    def deliver(self) -> None:
+        """Abort the task's wait with the exception.  If that wait cannot be aborted, raise the exception when it ends."""
+        if self._task._abort_func is not None:
+            self._task._attempt_abort(self._raise)
+        if not self._raised:
+            trio.lowlevel.add_instrument(self)
+
+    def before_task_step(self, task: Task) -> None:
+        """Replace the result of the task's wait."""
+        if task is self._task:
+            trio.lowlevel.remove_instrument(self)
+            task._next_send = outcome.Error(self._error)
+
+    def _raise(self) -> NoReturn:
+        self._raised = True
+        raise self._error

@@ -2,6 +2,7 @@
 
 import _thread
 import asyncio
+import atexit
 import os
 import signal
 import sys
@@ -214,6 +215,27 @@ def test_an_exit_from_a_handler_unwinds_through_trio_run():
     record = play(program, Inject(1.0, STOP))
     assert story(record) == [("sigterm", 1.0), ("exit", 1.0), ("restart", 1.5)]
     assert record.failure is None
+
+
+@pytest.mark.parametrize("status", [0, 143])
+@pytest.mark.parametrize(("sleep", "event_loop"), [(time.sleep, "asyncio"), (asyncio.sleep, "asyncio"), (trio.sleep, "trio")])
+def test_an_exit_from_a_handler_runs_the_exit_hooks(sleep, event_loop, status):
+    async def program(_host):
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(status))
+        begin_job()
+        atexit.register(end_job)
+        await sleep(1e6)
+
+    assert story(play(program, Inject(1.0, STOP), event_loop=event_loop)) == [("sigterm", 1.0), ("exit", 1.0), ("restart", 1.5)]
+
+
+def test_an_exit_from_a_handler_reaches_a_trio_task_after_a_wait_that_cannot_be_aborted():
+    async def program(_host):
+        signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
+        while True:
+            await trio.to_thread.run_sync(time.sleep, 0.3)
+
+    assert story(play(program, Inject(1.0, STOP))) == [("sigterm", 1.0), ("exit", 1.2), ("restart", 1.7)]
 
 
 def test_a_program_that_ignores_sigterm_is_killed_after_the_grace_period_even_in_the_recovery_phase():
