@@ -93,9 +93,18 @@ class NoIO:
 class FewInstruments(dict[str, dict[trio.abc.Instrument, None]]):
     """trio's instruments in a plain dictionary, which is faster for the ten checks in each tick."""
 
-    add_instrument = Instruments.add_instrument
     remove_instrument = Instruments.remove_instrument
     call = Instruments.call
+
+    @property
+    def data(self) -> FewInstruments:
+        """The dictionary itself, under the name that trio's methods use."""
+        return self
+
+    def add_instrument(self, instrument: trio.abc.Instrument) -> None:
+        """Activate an instrument.  Until the first one, the dictionary is empty, which allows the driver's fast path."""
+        self.setdefault("_all", {})
+        Instruments.add_instrument(self, instrument)  # type: ignore[arg-type]  # it has what that method uses
 
 
 class IdleTasks(dict[tuple[float, int], Task]):
