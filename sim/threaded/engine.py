@@ -138,6 +138,8 @@ class ThreadEngine:
         try:
             self._run_main(program, loop)
         except (SystemExit, KeyboardInterrupt) as error:
+            if self.machine.is_normal_end(error):  # the status 143 after SIGTERM counts like 0
+                return
             # These end the process without waiting for its other threads, unless the status is 0.
             if not self.poisoned and getattr(error, "code", 1) not in (None, 0):
                 state_of(self.machine).run_exit_hooks()

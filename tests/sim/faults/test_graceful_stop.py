@@ -203,6 +203,17 @@ def test_only_an_unclean_exit_after_sigterm_is_a_crash(leave, kind, on_trio):
     assert story(play(awaiting if on_trio else blocking, Inject(1.0, STOP)))[:2] == [("sigterm", 1.0), (kind, 1.0)]
 
 
+@pytest.mark.parametrize("status", [0, 143])
+def test_an_exit_from_a_handler_waits_for_the_other_threads(status):
+    def program(host):
+        with_returned_main_thread(host)
+        stop_working = signal.getsignal(signal.SIGTERM)
+        signal.signal(signal.SIGTERM, lambda *_: (stop_working(), sys.exit(status)))
+        time.sleep(1e6)
+
+    assert story(play(program, Inject(1.0, STOP))) == [("sigterm", 1.0), ("exit", 1.2), ("restart", 1.7)]
+
+
 def test_an_exit_from_a_handler_unwinds_through_trio_run():
     def program(host):
         signal.signal(signal.SIGTERM, lambda *_: sys.exit(0))
