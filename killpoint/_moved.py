@@ -461,11 +461,10 @@ An old name maps to a name in the new module, to `module:name`, or to the value 
 """
 
 UNLISTED: Mapping[str, Mapping[str, object]] = {
-    "checking.tested": {"READS": "properties.models.revealing:READS"},
     "checking.advice": {"LOOKING": "BASE_STEPS", "EACH": "STEPS_PER_OPERATION"},
     "checking.catalog": {"COUNTING": frozenset({"dec", "decr", "decrement", "inc", "incr", "increment", "read"})},
     "checking.earliest": {"LOOKS": "MAX_RECHECKED"},
-    "checking.tested": {"OBEYING": "BLIND_WRITES", "CHANGING": "UPDATES"},
+    "checking.tested": {"READS": "properties.models.revealing:READS", "OBEYING": "BLIND_WRITES", "CHANGING": "UPDATES"},
     "cli.reading": {"PATIENCE": "BAR_DELAY"},
     "explore.census": {"PATIENCE": "FAILOVER_TIMEOUT"},
     "explore.drills.judge": {"TOLD": "STATE_KEYS"},

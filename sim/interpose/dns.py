@@ -85,7 +85,7 @@ def _port(port: str | bytes | int | None, flags: int) -> int:
     if text is None or isinstance(text, int):
         return text or 0
     if not isinstance(text, str):
-        raise OSError("Int or String expected")  # noqa: TRY004  # as in CPython
+        raise OSError("Int or String expected")  # as in CPython
     if text.isdigit():
         return int(text)
     if flags & socket.AI_NUMERICSERV:

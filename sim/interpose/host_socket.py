@@ -24,6 +24,7 @@ from ..kernel.stack import NetworkStack
 from ..kernel.stream_socket import StreamSocket
 from ..threaded.buffered import SharedPair, SharedReader, SharedWriter
 from . import current as running
+from .refused_calls import note_refusal
 
 __all__ = ["REAL_SOCKET", "HostSocket", "SocketHandle", "as_bytes", "create_socket", "make_file", "split_type", "writable_view"]
 
@@ -109,7 +110,7 @@ def create_socket(stack: NetworkStack, family: int, kind: int, proto: int) -> Si
     """
     if check_int(family) not in (socket.AF_INET, socket.AF_INET6) or kind not in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
         asked = f"{_name_constant(family, socket.AddressFamily)}, {_name_constant(kind, socket.SocketKind)}"
-        raise OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {asked})")
+        raise note_refusal(OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {asked})"))
     is_stream = kind == socket.SOCK_STREAM
     if check_int(proto) not in (0, socket.IPPROTO_TCP if is_stream else socket.IPPROTO_UDP):
         raise_errno(EPROTONOSUPPORT)

@@ -17,6 +17,7 @@ from ..kernel.description import Deadline, Description, Hold
 from ..kernel.errors import INT_MAX, check_int, check_seconds, raise_errno, refuse
 from ..threaded.context import here
 from . import threads
+from .refused_calls import note_refusal
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -375,7 +376,7 @@ def _select(
 
 
 def _refuse_kqueue(_machine: Machine) -> None:
-    raise RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select")
+    raise note_refusal(RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select"))
 
 
 _SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": Epoll, "kqueue": _refuse_kqueue}

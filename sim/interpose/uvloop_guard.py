@@ -10,6 +10,7 @@ import importlib.util
 import sys
 from typing import Any, NoReturn
 
+from .refused_calls import note_refusal
 from .unsupported import describe_caller
 
 __all__ = ["UvloopGuard"]
@@ -24,7 +25,7 @@ def _explain() -> str:
 
 
 def _refuse(*_: object, **__: object) -> NoReturn:
-    raise RuntimeError(_explain())
+    raise note_refusal(RuntimeError(_explain()))
 
 
 def _find_spec(name: str, package: str | None = None) -> Any:

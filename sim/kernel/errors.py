@@ -8,6 +8,8 @@ from math import isnan
 from operator import index
 from typing import Any, NoReturn
 
+from ..interpose.refused_calls import note_refusal
+
 __all__ = ["INT_MAX", "check_int", "check_seconds", "check_socket_timeout", "raise_errno", "refuse"]
 
 INT_MAX = 2**31 - 1
@@ -22,7 +24,7 @@ def raise_errno(error: int) -> NoReturn:
 
 def refuse(feature: str, advice: str, error: int = EOPNOTSUPP) -> NoReturn:
     """Raise an OSError for a feature that Linux has and the simulator lacks."""
-    raise OSError(error, f"a simulated host does not support {feature}; {advice}")
+    raise note_refusal(OSError(error, f"a simulated host does not support {feature}; {advice}"))
 
 
 def check_int(value: Any) -> int:

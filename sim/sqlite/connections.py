@@ -21,6 +21,7 @@ from urllib.parse import parse_qsl, quote
 
 from ..fs.process import files_of
 from ..interpose import threads
+from ..interpose.refused_calls import note_refusal
 from ..threaded.context import here
 from .native_vfs import HostVfs, calls
 
@@ -242,9 +243,9 @@ def _to_uri(database: Any, vfs: HostVfs, *, uri: bool) -> str:
     path, _, query = os.fsdecode(name).partition("#")[0].partition("?")
     options = dict(parse_qsl(query))
     if not options.get("vfs", "unix").startswith("unix"):
-        raise sqlite3.NotSupportedError(f"a simulated host has no VFS {options['vfs']!r}; remove `vfs` from the URI")
+        raise note_refusal(sqlite3.NotSupportedError(f"a simulated host has no VFS {options['vfs']!r}; remove `vfs` from the URI"))
     if options.get("cache") == "shared" and options.get("mode") != "memory" and path != "file::memory:":
-        raise sqlite3.NotSupportedError("on a simulated host only in-memory databases can share a cache; remove `cache=shared`")
+        raise note_refusal(sqlite3.NotSupportedError("only in-memory databases of a simulated host share a cache; remove `cache=shared`"))
     return f"{path}?{query}&vfs={vfs.name}"  # the last `vfs` counts
 
 
@@ -256,7 +257,7 @@ def connect(machine: Machine, real: Callable[..., Any], /, *args: Any, **kwargs:
     options |= kwargs
     factory = options.pop("factory", sqlite3.Connection)
     if not _is_subclass(factory, sqlite3.Connection):
-        raise sqlite3.NotSupportedError("on a simulated host `factory` must be a subclass of sqlite3.Connection")
+        raise note_refusal(sqlite3.NotSupportedError("on a simulated host `factory` must be a subclass of sqlite3.Connection"))
     files = files_of(machine)
     vfs = files.sqlite = files.sqlite or HostVfs(machine)
     name = _to_uri(options.pop("database"), vfs, uri=bool(options.get("uri")))

@@ -14,6 +14,7 @@ import concurrent.futures
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..frames import defined_at
 from ..interpose import current as running
 from ..interpose.logged_errors import mark_seen
 from ..record import Handling
@@ -113,14 +114,20 @@ def _handle_loop_error(loop: asyncio.BaseEventLoop, context: dict[str, Any]) -> 
     # The garbage collector can call this for a task, outside the slices of its host.
     owner: _Owner | None = getattr(loop, "_killpoint_owner", None)
     found = running.current()
-    error = context.get("exception")
-    if owner is not None and found is not None and owner in found[0].event_log.unretrieved.tasks and isinstance(error, BaseException):
-        machine = found[0].machines[owner.host]
-        if owner.is_running(machine):
-            _handle(machine, error, "passed to asyncio's exception handler", abandoned=True)
-        elif here.thread is None:  # otherwise the cleanup code of a killed host has raised it
-            _handle(machine, error, "in a task whose exception was never retrieved", abandoned=False)
+    if owner is not None and found is not None and owner in found[0].event_log.unretrieved.tasks:
+        _handle_context(found[0].machines[owner.host], owner, context)
     _call_handler(loop, context)
+
+
+def _handle_context(machine: Machine, owner: _Owner, context: dict[str, Any]) -> None:
+    error, task = context.get("exception"), context.get("task")
+    if not isinstance(error, BaseException):
+        if task is not None and owner.is_running(machine):  # such as a task that was destroyed while it was pending
+            machine.world.event_log.errors.counts[Handling.LOGGED, str(context.get("message")), defined_at(task.get_coro())] += 1
+    elif owner.is_running(machine):
+        _handle(machine, error, "passed to asyncio's exception handler", abandoned=True)
+    elif here.thread is None:  # otherwise the cleanup code of a killed host has raised it
+        _handle(machine, error, "in a task whose exception was never retrieved", abandoned=False)
 
 
 def _fail_job(future: Any, exception: BaseException | None) -> None:

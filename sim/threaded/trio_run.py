@@ -13,6 +13,7 @@ from typing import Any, NoReturn
 import outcome
 import trio
 
+from ..interpose.refused_calls import note_refusal
 from ..interpose.unsupported import describe_caller
 from .thread import SimThread
 
@@ -20,7 +21,7 @@ __all__ = ["run_trio"]
 
 
 def _refuse(circumstance: str, advice: str) -> NoReturn:
-    raise RuntimeError(f"a simulated host cannot call trio.run {circumstance}{describe_caller()}; {advice}")
+    raise note_refusal(RuntimeError(f"a simulated host cannot call trio.run {circumstance}{describe_caller()}; {advice}"))
 
 
 def run_trio(

@@ -131,6 +131,19 @@ def test_a_kill_hides_no_failed_assertion_and_blames_no_other_error(kind, status
     assert status == "invalid" or handled(record) == {(Handling.UNRETRIEVED, "KeyError", "fail"): 1}
 
 
+def test_a_task_that_is_destroyed_while_pending_is_counted():
+    async def forgotten():
+        await asyncio.Event().wait()
+
+    async def main(host):
+        asyncio.create_task(forgotten())  # noqa: RUF006
+        for _ in range(100):
+            await asyncio.sleep(0.1)
+
+    [error] = run_host(main).errors
+    assert (error.error, error.where.rpartition(".")[2]) == ("Task was destroyed but it is pending!", "forgotten")
+
+
 def test_a_task_in_a_cycle_is_reported_when_it_is_collected():
     async def main(host):
         async def broken():
