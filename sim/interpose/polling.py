@@ -279,12 +279,13 @@ class Epoll:
         """
         number = descriptor_of(fd)
         interest = self._interests.get(number)
-        if interest is not None and (not interest.description.references or interest.description.fenced):
+        if interest is not None and interest.description.fenced:  # the cleanup code of a dead program
             self._remove(number)
-            if interest.description.fenced:  # the cleanup code of a dead program
-                return
-        self._find(number)
-        if interest is None:
+            return
+        if interest is not None and not interest.description.references:
+            self._remove(number)
+        description = self._find(number)
+        if interest is None or interest.description is not description:
             raise_errno(ENOENT)
         self._remove(number)
 

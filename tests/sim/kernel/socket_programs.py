@@ -12,6 +12,7 @@ import struct
 import termios
 import threading
 import time
+from functools import partial
 from socket import IPPROTO_TCP, SHUT_RD, SHUT_RDWR, SHUT_WR, SOL_SOCKET
 
 PROGRAMS = {}
@@ -35,7 +36,7 @@ def attempt(call, *args):
     """Return the result of a call, or the name of its errno or exception."""
     try:
         return call(*args)
-    except Exception as error:  # noqa: BLE001
+    except Exception as error:
         return errno.errorcode.get(getattr(error, "errno", None), type(error).__name__)
 
 
@@ -64,6 +65,10 @@ def listening(**options):
 def connection():
     with listening() as listener, socket.create_connection(listener.getsockname()) as client, listener.accept()[0] as server:
         yield client, server
+
+
+def accept_and_close(listener):
+    listener.accept()[0].close()
 
 
 def datagram_socket():
@@ -194,7 +199,7 @@ def peek_waits_for_all():
 @gives(*["ValueError", "ValueError", "OverflowError", "TypeError"] * 3, *["OverflowError", "ValueError", "TypeError"] * 2, 2.0, "EBADF")
 def timeout_arguments():
     with socket.socket() as sock, select.epoll() as epoll:
-        for call in (sock.settimeout, socket.setdefaulttimeout, lambda seconds: select.select([], [], [], seconds)):
+        for call in (sock.settimeout, socket.setdefaulttimeout, partial(select.select, [], [], [])):
             for seconds in (-0.001, float("nan"), float("inf"), "1"):
                 yield attempt(call, seconds)
         for call in (select.poll().poll, epoll.poll):
@@ -280,7 +285,7 @@ def close_leaves_a_receive_blocked():
 @gives("blocked", None, "ECONNREFUSED")
 def close_leaves_accept_blocked():
     with listening() as listener:
-        address, call = listener.getsockname(), Call(lambda: listener.accept()[0].close())
+        address, call = listener.getsockname(), Call(accept_and_close, listener)
     yield call.result()
     with socket.create_connection(address):
         yield call.result()
@@ -346,6 +351,16 @@ def dup2_replaces_a_socket():
         yield other_server.recv(1)
         os.closerange(other.fileno(), other.fileno() + 1)
         yield attempt(other.close)
+
+
+@gives("ENOENT", None, 1)
+def epoll_forgets_a_replaced_socket():
+    with connection() as (client, server), select.epoll() as epoll:
+        epoll.register(server, select.EPOLLOUT)
+        os.dup2(client.fileno(), server.fileno())
+        yield attempt(epoll.unregister, server)
+        yield epoll.register(server, select.EPOLLOUT)
+        yield len(epoll.poll(0))
 
 
 class Shouting(socket.socket):

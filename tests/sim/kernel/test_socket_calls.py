@@ -127,6 +127,16 @@ def test_a_refusal_names_the_feature(call, named):
     assert named in run_in_threads(program)
 
 
+def test_a_caught_refusal_is_counted():
+    def main(host):
+        with socket.socket() as sock:
+            attempt(sock.setsockopt, socket.IPPROTO_TCP, socket.TCP_CORK, 1)
+
+    with open_world(main) as world:
+        world.advance(1)
+        assert list(world.event_log.errors.counts.values()) == [1]
+
+
 def serve_one(host):
     with socket.create_server(("", 80)) as listener:
         listener.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
@@ -178,7 +188,7 @@ def test_sockets_pipes_and_files_share_one_limit():
         calls = (socket.socket, socket.socketpair, select.epoll, os.pipe, held[0].dup, lambda: os.open("other", os.O_CREAT))
         errors = {attempt(call) for call in calls}
         os.close(held.pop())
-        return errors, os.path.exists("other"), attempt(os.pipe), attempt(lambda: socket.socket().close())
+        return errors, Path("other").exists(), attempt(os.pipe), attempt(lambda: socket.socket().close())
 
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     assert run_in_threads(program) == ({"EMFILE"}, False, "EMFILE", None)
