@@ -318,7 +318,7 @@ class _FailureBreakpoint(Observer):
 def _most_relevant_stack(machine: Machine, event: TraceEvent | None) -> TaskStack | None:
     """Return the frames of the host's exception, or else of its running task, or else of its oldest task."""
     if event is not None and event.kind == "crash" and event.host == machine.name:
-        error = machine.world.event_log.errors.reporting
+        error = machine.world.errors.reporting
         stack = None if error is None else exception_stack(error)
         if stack is not None:
             return stack

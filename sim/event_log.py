@@ -24,8 +24,6 @@ from .digest import Digest, encode_detail
 from .monitoring import InterruptedMonitor, PropertyError, validate_feed_result, wrap_monitor_error
 from .payload import encode_observed
 from .record import LogLine
-from .runtime.host_errors import ErrorLog
-from .threaded.background_errors import Unretrieved
 from .trace import TraceEvent
 
 if TYPE_CHECKING:
@@ -56,8 +54,6 @@ class EventLog:
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.history: list[Event] = []
         self.logs: list[LogLine] = []
-        self.errors = ErrorLog()
-        self.unretrieved = Unretrieved()
         self.conditions: dict[str, bool] = {}
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []

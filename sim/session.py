@@ -183,7 +183,7 @@ class Session:
             machine = self.world.machines[name]
             machine.handle_type = Client
             self._desks[name] = _ClientState(machine)
-        self.world.event_log.errors.tolerated = self.scenario.tolerated_errors
+        self.world.errors.tolerated = self.scenario.tolerated_errors
         self.properties: list[Property] = add_no_crash(self.scenario.properties)
         if budget == "quorum-safe":
             self.properties += self.scenario.liveness
@@ -523,7 +523,7 @@ class Session:
             self._calmed = world.now
         world.incident("calm")
         began = world.now
-        world.event_log.unretrieved.begin_recovery()
+        world.unretrieved.begin_recovery()
         world.noise.calm()
         world.end_faults()
         world.network.heal_all()
@@ -542,7 +542,7 @@ class Session:
             if spec.final and client is not None and not self.stopped:
                 self._final(client, spec)
                 self._check_deadlocks()
-        world.event_log.unretrieved.check(world.machines)
+        world.unretrieved.check(world.machines)
         if self._last_unanswered >= began or self._has_open_call():
             self._waits = describe_waits(world.machines.values())
 
@@ -603,7 +603,7 @@ class Session:
                 monitor = start_monitor(prop)
                 monitors.append((prop, monitor))
                 verdicts.append(replay_events(prop, monitor, world.history))
-        if self.properties and not cut_short and (escape := world.event_log.errors.check_escapes()) is not None:
+        if self.properties and not cut_short and (escape := world.errors.check_escapes()) is not None:
             verdicts.append(escape)
         return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.history)
 
@@ -645,7 +645,7 @@ class Session:
             missed=missed,
             asked=find_call_targets(self._actions, missed, world.trace, world.system) if world.trace is not None else {},
             judged=judged,
-            errors=world.event_log.errors.summarize(),
+            errors=world.errors.summarize(),
         )
 
 

@@ -50,13 +50,14 @@ from .payload import encode
 from .record import LogLine
 from .runtime.activation import Drive
 from .runtime.finalizers import FinalizerTracker
-from .runtime.host_errors import unwrap_group
+from .runtime.host_errors import ErrorLog, unwrap_group
 from .runtime.task_order import arrange
 from .runtime.teardown import collect, open_worlds, tear_down_programs
 from .runtime.trio_driver import Engine, LivelockError, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .schedule import Noise
 from .targeting import Targeting
+from .threaded.background_errors import Unretrieved
 from .threaded.context import stop_if_halted
 from .threaded.engine import ThreadEngine
 from .trace import TraceEvent
@@ -168,6 +169,8 @@ class World:
         self.scenario: Scenario | None = None
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
+        self.errors = ErrorLog()
+        self.unretrieved = Unretrieved()
         self.targeting: Targeting[Machine] = Targeting(self)
         self.targeting.after_strike = stop_if_halted
         self.membership: Roster[Machine] = Roster(self)
@@ -486,7 +489,7 @@ class World:
         elif not self.drive.check():
             if isinstance(cause, KeyboardInterrupt | NeverYieldsError) and not isinstance(cause, HostInterrupt):
                 raise cause
-            self.event_log.errors.report(machine, cause)
+            self.errors.report(machine, cause)
         if machine.engine is engine:
             self._stop(machine)
 
@@ -614,7 +617,7 @@ class World:
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, HostInterrupt):
                 self._stop(machine)
                 raise error
-            self.event_log.errors.report(machine, error)
+            self.errors.report(machine, error)
         self._stop(machine)
 
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:

@@ -188,7 +188,7 @@ def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> 
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
     where = _user_location(sys._getframe(2))
     if not _is_allowed():
-        machine.world.event_log.errors.counts[Handling.ESCAPED, event, locate_own_code(sys._getframe(2))] += 1
+        machine.world.errors.counts[Handling.ESCAPED, event, locate_own_code(sys._getframe(2))] += 1
         raise EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
     machine.world.escaped(machine, event, where)
 

@@ -44,7 +44,7 @@ def mark_seen(error: BaseException) -> bool:
 def _note_logged(machine: Machine, error: BaseException) -> None:
     if not machine.alive or machine.world.stopped or error.__traceback__ is None or watchdog.has_interrupted(machine.world):
         return
-    errors = machine.world.event_log.errors
+    errors = machine.world.errors
     assertion = _find_assertion(error)
     if assertion is not None and not is_among(assertion, errors.tolerated):
         errors.report(machine, assertion, "caught and logged")

@@ -18,5 +18,5 @@ def note_refusal(error: _Error) -> _Error:
     """Count a refusal at the program's current line and return `error`, as in `raise note_refusal(OSError(...))`."""
     machine = running.machine()
     if machine is not None and machine.alive:
-        machine.world.event_log.errors.counts[Handling.REFUSED, type(error).__name__, locate_own_code(sys._getframe(1))] += 1
+        machine.world.errors.counts[Handling.REFUSED, type(error).__name__, locate_own_code(sys._getframe(1))] += 1
     return error

@@ -82,14 +82,14 @@ class Unretrieved:
         for job in self.jobs.values():
             machine = machines[job.host]
             if job.crash is None:
-                machine.world.event_log.errors.counts[Handling.UNRETRIEVED, job.error, job.where] += 1
+                machine.world.errors.counts[Handling.UNRETRIEVED, job.error, job.where] += 1
             elif not machine.world.stopped:
                 machine.world.crash(machine, *job.crash)
 
 
 def _handle(machine: Machine, error: BaseException, remark: str, *, abandoned: bool) -> None:
     """Report or count an exception.  `abandoned` is true if the program can no longer be expected to handle it."""
-    errors = machine.world.event_log.errors
+    errors = machine.world.errors
     if machine.world.stopped or watchdog.has_interrupted(machine.world):
         return
     mark_seen(error)  # the default handler logs it next
@@ -105,7 +105,7 @@ def _create_loop(loop: Any) -> None:
     _init_loop(loop)
     if here.thread is not None:
         engine = here.thread.engine
-        unretrieved = engine.world.event_log.unretrieved
+        unretrieved = engine.world.unretrieved
         owner = loop._killpoint_owner = _Owner(unretrieved.run, engine.machine.name, engine.machine.incarnation)
         unretrieved.tasks[owner] = engine.asyncio_tasks
 
@@ -114,7 +114,7 @@ def _handle_loop_error(loop: asyncio.BaseEventLoop, context: dict[str, Any]) -> 
     # The garbage collector can call this for a task, outside the slices of its host.
     owner: _Owner | None = getattr(loop, "_killpoint_owner", None)
     found = running.current()
-    if owner is not None and found is not None and owner in found[0].event_log.unretrieved.tasks:
+    if owner is not None and found is not None and owner in found[0].unretrieved.tasks:
         _handle_context(found[0].machines[owner.host], owner, context)
     _call_handler(loop, context)
 
@@ -123,7 +123,7 @@ def _handle_context(machine: Machine, owner: _Owner, context: dict[str, Any]) ->
     error, task = context.get("exception"), context.get("task")
     if not isinstance(error, BaseException):
         if task is not None and owner.is_running(machine):  # such as a task that was destroyed while it was pending
-            machine.world.event_log.errors.counts[Handling.LOGGED, str(context.get("message")), defined_at(task.get_coro())] += 1
+            machine.world.errors.counts[Handling.LOGGED, str(context.get("message")), defined_at(task.get_coro())] += 1
     elif owner.is_running(machine):
         _handle(machine, error, "passed to asyncio's exception handler", abandoned=True)
     elif here.thread is None:  # otherwise the cleanup code of a killed host has raised it
@@ -133,19 +133,19 @@ def _handle_context(machine: Machine, owner: _Owner, context: dict[str, Any]) ->
 def _fail_job(future: Any, exception: BaseException | None) -> None:
     machine = running.machine()
     if machine is not None and machine.alive and exception is not None:
-        log = machine.world.event_log
+        world = machine.world
         crash = None
-        if isinstance(exception, AssertionError) and not is_among(exception, log.errors.tolerated):
+        if isinstance(exception, AssertionError) and not is_among(exception, world.errors.tolerated):
             crash = describe_crash(exception, "in an executor job whose result was never retrieved")
         key = future._killpoint_job = object()
-        log.unretrieved.jobs[key] = _FailedJob(machine.name, type(exception).__name__, locate(exception), crash)
+        world.unretrieved.jobs[key] = _FailedJob(machine.name, type(exception).__name__, locate(exception), crash)
     _set_exception(future, exception)
 
 
 def _mark_retrieved(future: Any) -> None:
     key = getattr(future, "_killpoint_job", None)
     if key is not None and (machine := running.machine()) is not None:
-        machine.world.event_log.unretrieved.jobs.pop(key, None)
+        machine.world.unretrieved.jobs.pop(key, None)
 
 
 def _retrieve_exception(future: Any, timeout: float | None = None) -> BaseException | None:

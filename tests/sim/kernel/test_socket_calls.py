@@ -134,7 +134,7 @@ def test_a_caught_refusal_is_counted():
 
     with open_world(main) as world:
         world.advance(1)
-        assert list(world.event_log.errors.counts.values()) == [1]
+        assert list(world.errors.counts.values()) == [1]
 
 
 def serve_one(host):
