@@ -17,6 +17,9 @@ from .verdict import Monitor, kinds_of, observations_of
 
 __all__ = ["EventCounts", "Judged", "Need", "collect_judged"]
 
+FAILURE_LIMIT = 10
+"""The number of calls after which a function that never succeeded is untested.  Faults alone can explain fewer failures."""
+
 
 class Need(msgspec.Struct, frozen=True):
     """Something that must happen in at least one run of a search, or the property cannot fail.
@@ -26,12 +29,14 @@ class Need(msgspec.Struct, frozen=True):
         met: Whether it happened in this run.
         operations: The names of the operations that it refers to.  A summary suggests similar names.
         observations: The names of the observations that it refers to.
+        failures: For a need from `for_failures`, the number of calls, none of which succeeded.
     """
 
     what: str
     met: bool
     operations: tuple[str, ...] = ()
     observations: tuple[str, ...] = ()
+    failures: int = 0
 
     @classmethod
     def for_operation(cls, *names: str, met: bool) -> Need:
@@ -42,6 +47,17 @@ class Need(msgspec.Struct, frozen=True):
     def for_observation(cls, *names: str, met: bool) -> Need:
         """Return the need that a host observes one of these names."""
         return cls(f"an observation of {' or '.join(names)}", met, observations=names)
+
+    @classmethod
+    def for_failures(cls, name: str, failures: int) -> Need:
+        """Return the need that a function succeeds, after `failures` calls without success.  It counts as met below `FAILURE_LIMIT`."""
+        return cls(f"a successful {name}", failures < FAILURE_LIMIT, operations=(name,), failures=failures)
+
+    def add(self, other: Need) -> Need:
+        """Combine this need with the same need of another run."""
+        if self.failures and other.failures:
+            return Need.for_failures(self.operations[0], self.failures + other.failures)
+        return other if other.met and not other.failures else self
 
 
 class Judged(msgspec.Struct, frozen=True):
@@ -67,8 +83,8 @@ class Judged(msgspec.Struct, frozen=True):
         """Return the sum of two counts.  A need is met if it is met in either."""
         needs = {need.what: need for need in self.needs}
         for need in other.needs:
-            if need.met or need.what not in needs:
-                needs[need.what] = need
+            known = needs.get(need.what)
+            needs[need.what] = need if known is None else known.add(need)
         return Judged(self.count + other.count, self.unit, tuple(needs[what] for what in sorted(needs)))
 
 

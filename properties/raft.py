@@ -33,6 +33,7 @@ import msgspec
 
 from .history import Event, Incident, Observe
 from .invariants.selectors import exemption_reason
+from .judged import Judged, Need
 from .verdict import Evidence, Status, Verdict
 
 __all__ = ["ElectionSafety", "LeaderCompleteness", "LogMatching", "PersistentState", "StateMachineSafety"]
@@ -82,6 +83,9 @@ class _Monitor:
     def __init__(self) -> None:
         self._hosts: dict[str, _Host] = {}
         self._verdict: Verdict | None = None
+        self._observed: set[str] = set()
+        self._has_leader = False
+        self._comparisons = 0
 
     def feed(self, event: Event) -> Verdict | None:
         if type(event) is not Observe:
@@ -91,10 +95,12 @@ class _Monitor:
             before = [] if host is None else host.chains or host.before
             host = self._hosts[event.host] = _Host(event.incarnation, before)
         values = event.values
+        self._observed.update(values)
         if "term" in values:
             host.term = cast("int", values["term"])
         if "role" in values:
             host.leads = values["role"] == "leader"
+            self._has_leader |= host.leads
         if "snapshot" in values:
             index, _, chain = cast("_Snapshot", values["snapshot"])
             if host.chain(index) != chain:
@@ -115,6 +121,12 @@ class _Monitor:
 
     def finish(self) -> Verdict:
         return Verdict(self.name, Status.VALID, self.promise) if self._verdict is None else self._verdict
+
+    def _need_observation(self, *names: str) -> Need:
+        return Need.for_observation(*names, met=not self._observed.isdisjoint(names))
+
+    def _need_leader(self) -> Need:
+        return Need('an observation of role="leader"', self._has_leader, observations=("role",))
 
     def check(self, event: Observe, host: _Host) -> Verdict | None:
         raise NotImplementedError
@@ -188,6 +200,9 @@ class _ElectionSafety(_Monitor):
             reason = f"{event.host} became leader of term {host.term} twice, before and after a restart"
         return self.violated("two-leaders", reason, lines, first, event)
 
+    def count_judged(self) -> Judged:
+        return Judged(len(self._leaders), "election", (self._need_leader(), self._need_observation("term")))
+
 
 class LogMatching(msgspec.Struct, frozen=True):
     """If two logs ever hold an entry with the same index and term, they are identical up to that entry.
@@ -214,6 +229,7 @@ class _LogMatching(_Monitor):
     def check(self, event: Observe, host: _Host) -> Verdict | None:  # noqa: ARG002  # only the reported log is needed
         for index, term, chain in _reported_entries(event):
             other_chain, other = self._seen.setdefault((index, term), (chain, event))
+            self._comparisons += other is not event
             if other_chain != chain:
                 what = f"had an entry of term {term} at index {index}"
                 lines = (
@@ -224,6 +240,9 @@ class _LogMatching(_Monitor):
                 reason = f"{_host_names(other, event)} had different logs up to index {index}, each with an entry of term {term} there"
                 return self.violated("log-mismatch", reason, lines, other, event)
         return None
+
+    def count_judged(self) -> Judged:
+        return Judged(self._comparisons, "comparison", (self._need_observation("log", "snapshot"),))
 
 
 def _reported_entries(event: Observe) -> Iterator[tuple[int, int, str]]:
@@ -296,6 +315,7 @@ class _LeaderCompleteness(_Monitor):
     def _compare(self, commit: _Commit, leader: _Leader, last: Observe) -> Verdict | None:
         index = commit.index
         there = leader.chains[index - 1] if index <= len(leader.chains) else None
+        self._comparisons += there != ""
         if there in (commit.chain, ""):
             return None
         knew = f"{commit.event.host} took index {index} for committed, in term {commit.term},"
@@ -309,6 +329,10 @@ class _LeaderCompleteness(_Monitor):
         reason = f"{lacked}, which {commit.event.host} took for committed in term {commit.term}"
         first = leader.event if last is commit.event else commit.event
         return self.violated("leader-lacks-committed", reason, lines, first, last)
+
+    def count_judged(self) -> Judged:
+        observed = (self._need_observation("term"), self._need_observation("log", "snapshot"), self._need_observation("commit"))
+        return Judged(self._comparisons, "comparison", (self._need_leader(), *observed))
 
 
 class StateMachineSafety(msgspec.Struct, frozen=True):
@@ -345,6 +369,7 @@ class _StateMachineSafety(_Monitor):
         first, host.applied = min(host.applied + 1, last), last
         self._last[event.host] = last, chain, event
         known = self._applied.get(last)
+        self._comparisons += known is not None
         if known is not None and known[0] == chain:
             return None
         for index in range(first, last + 1):
@@ -367,6 +392,7 @@ class _StateMachineSafety(_Monitor):
     def _check_not_removed(self, event: Observe, host: _Host) -> Verdict | None:
         """Return a violation if the newly reported log lacks an entry that the host has applied."""
         index, chain, applied = self._last[event.host]
+        self._comparisons += 1
         there = host.chain(index)
         if there == chain or (not there and index <= len(host.chains)):
             return None
@@ -377,6 +403,9 @@ class _StateMachineSafety(_Monitor):
         )
         reason = f"{event.host} removed the entry at index {index} from its log, or one before it, after it had applied it"
         return self.violated("applied-removed", reason, lines, applied, event)
+
+    def count_judged(self) -> Judged:
+        return Judged(self._comparisons, "comparison", (self._need_observation("applied"),))
 
 
 class PersistentState(msgspec.Struct, frozen=True):
@@ -452,6 +481,7 @@ class _PersistentState(_Monitor):
         self._last[event.host] = host, event
         if before is host:
             return None
+        self._comparisons += 1
         came_back = f"{event.host} came back with"
         if host.term < before.term:
             lines = (f"{event.host} was in term {before.term} by {_at(reported)}", f"{came_back} term {host.term} at {_at(event)}")
@@ -465,3 +495,6 @@ class _PersistentState(_Monitor):
             reason = f"{event.host} lost {entries} of its log with a restart"
             return self.violated("log-lost", reason, lines, reported, event)
         return None
+
+    def count_judged(self) -> Judged:
+        return Judged(self._comparisons, "restart", (self._need_observation("term"),))

@@ -10,7 +10,7 @@ from pysyncobj import SyncObj, SyncObjConf
 from pysyncobj.batteries import ReplCounter
 
 from killpoint import Client, Host, Scenario, faults, operation
-from killpoint.properties import Evidence, Observe, Status, Verdict
+from killpoint.properties import Evidence, Judged, Need, Observe, Status, Verdict
 
 
 def node(host: Host) -> None:
@@ -58,9 +58,11 @@ class IndexMonitor:
     def __init__(self, name: str, key: str) -> None:
         self.name, self.key = name, key
         self.latest: dict[str, int] = {}
+        self.reports = 0
 
     def feed(self, event: Observe) -> Verdict | None:
         for label, index in event.values[self.key]:
+            self.reports += 1
             before = self.latest.get(label, index)
             self.latest[label] = index
             if index < before:
@@ -72,6 +74,9 @@ class IndexMonitor:
         if not self.latest:
             return Verdict(self.name, Status.UNKNOWN, f"no host reported a {self.key} index")
         return Verdict(self.name, Status.VALID, f"no {self.key} index decreased")
+
+    def count_judged(self) -> Judged:
+        return Judged(self.reports, "index report", (Need(f"a {self.key} index", met=self.reports > 0),))
 
 
 class CommitIndex(Scenario):

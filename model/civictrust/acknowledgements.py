@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from ...properties.history import Complete, Event, Incident, Invoke, Outcome, Value
+from ...properties.judged import Judged
 from ...properties.verdict import Evidence, Status, Verdict
 from .timeline import KeyStatus
 
@@ -165,3 +166,7 @@ class _CallMonitor:
         """Return a valid verdict that counts the calls."""
         until = f" before the fault {self.clock_fault}" if self.clock_fault else ""
         return Verdict(self.name, Status.VALID, f"{self.checked} calls of {' or '.join(self.functions)} were judged{until}")
+
+    def count_judged(self) -> Judged:
+        """Count the checked calls.  They are rare, so a short search may have none."""
+        return Judged(self.checked, "call")

@@ -11,6 +11,7 @@ from typing import ClassVar, NamedTuple
 
 from ...properties.history import Complete, Event, Incident, Invoke, Observe, Outcome, Value
 from ...properties.invariants.selectors import exemption_reason
+from ...properties.judged import Judged
 from ...properties.verdict import Evidence, Status, Verdict
 
 __all__ = [
@@ -90,6 +91,10 @@ class _RevocationMonitor:
         keys = ", ".join(sorted(self.revoked))
         return Verdict(self.name, Status.VALID, f"{keys} revoked, and no later log entry signed with a revoked key was accepted")
 
+    def count_judged(self) -> Judged:
+        """Count the revoked keys."""
+        return Judged(len(self.revoked), "revoked key")
+
 
 @dataclass(frozen=True)
 class RevocationIsLogged:
@@ -139,6 +144,10 @@ class _AcknowledgedRevocations:
         if not self.reported:
             return Verdict(self.name, Status.VALID, "no revocation was acknowledged")
         return Verdict(self.name, Status.VALID, f"{len(self.reported)} revocations were acknowledged, and all are in the log")
+
+    def count_judged(self) -> Judged:
+        """Count the acknowledged revocations."""
+        return Judged(len(self.reported), "revocation")
 
 
 @dataclass(frozen=True)
@@ -227,6 +236,10 @@ class _IndexMonitor:
         successors = f", and so have {len(self.first) - requests} successors" if requests < len(self.first) else ""
         return Verdict(self.name, Status.VALID, f"{requests} requests have one place each{successors}")
 
+    def count_judged(self) -> Judged:
+        """Count the accepted requests."""
+        return Judged(sum(kind == "request" for kind, _which in self.first), "request")
+
 
 CORRUPTING = frozenset({"bit-rot", "truncated-file", "misdirected-write", "lost-fsync", "disk-swap", "disk-loss"})
 """The fault kinds that corrupt durable data."""
@@ -252,12 +265,15 @@ class _DamageMonitor:
     name: str
     corrupted: str = ""
     """The kind of the first corrupting fault, or ""."""
+    starts: int = 0
 
     kinds = (Incident, Observe)
     observations = ("damaged",)
 
     def feed(self, event: Event) -> Verdict | None:
         self.corrupted = self.corrupted or _corrupting_fault(event)
+        if isinstance(event, Incident) and event.kind in ("start", "restart") and not self.corrupted:
+            self.starts += 1
         if not isinstance(event, Observe) or "damaged" not in event.values or self.corrupted:
             return None
         damaged = event.values["damaged"]
@@ -270,6 +286,10 @@ class _DamageMonitor:
     def finish(self) -> Verdict:
         """Return a valid verdict, since no damage was unexplained."""
         return Verdict(self.name, Status.VALID, exemption_reason(self.corrupted) if self.corrupted else "every node could use its files")
+
+    def count_judged(self) -> Judged:
+        """Count the program starts before any corrupting fault, because a program reads its files when it starts."""
+        return Judged(self.starts, "start")
 
 
 def _corrupting_fault(event: Event) -> str:
@@ -325,6 +345,10 @@ class _AnchoredMonitor:
         lines = (f"{event.time:.3f} s   {event.host} accepts document {digest[:8]}",)
         return Verdict(self.name, Status.INVALID, reason, Evidence("not-anchored", lines, (), (event.index,), (event.host, self.log)))
 
+    def count_judged(self) -> Judged:
+        """Count the issued documents, or none if the transparency log published nothing."""
+        return Judged(len(self.issued) if self.log else 0, "document")
+
 
 @dataclass(frozen=True)
 class WorksAgain:
@@ -346,6 +370,7 @@ class _ModeMonitor:
     name: str
     reported: dict[str, Observe] = field(default_factory=dict)
     """Each node's latest `mode` observation since its last start."""
+    nodes: set[str] = field(default_factory=set)
 
     kinds = (Observe,)
     observations = ("mode", "phase")
@@ -354,8 +379,10 @@ class _ModeMonitor:
         if isinstance(event, Observe):
             if "mode" in event.values:
                 self.reported[event.host] = event
+                self.nodes.add(event.host)
             elif event.values.get("phase") == "recovery":
                 self.reported.pop(event.host, None)
+                self.nodes.add(event.host)
         return None
 
     def finish(self) -> Verdict:
@@ -369,6 +396,10 @@ class _ModeMonitor:
         others = {host: event.values["mode"] for host, event in self.reported.items() if event.values["mode"] != "normal"}
         lasting = "; ".join(f"{host} is in the mode {mode}, which lasts until it is repaired" for host, mode in others.items())
         return Verdict(self.name, Status.VALID, lasting or "no node refuses to work")
+
+    def count_judged(self) -> Judged:
+        """Count the nodes whose final mode is known."""
+        return Judged(len(self.nodes), "node")
 
 
 @dataclass(frozen=True)
@@ -433,6 +464,8 @@ class _InventoryMonitor:
     name: str
     open: set[int] = field(default_factory=set)
     taken: bool = False
+    documents: set[str] = field(default_factory=set)
+    """The digests of the documents that were checked."""
 
     valid_reason: ClassVar[str]
     """The end of the reason in a valid verdict."""
@@ -460,6 +493,10 @@ class _InventoryMonitor:
         if not self.taken:
             return Verdict(self.name, Status.UNKNOWN, "the inventory failed" if self.open else "no inventory was taken")
         return Verdict(self.name, Status.VALID, f"in the inventory {self.valid_reason}")
+
+    def count_judged(self) -> Judged:
+        """Count the documents that were checked in the inventory."""
+        return Judged(len(self.documents), "document")
 
 
 @dataclass
@@ -500,6 +537,7 @@ class _StoredMonitor(_InventoryMonitor):
     def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         stored = {node.host: frozenset(node.stored) for node in nodes}
         for node in nodes:
+            self.documents.update(node.logged)
             for digest in node.logged:
                 holders = [host for host, documents in stored.items() if digest in documents]
                 if 2 * len(holders) <= len(nodes):
@@ -516,6 +554,7 @@ class _PartialMonitor(_InventoryMonitor):
     def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         logged = {digest: node.host for node in nodes for digest in node.logged}
         for node in nodes:
+            self.documents.update(node.stored)
             for digest in node.stored:
                 if digest not in logged:
                     reason = f"document {digest[:8]} is in the store of {node.host}, and no node has it in its log"
@@ -544,6 +583,7 @@ class _CopiesMonitor(_InventoryMonitor):
     def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
         for node in [] if self.corrupted else nodes:
             stored = frozenset(node.stored)
+            self.documents.update(node.logged)
             for digest in node.logged:
                 if digest not in stored:
                     return self.invalid("no-copy", f"{node.host} has document {digest[:8]} in its log, and not in its store", event, node)

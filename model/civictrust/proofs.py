@@ -6,6 +6,7 @@ from dataclasses import dataclass, field
 from typing import ClassVar, NamedTuple
 
 from ...properties.history import Complete, Event, Invoke, Observe, Outcome, Value
+from ...properties.judged import Judged
 from ...properties.verdict import Evidence, Status, Verdict
 from .document import DocumentVerdict
 
@@ -110,12 +111,24 @@ class _ReceiptsMonitor(_Monitor):
         problem = PROBLEMS.get(proof.problem, proof.problem)
         return ("bad-receipt", f"the receipt of {proof.request} proves nothing: {problem}") if problem else None
 
+    def count_judged(self) -> Judged:
+        return Judged(self.seen, "document")
 
+
+@dataclass
 class _ForgedMonitor(_Monitor):
+    forgeries: int = 0
+
     valid_reason = "and no forgery is valid after the stolen key was replaced"
 
     def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:
-        if proof.key not in replaced or proof.verdict == DocumentVerdict.SUSPECT or not proof.request.startswith(FORGED):
+        if proof.key not in replaced or not proof.request.startswith(FORGED):
+            return None
+        self.forgeries += 1
+        if proof.verdict == DocumentVerdict.SUSPECT:
             return None
         reason = f"{proof.request} was forged with the key {proof.key}, but it is {proof.verdict} after the key was replaced"
         return "forged-is-valid", reason
+
+    def count_judged(self) -> Judged:
+        return Judged(self.forgeries, "forged document")

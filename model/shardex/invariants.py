@@ -28,6 +28,7 @@ from typing import Any, ClassVar, NamedTuple, cast
 
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
 from ...properties.invariants.selectors import Pairing, exemption_reason, format_items
+from ...properties.judged import Judged
 from ...properties.verdict import Evidence, Monitor, Status, Verdict
 
 __all__ = [
@@ -272,8 +273,10 @@ class _Monitor:
         operation = self.past.feed(event)
         for look in get_search_results(operation) if operation is not None else ():
             assert operation is not None
+            if self.past.hopeless:
+                return None
             self.seen += 1
-            verdict = None if self.past.hopeless else self.rule.judge(operation, look, self.past)
+            verdict = self.rule.judge(operation, look, self.past)
             if verdict is not None:
                 return verdict
         return None
@@ -283,6 +286,10 @@ class _Monitor:
         if self.past.hopeless:
             return Verdict(self.rule.name, Status.VALID, exemption_reason(self.past.hopeless))
         return Verdict(self.rule.name, Status.VALID, f"{self.seen} searches, and {self.rule.held}" if self.seen else "no search succeeded")
+
+    def count_judged(self) -> Judged:
+        """Count the search results that were checked."""
+        return Judged(self.seen, "search result")
 
 
 @dataclass(frozen=True)
@@ -439,11 +446,13 @@ class _GapsMonitor:
         self._name = name
         self._past = _Past()
         self._given: dict[int, Operation] = {}
+        self._count = 0
 
     def feed(self, event: Event) -> Verdict | None:
         operation = self._past.feed(event)
         if operation is not None and operation.ok and written(operation) is not None:
             number = cast("int", operation.result)
+            self._count += not self._past.hopeless
             first = self._given.get(number, operation)
             if first is operation or self._past.unsynced.may_be_gone(first):
                 self._given[number] = operation
@@ -467,6 +476,10 @@ class _GapsMonitor:
         if self._past.hopeless:
             return Verdict(self._name, Status.VALID, exemption_reason(self._past.hopeless))
         return Verdict(self._name, Status.VALID, f"{len(self._given)} transactions were acknowledged, and none is missing without a report")
+
+    def count_judged(self) -> Judged:
+        """Count the acknowledged transactions whose numbers were checked."""
+        return Judged(self._count, "transaction")
 
 
 @dataclass(frozen=True)
@@ -513,6 +526,9 @@ class _Verifications:
             return Verdict(self._name, Status.VALID, exemption_reason(self._past.hopeless))
         return Verdict(self._name, Status.VALID, f"{self._count} verifications, and none missed a loss or raised a false alarm")
 
+    def count_judged(self) -> Judged:
+        return Judged(self._count, "verification")
+
 
 @dataclass(frozen=True)
 class FilesIntact:
@@ -535,11 +551,13 @@ class _FilesIntactMonitor:
         self._name = name
         self._damaged = ""
         self._wrong: Verdict | None = None
+        self._starts = 0
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") in DAMAGING | HOPELESS:
             self._damaged = self._damaged or str(event.detail["fault"])
         if isinstance(event, Observe) and not self._damaged:
+            self._starts += "transactions" in event.values
             if event.values.get("lost"):
                 losses = _describe_losses(event)
                 lines = [f"{event.time:.3f} s   {event.host} gives up {part}{why and f': {why}'}" for part, why in losses]
@@ -560,6 +578,10 @@ class _FilesIntactMonitor:
         return Verdict(
             self._name, Status.VALID, exemption_reason(self._damaged) if self._damaged else "nothing was given up, or found inconsistent"
         )
+
+    def count_judged(self) -> Judged:
+        """Count the times that the index was opened before any fault damaged files."""
+        return Judged(self._starts, "start")
 
 
 def _describe_losses(event: Observe) -> list[tuple[str, str]]:

@@ -31,7 +31,9 @@ from ...properties._support.batch_monitor import BatchMonitor
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
 from ...properties.invariants.selectors import Pairing, exemption_reason
 from ...properties.isolation import Isolation
+from ...properties.judged import Judged
 from ...properties.linearizability.checker import Linearizable
+from ...properties.models.revealing import Revealing
 from ...properties.models.versioned_register import VersionedRegister
 from ...properties.verdict import Evidence, Monitor, Status, Verdict
 
@@ -143,13 +145,18 @@ def survived(operation: Operation) -> tuple[Value, ...] | None:
     return tuple(entry.number for _, history in histories(operation) for entry in history)
 
 
+_READING = Revealing(("read", "scan", "replay", "audit"))
+
+
 class _Monitor:
-    """A monitor that checks each operation when it ends.  `held` is the reason of a valid verdict."""
+    """A monitor that checks each operation when it ends.  `held` is the reason of a valid verdict, and `unit` is what `judged` counts."""
 
     held: ClassVar[str]
+    unit: ClassVar[str]
 
     def __init__(self, name: str) -> None:
         self.name = name
+        self.judged = 0
         self.damaged = ""
         """The kind of the first fault that damaged durable data, or an empty string."""
         self._pairing = Pairing()
@@ -171,6 +178,9 @@ class _Monitor:
 
     def finish(self) -> Verdict:
         return Verdict(self.name, Status.VALID, self.held)
+
+    def count_judged(self) -> Judged:
+        return Judged(self.judged, self.unit)
 
 
 class _UndamagedDiskMonitor(_Monitor):
@@ -200,9 +210,11 @@ class StartsAgain:
 
 class _StartsAgainMonitor(_UndamagedDiskMonitor):
     held = "no daemon refused its own files"
+    unit = "start"
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Observe) and not self.damaged:
+            self.judged += "recovered" in event.values or "refused" in event.values
             kind, why = cast("tuple[str, str]", event.values.get("refused", ("", "")))
             if kind == "DamageError":
                 evidence = Evidence("refused", (why,), (), (event.index,), (event.host,))
@@ -244,6 +256,7 @@ class _LastCommit(NamedTuple):
 
 class _IdleMonitor(_UndamagedDiskMonitor):
     held = "no daemon restarted with missing or extra transactions"
+    unit = "start"
 
     def __init__(self, name: str, *, synced: bool) -> None:
         super().__init__(name)
@@ -264,6 +277,7 @@ class _IdleMonitor(_UndamagedDiskMonitor):
     def recovered(self, event: Observe, now: int) -> Verdict | None:
         had, self.had[event.host] = self.had.get(event.host), _LastCommit(now, 0, event.index, now)
         least, most = (had.sure, had.committed + had.pending) if had is not None else (0, 0)
+        self.judged += not self.damaged
         if self.damaged or least <= now <= most:
             return None
         kind, what = ("lost", "lost transactions") if now < least else ("appeared", "has transactions that it did not have")
@@ -307,6 +321,7 @@ _DETECTABLE = {
 
 class _DamageMonitor(_Monitor):
     held = "no daemon silently lost transactions after one file was damaged"
+    unit = "damaged start"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -323,10 +338,15 @@ class _DamageMonitor(_Monitor):
             before, had, index = self.had.get(event.host, (0, 0, 0))
             self.had[event.host] = now, now, event.index
             kind, time = self.strikes[0] if len(self.strikes) == 1 else ("", 0.0)
-            if kind in _DETECTABLE and now < (before if kind == "bit-rot" else had) and event.values["storage"] == "log":
+            if kind not in _DETECTABLE or event.values["storage"] != "log":
+                return None
+            self.judged += 1
+            if now < (before if kind == "bit-rot" else had):
                 reason = f"{event.host} had {had} transactions, {_DETECTABLE[kind][1]}, and it came back with {now} and reported no loss"
                 lines = f"{time:.3f} s   {_DETECTABLE[kind][0]}", f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
                 return Verdict(self.name, Status.INVALID, reason, Evidence("silent", lines, (), (index, event.index), (event.host,)))
+        elif isinstance(event, Observe) and "refused" in event.values:
+            self.judged += bool(self.strikes)
         elif isinstance(event, Observe) and "committed" in event.values:
             now = cast("int", event.values["committed"])
             _, had, _ = self.had.get(event.host, (0, 0, 0))
@@ -356,6 +376,7 @@ class ReplaysFinish:
 
 class _ReplaysFinishMonitor(_Monitor):
     held = "no replay on a shared connection stalled, or had a message that is too large"
+    unit = "replay"
 
     def __init__(self, name: str, limit: int) -> None:
         super().__init__(name)
@@ -369,6 +390,7 @@ class _ReplaysFinishMonitor(_Monitor):
     def look(self, operation: Operation) -> Verdict | None:
         if not operation.ok or operation.function != "replay_twice":
             return None
+        self.judged += 2
         stalled, largest = cast("tuple[int, int]", operation.result)
         if stalled and not self.slow:
             return self.invalid("stalled", f"{stalled} of 2 replays stalled on a connection that answered other calls", operation)
@@ -397,6 +419,7 @@ class GoneWhole:
 
 class _GoneWholeMonitor(_Monitor):
     held = "no client saw any part of an abandoned or failed transaction"
+    unit = "uncommitted transaction"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -407,6 +430,7 @@ class _GoneWholeMonitor(_Monitor):
         if operation.function == "abandon" or (operation.function in WRITES and operation.outcome is Outcome.FAIL):
             number = get_write_argument(operation)[0]
             self.gone[number] = operation
+            self.judged += 1
             if number in self.seen:
                 return self.uncommitted(number)
         for record in iterate_seen_versions(operation):
@@ -444,6 +468,7 @@ class AllOrNothing:
 
 class _AllOrNothingMonitor(_Monitor):
     held = "no client saw a partial or duplicated transaction"
+    unit = "transaction"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -460,6 +485,7 @@ class _AllOrNothingMonitor(_Monitor):
         for agent, history in histories(operation):
             places = found[agent] = {}
             for entry in history:
+                self.judged += 1
                 number = entry.number or 0
                 changes = sorted(name for name in self.changes.get(number, ()) if name.removeprefix("-").startswith(agent))
                 shown = sorted(record if value == number else f"-{record}" for record, _, value in entry.operations)
@@ -527,9 +553,11 @@ class NoGaps:
 
 class _NoGapsMonitor(_Monitor):
     held = "no history has a gap or is out of order"
+    unit = "replay"
 
     def look(self, operation: Operation) -> Verdict | None:
         for agent, history in histories(operation):
+            self.judged += bool(history)
             for before, after in pairwise(history):
                 if after.commit_ts <= before.commit_ts:
                     reason = f"in the history of {agent} commit_ts {after.commit_ts} follows commit_ts {before.commit_ts}"
@@ -562,6 +590,7 @@ class ReplayIsState:
 
 class _ReplayIsStateMonitor(_Monitor):
     held = "all clients saw the same history, and the state matches it"
+    unit = "record version"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -569,6 +598,7 @@ class _ReplayIsStateMonitor(_Monitor):
 
     def look(self, operation: Operation) -> Verdict | None:
         for seen in iterate_seen_versions(operation):
+            self.judged += 1
             before, by = self.known.setdefault((seen.record, seen.version), (seen, operation))
             if before != seen:
                 shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_describe(before)}"
@@ -617,6 +647,7 @@ class ReadsGoOn:
 
 class _ReadsMonitor(_UndamagedDiskMonitor):
     held = "no read was refused, or left without an answer because of a full disk"
+    unit = "read"
 
     def __init__(self, name: str) -> None:
         super().__init__(name)
@@ -640,7 +671,10 @@ class _ReadsMonitor(_UndamagedDiskMonitor):
         return super().feed(event)
 
     def look(self, operation: Operation) -> Verdict | None:
-        if operation.function not in ("read", "scan", "replay", "audit") or self.damaged or operation.ok:
+        if operation.function not in _READING.functions or self.damaged:
+            return None
+        self.judged += 1
+        if operation.ok:
             return None
         if operation.outcome is Outcome.FAIL:
             return self.invalid("refused", f"the daemon refused {operation.who}'s {operation.function}: {operation.error}", operation)
@@ -667,7 +701,7 @@ class RecordsLinearizable:
 
     def start(self) -> Monitor:
         """Return a fresh monitor, which checks the history each time that it has doubled."""
-        return BatchMonitor(self, growth=2)
+        return BatchMonitor(self, growth=2, revealing=_READING)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check each record's operations for linearizability, and return the verdict."""
@@ -717,7 +751,7 @@ class Serializable:
 
     def start(self) -> Monitor:
         """Return a fresh monitor, which checks the history at the end of the run."""
-        return BatchMonitor(self)
+        return BatchMonitor(self, revealing=_READING)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Convert the operations to list-append transactions, and return the verdict on those."""

@@ -10,6 +10,7 @@ from __future__ import annotations
 from dataclasses import dataclass, field
 
 from ...properties.history import Event, Observe
+from ...properties.judged import Judged, Need
 from ...properties.verdict import Evidence, Status, Verdict
 from .merkle import MerkleTree
 
@@ -126,6 +127,10 @@ class _TreeMonitor:
             return Verdict(self.name, Status.VALID, "no checkpoint was published")
         return Verdict(self.name, Status.VALID, f"each of {self.checkpoints} checkpoints extends the one before")
 
+    def count_judged(self) -> Judged:
+        """Count the published checkpoints."""
+        return Judged(self.checkpoints, "checkpoint", (Need.for_observation("checkpoint", met=self.checkpoints > 0),))
+
 
 @dataclass
 class _LeafMonitor:
@@ -160,6 +165,10 @@ class _LeafMonitor:
     def finish(self) -> Verdict:
         """Return a valid verdict, since no digest had two leaves."""
         return Verdict(self.name, Status.VALID, f"each of {len(self.places)} digests has one leaf")
+
+    def count_judged(self) -> Judged:
+        """Count the published digests."""
+        return Judged(len(self.places), "digest")
 
 
 def _invalid(name: str, kind: str, reason: str, lines: tuple[str, ...], earlier: Observe, event: Observe) -> Verdict:

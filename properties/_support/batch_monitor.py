@@ -7,12 +7,13 @@ final one.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections import Counter
+from collections.abc import Callable, Iterable
 from typing import Protocol
 
 from ..history import OK, Complete, Event, Invoke, Operation, operation_of
 from ..judged import Judged, Need
-from ..models.revealing import contains_read
+from ..models.revealing import ANY_OPERATION, Revealing
 from ..specification import ArgumentError, SpecificationError, UnknownFunctionError
 from ..verdict import Status, Verdict
 
@@ -41,8 +42,7 @@ class BatchMonitor:
         first: The number of completed operations at the first check.
         for_good: Returns True if an `invalid` verdict is permanent, whatever events follow.  By default all are.
         whole: Pass all operations to the property, not only those in its `functions`.
-        revealing: The functions whose results can show a violation, if they are known.  A search needs one of them to succeed.
-        transactional: The operations are transactions.  A search needs one that reads to succeed.
+        revealing: The operations whose results can show a violation.  A search needs one of them to succeed.
     """
 
     kinds = (Invoke, Complete)
@@ -55,11 +55,9 @@ class BatchMonitor:
         for_good: Callable[[Verdict], bool] = lambda _verdict: True,
         *,
         whole: bool = False,
-        revealing: Sequence[str] = (),
-        transactional: bool = False,
+        revealing: Revealing = ANY_OPERATION,
     ) -> None:
         self._revealing = revealing
-        self._transactional = transactional
         self._property = prop
         self._functions = None if whole else prop.functions
         self._growth = growth
@@ -102,21 +100,18 @@ class BatchMonitor:
             raise add_scenario_advice(self._property, error) from None
 
     def count_judged(self) -> Judged:
-        """Count the successful operations, or none if none of them could reveal a violation.  Each called function must succeed."""
+        """Count the successful operations, or none if none of them could reveal a violation.  A function must not always fail."""
         functions = self._property.functions
         called = [invoke for invoke in self._invoked.values() if functions is None or invoke.function in functions]
         succeeded = [invoke for invoke in called if self._has_succeeded(invoke)]
+        decisive = self._revealing.build_need(operation_of(invoke, self._completed[invoke.operation]) for invoke in succeeded)
         names = {invoke.function for invoke in succeeded}
-        if self._transactional:
-            decisive = Need("a successful transaction that reads", any(contains_read(invoke.argument) for invoke in succeeded))
-        elif self._revealing:
-            decisive = Need.for_operation(*self._revealing, met=not names.isdisjoint(self._revealing))
-        else:
-            decisive = Need("a successful operation", bool(succeeded))
-        needs = [Need.for_operation(name, met=name in names) for name in dict.fromkeys(invoke.function for invoke in called)]
-        if decisive not in needs:
-            needs.append(decisive)
-        return Judged(len(succeeded) if decisive.met else 0, "operation", tuple(needs))
+        needs = {}
+        for name, calls in Counter(invoke.function for invoke in called).items():
+            need = Need.for_operation(name, met=True) if name in names else Need.for_failures(name, calls)
+            needs[need.what] = need
+        needs[decisive.what] = decisive
+        return Judged(len(succeeded) if decisive.met else 0, "operation", tuple(needs.values()))
 
     def _has_succeeded(self, invoke: Invoke) -> bool:
         complete = self._completed.get(invoke.operation)

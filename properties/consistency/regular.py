@@ -36,7 +36,7 @@ from ..history import Operation, Value, render
 from ..linearizability.checker import analyse
 from ..linearizability.specialized.result import NEVER, returned
 from ..models.registers import Register
-from ..models.revealing import list_revealing
+from ..models.revealing import find_revealing
 from ..specification import Specification
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import Access, RegisterAccesses, extract_accesses, format_noted_operations
@@ -78,7 +78,7 @@ class Safe:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return BatchMonitor(self, revealing=list_revealing(self.specification))
+        return BatchMonitor(self, revealing=find_revealing(self.specification))
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.
@@ -120,7 +120,7 @@ class Regular:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return BatchMonitor(self, revealing=list_revealing(self.specification))
+        return BatchMonitor(self, revealing=find_revealing(self.specification))
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.

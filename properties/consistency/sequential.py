@@ -33,7 +33,7 @@ from ..linearizability.search_progress import suggest_search_hints
 from ..models.independent import Independent
 from ..models.kv import KeyValue
 from ..models.registers import CasRegister, Register
-from ..models.revealing import list_revealing
+from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
 from ..specification import Refusal, Specification, SpecificationError, State, call_of
 from ..verdict import Evidence, Monitor, Status, Verdict
@@ -82,7 +82,7 @@ class SequentiallyConsistent:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a later write can justify an earlier read."""
-        return BatchMonitor(self, revealing=list_revealing(self.specification))
+        return BatchMonitor(self, revealing=find_revealing(self.specification))
 
     def judge(self, operations: Iterable[Operation], expired: Callable[[], bool] | None = None) -> Verdict:
         """Check a history for sequential consistency.

@@ -46,7 +46,7 @@ from ..isolation.rw_register import RegisterHistory as Transactional
 from ..isolation.transactions import AmbiguityError, Transactions
 from ..isolation.version_nodes import VersionNodes
 from ..models.registers import Register
-from ..models.revealing import list_revealing
+from ..models.revealing import READING_TRANSACTIONS, Revealing, find_revealing
 from ..specification import Specification, SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import RegisterAccesses, extract_accesses, format_noted_operations
@@ -113,7 +113,10 @@ class SessionGuarantee:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
-        return BatchMonitor(self, revealing=list_revealing(self.specification), transactional=bool(self.workload))
+        return BatchMonitor(self, revealing=self._find_revealing())
+
+    def _find_revealing(self) -> Revealing:
+        return READING_TRANSACTIONS if self.workload else find_revealing(self.specification)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.

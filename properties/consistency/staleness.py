@@ -32,7 +32,7 @@ from ..linearizability.explanation import explain
 from ..linearizability.specialized.result import returned
 from ..models.independent import Independent
 from ..models.registers import Register
-from ..models.revealing import list_revealing
+from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
 from ..verdict import Evidence, Monitor, Status, Verdict
@@ -81,7 +81,7 @@ class BoundedStaleness:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks each time the history grows by half."""
-        return BatchMonitor(self, growth=1.5, first=12, revealing=list_revealing(self.specification))
+        return BatchMonitor(self, growth=1.5, first=12, revealing=find_revealing(self.specification))
 
     def judge(self, operations: Iterable[Operation], expired: Expired | None = None) -> Verdict:
         """Check that no read is staler than `seconds`.
@@ -215,7 +215,7 @@ class KAtomic:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks each time the history grows by half."""
-        return BatchMonitor(self, growth=1.5, first=12, revealing=list_revealing(self.specification))
+        return BatchMonitor(self, growth=1.5, first=12, revealing=find_revealing(self.specification))
 
     def judge(self, operations: Iterable[Operation], expired: Expired | None = None) -> Verdict:
         """Check that every read returns one of the last `versions` values.

@@ -196,7 +196,8 @@ class _TerminalMonitor:
             need = Need("an operation", self._count > 0)
         else:
             need = need_selection(self._property.pending, _AT_END, met=self._last is not None)
-        return Judged(self._count, "operation", (need,))
+        is_decided = self._calm is not None and need.met
+        return Judged(self._count if is_decided else 0, "operation", (need,))
 
 
 @dataclass(frozen=True)
@@ -236,6 +237,7 @@ class _ProgressMonitor:
         self._calm: int | None = None
         self._count = 0
         self._refused = 0
+        self._was_called = False
         self._exempting_fault = ""
         self._fault_context = FaultContext()
 
@@ -246,7 +248,10 @@ class _ProgressMonitor:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") in self._property.not_after:
             self._exempting_fault = str(event.detail["fault"])
         operation = self._operations.feed(event)
-        if self._exempting_fault or operation is None or not self._applies_to(operation.function, operation.invoked):
+        if operation is None or not self._applies_to(operation.function, operation.invoked):
+            return None
+        self._was_called = True
+        if self._exempting_fault:
             return None
         self._count += 1
         if operation.ok or (self._property.may_fail and operation.outcome is Outcome.FAIL):
@@ -291,7 +296,7 @@ class _ProgressMonitor:
     def count_judged(self) -> Judged:
         functions = tuple(sorted(self._property.functions or ()))
         call = f"a call of {' or '.join(functions)}" if functions else "a call"
-        return Judged(self._count, "operation", (Need(f"{call}{_AT_END}", self._count > 0, operations=functions),))
+        return Judged(self._count, "operation", (Need(f"{call}{_AT_END}", self._was_called, operations=functions),))
 
     def _open(self) -> Iterator[Invoke]:
         return (invoke for invoke in self._operations.open.values() if self._applies_to(invoke.function, invoke.index))

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from .._support.batch_monitor import BatchMonitor
 from ..history import Operation, Value
+from ..models.revealing import READING_TRANSACTIONS
 from ..specification import SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .analysis import WORKLOADS, Analysis, analyse
@@ -87,7 +88,7 @@ class Isolation:
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=_is_final, transactional=True)
+        return BatchMonitor(self, growth=2, for_good=_is_final, revealing=READING_TRANSACTIONS)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the isolation level.

@@ -22,7 +22,7 @@ from .._support.batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_sc
 from .._support.interruption import CheckScope, Interrupted
 from .._support.time_format import Places
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
-from ..models.revealing import list_revealing
+from ..models.revealing import find_revealing
 from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification
 from ..specification import Specification, SpecificationError, unknown_of
 from ..verdict import Evidence, Monitor, Status, Verdict
@@ -416,7 +416,7 @@ class _OnlineMonitor(BatchMonitor):
     kinds = (Invoke, Complete)
 
     def __init__(self, prop: Linearizable) -> None:
-        super().__init__(prop, growth=1.5, first=12, revealing=list_revealing(prop.specification))
+        super().__init__(prop, growth=1.5, first=12, revealing=find_revealing(prop.specification))
         self._linearizable = prop
         self._witness = OnlineLinearization(
             guard_specification(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST)

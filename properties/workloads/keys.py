@@ -11,7 +11,7 @@ from ..history import Operation, Value, render
 from ..isolation import Isolation
 from ..linearizability.linearizations import Part
 from ..models.independent import operations_by_key
-from ..models.revealing import list_revealing
+from ..models.revealing import READING_TRANSACTIONS
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .findings import count_noun
 from .workload import Workload
@@ -46,10 +46,9 @@ class ByKey:
         """Return a new monitor that checks the history each time its length doubles."""
         each = self.each
         if isinstance(each, Workload):
-            return BatchMonitor(self, growth=2, for_good=each._for_good, revealing=each.revealing)
-        transactional = bool(each.workload)
-        revealing = () if isinstance(each, Isolation) else list_revealing(each.specification)
-        return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing, transactional=transactional)
+            return BatchMonitor(self, growth=2, for_good=each._for_good, revealing=each._find_revealing())
+        revealing = READING_TRANSACTIONS if isinstance(each, Isolation) else each._find_revealing()
+        return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check each key's operations and return the overall verdict.

@@ -82,7 +82,7 @@ class Lease(Workload):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._for_good, whole=True, revealing=self.revealing)
+        return BatchMonitor(self, growth=2, for_good=self._for_good, whole=True, revealing=self._find_revealing())
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.  Other functions' operations only help to match processes to clients.

@@ -14,12 +14,13 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from collections.abc import Set as AbstractSet
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import partial
 from itertools import groupby, pairwise
 from typing import Any, ClassVar, TypeAlias
 
 from ..history import FAIL, OK, Operation, Value, render
+from ..models.revealing import READING_TRANSACTIONS, Revealing
 from ..specification import SpecificationError
 from ..verdict import Verdict
 from .findings import Findings, count_noun, describe_completion
@@ -46,8 +47,10 @@ class LongFork(Workload):
     """
 
     functions: ClassVar[frozenset[str]] = frozenset({"txn"})
-    revealing: ClassVar[tuple[str, ...]] = ("txn",)
     lasting: ClassVar[frozenset[str]] = frozenset({"long-fork", "unexpected", "aborted-read"})
+
+    def _find_revealing(self) -> Revealing:
+        return replace(READING_TRANSACTIONS, functions=("txn",))
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "long-fork", "unexpected", "aborted-read")

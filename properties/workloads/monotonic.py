@@ -64,7 +64,7 @@ class Monotonic(Workload):
     by: str | None = None
 
     functions: ClassVar[frozenset[str]] = frozenset({"add", "read"})
-    revealing: ClassVar[tuple[str, ...]] = ("add", "read")
+    revealing: ClassVar[tuple[str, ...]] = ("read",)
     lasting: ClassVar[frozenset[str]] = frozenset({"nonmonotonic", "duplicate", "aborted-read"})
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:

@@ -15,6 +15,7 @@ from typing import ClassVar
 from .._support.batch_monitor import BatchMonitor
 from .._support.gc_control import gc_disabled
 from ..history import FAIL, OK, Operation
+from ..models.revealing import Revealing
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
 from ..verdict import Monitor, Status, Verdict
@@ -47,7 +48,10 @@ class Workload(ABC):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._for_good, revealing=self.revealing)
+        return BatchMonitor(self, growth=2, for_good=self._for_good, revealing=self._find_revealing())
+
+    def _find_revealing(self) -> Revealing:
+        return Revealing(self.revealing)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the workload.

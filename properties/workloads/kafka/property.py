@@ -42,12 +42,13 @@ from functools import partial
 from typing import ClassVar
 
 from ...history import Operation, Value
+from ...models.revealing import Revealing
 from ...verdict import Verdict
 from ..findings import Findings, count_noun, describe_completion
 from ..workload import Workload
 from .clients import follow_consumers, follow_producers
 from .logs import Logs, Sent, describe_message
-from .messages import Message
+from .messages import Message, has_poll
 from .transactions import CYCLES, note_cycles
 
 __all__ = ["KINDS", "KafkaLog"]
@@ -78,8 +79,10 @@ class KafkaLog(Workload):
     isolated_sends: bool = False
 
     functions: ClassVar[frozenset[str]] = frozenset({"send", "poll", "txn", "assign", "subscribe"})
-    revealing: ClassVar[tuple[str, ...]] = ("poll", "txn")
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS) - {"lost-write", "unseen"}
+
+    def _find_revealing(self) -> Revealing:
+        return Revealing(("poll", "txn"), has_poll, "poll, alone or in a txn")
 
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, *KINDS)
