@@ -346,7 +346,7 @@ class _DamageMonitor(_Monitor):
                 lines = f"{time:.3f} s   {_DETECTABLE[kind][0]}", f"{event.time:.3f} s   {event.host} has recovered, with commit_ts {now}"
                 return Verdict(self.name, Status.INVALID, reason, Evidence("silent", lines, (), (index, event.index), (event.host,)))
         elif isinstance(event, Observe) and "refused" in event.values:
-            self.judged += bool(self.strikes)
+            self.judged += len(self.strikes) == 1
         elif isinstance(event, Observe) and "committed" in event.values:
             now = cast("int", event.values["committed"])
             _, had, _ = self.had.get(event.host, (0, 0, 0))
