@@ -8,7 +8,8 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Iterable, Iterator
-from functools import cached_property
+from difflib import get_close_matches
+from functools import cached_property, lru_cache
 
 import msgspec
 
@@ -16,6 +17,9 @@ from .history import Event, Observe
 from .verdict import Monitor, kinds_of, observations_of
 
 __all__ = ["EventCounts", "Judged", "Need", "collect_judged"]
+
+_SIMILAR = 0.75
+"""The difflib ratio from which two names count as a typo of each other."""
 
 FAILURE_LIMIT = 10
 """The number of calls after which a function that never succeeded is untested.  Faults alone can explain fewer failures."""
@@ -99,7 +103,11 @@ class EventCounts:
         return Counter(tuple(event.values) if type(event) is Observe else type(event) for event in self._events)
 
     def count_received(self, monitor: Monitor) -> Judged:
-        """Count the events that a monitor received.  If it declares observation names, it needs one of them."""
+        """Count the events that a monitor received.
+
+        A monitor may watch for an observation that only a failing host makes.  So it needs one of the names that it declares only if a
+        similar name is observed instead, which suggests a typo.
+        """
         kinds, names = kinds_of(monitor), observations_of(monitor)
         others = observed = 0
         for key, count in self._counts.items():
@@ -109,7 +117,16 @@ class EventCounts:
                 observed += count
         if names is None:
             return Judged(others + observed, "event")
-        return Judged(observed, "observation", (Need.for_observation(*sorted(names), met=observed > 0),))
+        need = Need.for_observation(*sorted(names), met=observed > 0)
+        known = frozenset(name for key in self._counts if isinstance(key, tuple) for name in key)
+        if need.met or _has_similar(names, known):
+            return Judged(observed, "observation", (need,))
+        return Judged(0, "observation")
+
+
+@lru_cache(maxsize=256)
+def _has_similar(wanted: frozenset[str], known: frozenset[str]) -> bool:
+    return any(get_close_matches(name, known, 1, _SIMILAR) for name in wanted)
 
 
 def collect_judged(name: str, monitor: Monitor, events: EventCounts) -> Iterator[tuple[str, Judged]]:

@@ -116,13 +116,12 @@ async def ask_peer(host, message, port):
     message.reply(answer)
 
 
-def after_trio_call(host):
-    trio.current_time()
+def wrapper(host):
     return with_signals(host, 8000)
 
 
 class WrappedTrio(Scenario):
-    hosts = {"a": lambda host: with_signals(host, 8000), "b": after_trio_call}  # noqa: RUF012
+    hosts = {"a": lambda host: with_signals(host, 8000), "b": wrapper}  # noqa: RUF012
     calm = 0.1
 
     @operation(patience=[1.0], timeout=6)

@@ -140,7 +140,14 @@ class Own:
         return Verdict(self.name, Status.VALID, "")
 
 
-def test_a_monitor_needs_one_of_the_observations_that_it_declares():
+def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns():
+    class Alarm(Own):
+        observations = ("corrupted",)
+
+    assert explore(with_members(properties=[Alarm()]))["vacuous"] == "Own judged nothing."
+
+
+def test_a_misspelt_observation_that_a_monitor_declares_fails_the_test():
     with pytest.raises(UntestedError, match=r"Own judged nothing.*Did you mean 'items'"):
         explore(with_members(properties=[Own()]))
 
