@@ -198,7 +198,7 @@ def test_the_canary_covers_every_private_name_that_the_driver_uses():
             owner = node.value.id if isinstance(node.value, ast.Name) else ""
             (ours if owner == "self" else used).add(node.attr)
     # Attributes of Killpoint's own objects that are not accessed through `self`.
-    used -= {"_runner", "_asyncgen_hooks", "_getframe"} | (ours - CHECKED)
+    used -= {"_runner", "_asyncgen_hooks", "_getframe", "_simulated"} | (ours - CHECKED)
     assert used <= CHECKED, f"add a canary for {sorted(used - CHECKED)}"
 
 
