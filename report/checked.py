@@ -10,13 +10,19 @@ from .formatting import clean, format_count
 
 __all__ = ["describe_idle", "describe_judged", "describe_unmet"]
 
+_WITH_UNITS = 10
+"""The most properties whose counts are shown with their units.  The JSON summary has all units."""
+
 _LISTED = 6
 """The most names that are listed if none is similar to a missing one."""
 
 
 def describe_judged(judged: Mapping[str, Judged]) -> str:
     """Return `Checked: NoCrash (12 program starts), ...`, or "" if there is no property."""
-    parts = [f"{clean(name, 80)} ({format_count(each.count, clean(each.unit, 40))})" for name, each in judged.items()]
+    if len(judged) > _WITH_UNITS:
+        parts = [f"{clean(name, 80)} {each.count:,}" for name, each in judged.items()]
+    else:
+        parts = [f"{clean(name, 80)} ({format_count(each.count, clean(each.unit, 40))})" for name, each in judged.items()]
     return f"Checked: {', '.join(parts)}" if parts else ""
 
 
