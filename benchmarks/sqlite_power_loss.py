@@ -28,7 +28,7 @@ from rich.table import Table
 from killpoint import Host, sqlite
 from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.faults import Kill, PowerLoss
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
 
 PAGE = Path(__file__).resolve().parent.parent / "docs" / "benchmarks" / "sqlite-power-loss.md"

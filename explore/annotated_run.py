@@ -9,13 +9,13 @@ from contextlib import suppress
 
 import msgspec
 
-from ..sim.call_targets import ClientSendTrace
+from ..sim.base.user_errors import AuthorError
+from ..sim.execution.call_targets import ClientSendTrace
 from ..sim.record import Record
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
 from ..sim.schedule import Call
 from ..sim.session import run
-from ..sim.user_errors import AuthorError
 
 __all__ = ["add_contacted_hosts"]
 

@@ -20,10 +20,10 @@ import msgspec
 
 from ..properties.history import Observe
 from ..sim.faults import Kill
+from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.schedule import Inject
 from ..sim.session import Session, run
-from ..sim.trace import TraceEvent
 
 if TYPE_CHECKING:
     from ..sim.schedule import Schedule

@@ -16,8 +16,8 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from ..sim.base.frames import innermost_user_frame
 from ..sim.faults import chosen
-from ..sim.frames import innermost_user_frame
 from ..sim.mix import FaultMix
 from ..sim.scenario import Scenario
 from .crashes.script import FUNCTIONS, Script, is_script, load_script

@@ -14,6 +14,7 @@ import msgspec
 from ..properties.history import Incident
 from ..properties.verdict import Status
 from ..report.formatting import clean, format_count
+from ..sim.base.user_errors import AuthorError
 from ..sim.disk.states import crash_states
 from ..sim.faults import DiskLoss, DiskSwap
 from ..sim.fs.models import EXT4
@@ -22,7 +23,6 @@ from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session
-from ..sim.user_errors import AuthorError
 from .crashes.reasons import same_reason
 
 if TYPE_CHECKING:

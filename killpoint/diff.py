@@ -16,10 +16,10 @@ from .moment import TaskState, capture_task
 from .report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
 from .report.formatting import clean, event_text, format_count, instant
 from .report.verdicts import columns, indent_lines
+from .sim.recording.trace import TraceEvent
 from .sim.rerun import Observer, rerun
 from .sim.runtime.debugging import ignoring_breakpoints
 from .sim.runtime.stacks import running_stack
-from .sim.trace import TraceEvent
 from .sim.world import World
 
 if TYPE_CHECKING:

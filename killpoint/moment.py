@@ -16,8 +16,8 @@ import msgspec
 
 from .properties.history import Value, render
 from .report.formatting import clean, instant
+from .sim.base.frames import is_program
 from .sim.disk import DiskImage
-from .sim.frames import is_program
 from .sim.machine import Machine
 from .sim.runtime.stacks import StackEntry, TaskStack, task_stacks
 from .sim.world import World

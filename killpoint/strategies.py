@@ -22,9 +22,9 @@ from .explore.catalog import reference_to
 from .explore.generate import Generated, check_nemesis, generate_named
 from .explore.nemeses.base import NemesisLike
 from .properties.history import Value
+from .sim.execution.validation import first_scenario_problem
 from .sim.scenario import Scenario, ScenarioError
 from .sim.schedule import Noise, Schedule
-from .sim.validation import first_scenario_problem
 
 if TYPE_CHECKING:
     from hypothesis.internal.conjecture.data import ConjectureData

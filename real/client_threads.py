@@ -14,7 +14,7 @@ from math import inf
 import trio
 
 from ..properties.history import INFO, OK, Outcome, Value
-from ..sim.operations import _EXPECTED, _classify, execute_without_trio
+from ..sim.execution.operations import _EXPECTED, _classify, execute_without_trio
 from ..sim.scenario import OperationSpec, Scenario
 
 __all__ = ["ClientThreads", "needs_threads"]

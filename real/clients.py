@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
-from ..sim.operations import execute_operation
-from ..sim.payload import encode_recorded
+from ..sim.execution.operations import execute_operation
+from ..sim.recording.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call
 from .bridge import ThreadedClient

@@ -19,7 +19,7 @@ from typing import Protocol, TypeAlias
 import msgspec
 
 from ..properties.history import Value
-from ..sim.frames import innermost_user_frame
+from ..sim.base.frames import innermost_user_frame
 from .wire import frame
 
 __all__ = ["BoundaryHit", "ControlChannel", "HostEvent", "Key", "ProcessChannel", "crash_detail", "make_host_event"]

@@ -12,7 +12,7 @@ from typing import Any
 import msgspec
 
 from ..properties.history import Event, Incident, Observe, Value
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .control_channel import HostEvent, Key
 
 __all__ = ["RealEventLog"]

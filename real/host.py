@@ -17,7 +17,7 @@ import trio
 from ..properties.history import Value
 from ..sim.machine import UnknownHost
 from ..sim.noise import keyed_integer
-from ..sim.payload import PLAIN, REPLY, REQUEST, encode, encode_observed
+from ..sim.recording.payload import PLAIN, REPLY, REQUEST, encode, encode_observed
 from .control_channel import ControlChannel, Key, make_host_event
 from .disk import RealDisk
 from .link_filter import LinkFilter

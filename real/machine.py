@@ -21,9 +21,9 @@ import trio
 
 from ..explore.determinism.confirm import fresh_environment
 from ..properties.history import Value
+from ..sim.devices.memory import MemoryLimits
 from ..sim.disk.errors import ActiveDiskEffects
-from ..sim.memory import MemoryLimits
-from ..sim.targeting import ArmedFault
+from ..sim.injecting.targeting import ArmedFault
 from .clock import RealMachineClock
 from .control_channel import BoundaryHit, HostEvent
 from .control_messages import ArmedPoints as ArmedBoundaries

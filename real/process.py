@@ -24,7 +24,7 @@ import msgspec
 import trio
 
 from ..explore.catalog import find_scenario
-from ..sim.interpose.exit_status import is_clean_exit
+from ..sim.base.exit_status import is_clean_exit
 from ..sim.threaded.wrappers import advise_async_def
 from .apps.start import AppStarter
 from .blocking_sockets import gate_sockets

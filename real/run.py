@@ -23,17 +23,17 @@ from ..explore.catalog import find_scenario
 from ..properties.history import History
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
-from ..sim.call_targets import find_call_targets
+from ..sim.execution.call_targets import find_call_targets
+from ..sim.execution.injection import has_active_faults
+from ..sim.execution.validation import first_scenario_problem
 from ..sim.fault import ANY
-from ..sim.injection import has_active_faults
-from ..sim.membership import SPARE
-from ..sim.monitoring import check_events
+from ..sim.injecting.membership import SPARE
+from ..sim.injecting.targeting import ArmedFault
 from ..sim.record import ENDED, Record, Statistics, Strike
+from ..sim.recording.monitoring import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.schedule import Call, Inject, Schedule
 from ..sim.session import LINGER
-from ..sim.targeting import ArmedFault
-from ..sim.validation import first_scenario_problem
 from .bridge import ThreadedClient, TrioBridge
 from .client_threads import needs_threads
 from .clients import ClientRunner, LocalChannel

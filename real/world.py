@@ -15,12 +15,12 @@ from typing import TYPE_CHECKING, cast
 import trio
 
 from ..properties.history import Value
+from ..sim.base.exit_status import CLEAN_STATUSES
+from ..sim.execution.injection import bind_end, inject_fault, outcome_detail
 from ..sim.fault import Fault, FaultOutcome
-from ..sim.fault_ends import FaultEnds
 from ..sim.faults import Flap, Partition, Swizzle
-from ..sim.injection import bind_end, inject_fault, outcome_detail
-from ..sim.interpose.exit_status import CLEAN_STATUSES
-from ..sim.membership import REMOVED, SPARE, Membership
+from ..sim.injecting.fault_ends import FaultEnds
+from ..sim.injecting.membership import REMOVED, SPARE, Membership
 from .control_channel import BoundaryHit, HostEvent
 from .event_log import RealEventLog
 from .machine import RealMachine

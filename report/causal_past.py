@@ -34,7 +34,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from ..sim.record import Record
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .formatting import detail_text, event_text, format_count, instant, value_text
 from .messages import Arrow, arrows
 from .segments import segment_of

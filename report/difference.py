@@ -16,10 +16,10 @@ from itertools import zip_longest
 import msgspec
 
 from ..properties.history import Operation, Outcome, render
-from ..sim.digest import encode_detail
 from ..sim.record import Record
+from ..sim.recording.digest import encode_detail
+from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import Action, Override, Schedule
-from ..sim.trace import TraceEvent
 from .formatting import call_text, clean, format_action_time, message_name, seconds, value_text
 from .text import action_text, override_text
 

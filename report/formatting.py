@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 
 from ..properties.history import Value, render
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .segments import label_segment, segment_of
 
 __all__ = [

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 import msgspec
 
 from ..properties.history import Value
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .formatting import link_pairs, value_text
 
 __all__ = ["TERMS", "Cut", "LaneSpan", "TracedHostState", "cuts", "spans", "states_at"]

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from ..properties.history import Event, Incident
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .formatting import clean, event_text, value_text
 from .hosts import cuts, spans
 

@@ -20,7 +20,7 @@ from math import sqrt
 
 import msgspec
 
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 
 __all__ = ["DiagramLayout", "Lane", "arrange"]
 

@@ -25,7 +25,7 @@ import msgspec
 
 from ..properties.history import Value
 from ..sim.net.network import LATENCY
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS
 from .payloads import Payload

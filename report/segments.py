@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from ..properties.history import Value
-from ..sim.trace import TRACED_BYTES, TracedSegment, TraceEvent
+from ..sim.recording.trace import TRACED_BYTES, TracedSegment, TraceEvent
 from .payloads import Payload, read_payload
 
 __all__ = ["SegmentLabel", "is_bare", "label_segment", "read_messages", "segment_of"]

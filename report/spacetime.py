@@ -21,8 +21,8 @@ import msgspec
 from ..properties._support.time_format import mentions_time
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record, Strike
+from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import Call
-from ..sim.trace import TraceEvent
 from .formatting import clean, event_text, format_action_time, seconds
 from .layout import DiagramLayout, arrange
 from .messages import arrows, message_types

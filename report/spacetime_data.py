@@ -26,7 +26,7 @@ import msgspec
 from ..properties.history import Operation, Outcome, Value, render
 from ..properties.verdict import Evidence
 from ..sim.record import Record, Strike
-from ..sim.trace import TraceEvent
+from ..sim.recording.trace import TraceEvent
 from .formatting import call_text, clean, result_text, value_text
 from .hosts import LaneSpan, cuts, spans
 from .layout import DiagramLayout

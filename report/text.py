@@ -15,8 +15,8 @@ from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
+from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
-from ..sim.trace import TraceEvent
 from .formatting import clean, detail_text, duration, event_text, format_action_time, format_count, idle_text, instant, seconds, value_text
 from .hosts import TracedHostState, states_at
 from .verdicts import columns, indent_lines, operation_lines, verdict_lines

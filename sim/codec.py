@@ -32,11 +32,11 @@ import msgspec
 
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
+from .execution.schedule_validation import find_unknown_names, operations_of
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
 from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
-from .schedule_validation import find_unknown_names, operations_of
 
 if TYPE_CHECKING:
     from .scenario import OperationSpec, Scenario

@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
-from .user_errors import AuthorError
+from .base.user_errors import AuthorError
 
 if TYPE_CHECKING:
     from .mix import Cast, FaultMix

@@ -28,29 +28,29 @@ from trio.lowlevel import Abort, Task, cancel_shielded_checkpoint, checkpoint, c
 
 from ..properties.history import Value
 from .apps.process import Process, ProcessEngine
-from .clock import MachineClock
+from .base.exit_status import is_clean_exit
+from .devices.clock import MachineClock
+from .devices.entropy import Entropy
+from .devices.memory import MemoryLimits
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
-from .entropy import Entropy
-from .interpose.exit_status import is_clean_exit
-from .interpose.process_state import state_of
+from .interpose.trio_sockets import hooks
 from .kernel.stack import NetworkStack
-from .memory import MemoryLimits
 from .noise import keyed_integer
-from .payload import PLAIN, REPLY, REQUEST, SEGMENT
+from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
+from .runtime.process_state import state_of
 from .runtime.trio_driver import Engine, HostClock
 from .runtime.trio_parts import ENDLESS, Parking, ResumeValue, TimedWait
 from .runtime.trio_signals import interrupt_main_task
-from .runtime.trio_sockets import hooks
 from .threaded.engine import ThreadEngine
 from .threaded.host import use_threads, use_trio
 from .threaded.main_thread import interrupt_main_thread
 
 if TYPE_CHECKING:
-    from .fs.process import HostFiles
+    from .injecting.targeting import ArmedFault
+    from .interpose.host_files import HostFiles
     from .interpose.host_signals import Signals
     from .interpose.logs import Loggers
-    from .targeting import ArmedFault
     from .world import World
 
 __all__ = ["SEGMENT", "Delivery", "Machine", "SimDisk", "SimHost", "UnknownHost"]

@@ -11,9 +11,9 @@ from typing import TYPE_CHECKING, TypeAlias
 
 import msgspec
 
+from .base.frames import defined_at
+from .base.user_errors import describe_user_error, format_location
 from .fault import Fault, FaultError
-from .frames import defined_at
-from .user_errors import describe_user_error, format_location
 
 __all__ = ["AT_ONCE", "Cast", "Draw", "FaultMix", "downtime_of", "draw_from_mix", "duration_of", "target_of"]
 

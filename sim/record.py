@@ -14,8 +14,8 @@ import msgspec
 from ..properties.history import History, Value
 from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
+from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
-from .trace import TraceEvent
 
 __all__ = ["ENDED", "HandledError", "Handling", "LogLine", "Record", "Statistics", "Strike"]
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from .record import Record
+from .recording.trace import TraceEvent
 from .runtime.debugging import call_as_debugger
 from .scenario import Scenario
 from .schedule import Schedule
 from .session import Session
-from .trace import TraceEvent
 from .world import World
 
 __all__ = ["Observer", "rerun"]

@@ -39,13 +39,13 @@ import msgspec
 
 from ..properties.history import Value
 from ..properties.verdict import Property
-from .frames import defined_at
+from .base.frames import defined_at
+from .base.user_errors import format_location
 from .fs.models import POSIX
 from .machine import SimHost
 from .mix import Cast, FaultMix
 from .noise import keyed_integer
 from .runtime.host_errors import NETWORK_ERRORS
-from .user_errors import format_location
 
 if TYPE_CHECKING:
     from .world import World

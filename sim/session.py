@@ -23,33 +23,33 @@ from ..properties.history import INFO, OK, Complete, History, Invoke, Outcome, V
 from ..properties.invariants.safety import add_no_crash
 from ..properties.judged import Judged
 from ..properties.verdict import Property, Verdict
+from .base.frames import defined_at
 from .budget import impaired
-from .call_targets import find_call_targets
-from .cancelling import Canceller
-from .clock import UPTIME
+from .devices.clock import UPTIME
+from .execution.call_targets import find_call_targets
+from .execution.cancelling import Canceller
+from .execution.hangs import Prober, add_waits, describe_waits, find_silence
+from .execution.hash_seed import require_hash_seed
+from .execution.injection import has_active_faults, inject_fault, outcome_detail
+from .execution.operations import execute_operation, execute_without_trio
+from .execution.validation import first_scenario_problem
 from .fault import ANY, FaultOutcome
 from .faults.cancellation import Cancellation
-from .frames import defined_at
 from .fs.models import LEGACY, MODELS
-from .hash_seed import require_hash_seed
-from .injection import has_active_faults, inject_fault, outcome_detail
+from .injecting.targeting import ArmedFault
 from .machine import Machine
-from .monitoring import count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
 from .noise import NoiseSource
-from .operations import execute_operation, execute_without_trio
-from .payload import copy_values, encode_recorded
 from .record import ENDED, Record, Statistics, Strike
-from .runtime.hangs import Prober, add_waits, describe_waits, find_silence
+from .recording.monitoring import count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
+from .recording.payload import copy_values, encode_recorded
+from .recording.trace import TraceEvent
 from .runtime.trio_deadlocks import check_trio_tasks
 from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import Action, Call, Inject, Noise, Override, Schedule
-from .targeting import ArmedFault
 from .threaded.deadlocks import check_at_end
 from .threaded.engine import ThreadEngine
 from .threaded.waiter import Waiter, call_or_await
-from .trace import TraceEvent
-from .validation import first_scenario_problem
 from .world import World
 
 __all__ = ["LINGER", "Session", "run"]
@@ -558,7 +558,7 @@ class Session:
         return self._last_unanswered >= 0.0 or self._has_open_call()
 
     def _check_hang(self, record: Record) -> Record:
-        """Add an invalid verdict to a record if the system has stopped answering for good.  See `runtime/hangs.py`."""
+        """Add an invalid verdict to a record if the system has stopped answering for good.  See `execution/hangs.py`."""
         if record.failure is not None or not self._may_hang():
             return record
         silence = find_silence(record.history)

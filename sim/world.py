@@ -32,35 +32,35 @@ from typing import TYPE_CHECKING, Any
 
 from ..properties.history import Event, Value
 from ..properties.verdict import Monitor, Property, Verdict
-from .clock import UPTIME
-from .cpu import stall_machine
-from .digest import BLOCK, Digest
-from .event_log import EventLog
-from .fault_ends import FaultEnds
+from .base.exit_status import CLEAN_STATUSES
+from .control.activation import Drive
+from .control.cpu import stall_machine
+from .control.task_order import arrange
+from .control.teardown import collect, open_worlds, tear_down_programs
+from .devices.clock import UPTIME
+from .execution.injection import bind_end
 from .forwarding import Forward
 from .fs.models import POSIX
-from .injection import bind_end
-from .interpose.exit_status import CLEAN_STATUSES
+from .injecting.fault_ends import FaultEnds
+from .injecting.membership import REMOVED, SPARE, Roster
+from .injecting.targeting import Targeting
 from .interpose.host_signals import HostInterrupt, send_signal
+from .interpose.threaded.background_errors import Unretrieved
 from .machine import Delivery, Machine
-from .membership import REMOVED, SPARE, Roster
 from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
-from .payload import encode
 from .record import LogLine
-from .runtime.activation import Drive
+from .recording.digest import BLOCK, Digest
+from .recording.event_log import EventLog
+from .recording.payload import encode
+from .recording.trace import TraceEvent
 from .runtime.finalizers import FinalizerTracker
 from .runtime.host_errors import ErrorLog, unwrap_group
-from .runtime.task_order import arrange
-from .runtime.teardown import collect, open_worlds, tear_down_programs
 from .runtime.trio_driver import Engine, LivelockError, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .schedule import Noise
-from .targeting import Targeting
-from .threaded.background_errors import Unretrieved
 from .threaded.context import stop_if_halted
 from .threaded.engine import ThreadEngine
-from .trace import TraceEvent
 
 if TYPE_CHECKING:
     from .fault import Fault

@@ -1,6 +1,6 @@
 """Repeat some schedules without their faults, to look for hangs.
 
-A system that stops answering is a failure only in a run without faults or lost messages (see `sim/runtime/hangs.py`).  Hardly any drawn
+A system that stops answering is a failure only in a run without faults or lost messages (see `sim/execution/hangs.py`).  Hardly any drawn
 schedule is like that.  Cost: one more run for every twentieth schedule, and for every fourth one that ends with unanswered calls.
 """
 
@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
+from ...sim.execution.hangs import find_silence
 from ...sim.record import Record
-from ...sim.runtime.hangs import find_silence
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.session import run

@@ -11,7 +11,7 @@ from collections.abc import Callable
 import msgspec
 
 from ...properties._support.gc_control import gc_frozen
-from ...sim.interpose.patching import rebind_imported_names
+from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.session import run

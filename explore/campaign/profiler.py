@@ -11,7 +11,7 @@ from functools import cache
 from pathlib import Path
 from types import FrameType
 
-from ...sim.frames import is_program
+from ...sim.base.frames import is_program
 
 __all__ = ["Sampler", "why_slow"]
 

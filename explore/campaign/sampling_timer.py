@@ -29,8 +29,8 @@ def sample_main_thread(*looks: Callable[[FrameType | None], None]) -> Iterator[N
         yield
         return
 
+    from ...sim.base.tracing import callback_depth  # noqa: PLC0415
     from ...sim.interpose import current as running  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
-    from ...sim.interpose.tracing import callback_depth  # noqa: PLC0415
 
     depth = callback_depth()
 

@@ -13,13 +13,13 @@ import msgspec
 
 from ...properties.history import History
 from ...properties.verdict import Status
+from ...sim.injecting.targeting import UNSYNCED
 from ...sim.interpose import current as running
-from ...sim.monitoring import check_events
 from ...sim.record import Record
+from ...sim.recording.monitoring import check_events
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import LINGER, Session
-from ...sim.targeting import UNSYNCED
 from ...sim.threaded.context import as_real_thread
 from .points import Crash, Point, crash_action
 

@@ -22,9 +22,9 @@ from types import FrameType
 from typing import NoReturn
 
 from ...sim import sqlite
-from ...sim.runtime.teardown import open_worlds
+from ...sim.base.user_errors import describe_user_error
+from ...sim.control.teardown import open_worlds
 from ...sim.threaded.engine import ThreadEngine
-from ...sim.user_errors import describe_user_error
 
 __all__ = ["ChildError", "ForkError", "ForkPool", "fork_is_safe", "run_in_child", "within_sqlite"]
 

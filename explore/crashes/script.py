@@ -24,7 +24,7 @@ from ...properties.history import Event, Observe
 from ...properties.judged import Judged
 from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
 from ...sim import faults
-from ...sim.frames import innermost_user_frame
+from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario
 from ...sim.threaded.waiter import calling_thread
 from .imports import script_imports

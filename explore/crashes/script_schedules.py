@@ -12,7 +12,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
-from ...sim.clock import UPTIME
+from ...sim.devices.clock import UPTIME
 from ...sim.fault import Fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE, draw_from_mix

@@ -20,13 +20,13 @@ import msgspec
 
 from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
-from ...sim.interpose.patching import rebind_imported_names
+from ...sim.base.user_errors import AuthorError, describe_user_error
+from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import run
-from ...sim.user_errors import AuthorError, describe_user_error
 from ..campaign.sources import LoadedSources
 from .baseline import BaselineRun
 from .fork import ChildError, ForkError, ForkPool, fork_is_safe, run_in_child

@@ -12,10 +12,10 @@ import msgspec
 from ...properties.history import Value
 from ...properties.verdict import Status
 from ...report.crashes import DiskStateCoverage
+from ...sim.base.user_errors import AuthorError, describe_user_error
 from ...sim.runtime.watchdog import watchdog
 from ...sim.schedule import Schedule
 from ...sim.session import run
-from ...sim.user_errors import AuthorError, describe_user_error
 from ..campaign.sources import LoadedSources, ModuleSource
 from ..catalog import find_scenario
 from ..finding import encode_run

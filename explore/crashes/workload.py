@@ -11,7 +11,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from ...properties.history import Complete, Event, Invoke, Value
-from ...sim.clock import UPTIME
+from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
 from ...sim.schedule import Call, Noise, Schedule

@@ -20,11 +20,11 @@ from typing import TextIO
 
 import msgspec
 
-from ...sim.frames import is_program
-from ...sim.interpose.patching import rebind_imported_names
+from ...sim.base.frames import is_program
+from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
+from ...sim.recording.trace import TraceEvent
 from ...sim.session import run
-from ...sim.trace import TraceEvent
 from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..generate import generate

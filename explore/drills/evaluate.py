@@ -23,9 +23,9 @@ from ...report.text import action_text, strike_text
 from ...report.verdicts import verdict_lines
 from ...sim import codec
 from ...sim.record import Record, Strike
+from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
 from ...sim.schedule import Inject
-from ...sim.trace import TraceEvent
 from .counts import count_calls
 from .drill import Drill, resolve_drill_scenario
 from .expectations import Observes, Scene, Sighting

@@ -17,7 +17,7 @@ from random import Random
 import msgspec
 
 from ...properties.history import Complete, Event, Invoke, Outcome, Value
-from ...sim.clock import UPTIME
+from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule

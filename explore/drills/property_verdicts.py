@@ -11,10 +11,10 @@ from dataclasses import replace
 from ...properties.invariants.safety import add_no_crash
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
-from ...sim.monitoring import PropertyError, check_events
+from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
+from ...sim.recording.monitoring import PropertyError, check_events
 from ...sim.scenario import Scenario
-from ...sim.user_errors import describe_user_error
 
 __all__ = ["verdicts_of"]
 

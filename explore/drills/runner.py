@@ -8,11 +8,11 @@ import msgspec
 
 from ...properties.verdict import Status
 from ...report.drill import DrillReport
+from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session
-from ...sim.user_errors import describe_user_error
 from .drill import Drill
 from .evaluate import judged
 

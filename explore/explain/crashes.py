@@ -10,13 +10,13 @@ from msgspec.structs import replace
 from ...properties.history import Incident
 from ...report.crash_report import CrashReport, CrashSite, DiskCall, Suggestion
 from ...report.formatting import format_count
+from ...sim.base.user_errors import AuthorError
 from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Node
 from ...sim.record import Record
 from ...sim.rerun import rerun
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.user_errors import AuthorError
 from .files import compare
 from .observer import CrashObserver, ObservedCrash, ObservedDiskOperation
 from .partial import partial_updates

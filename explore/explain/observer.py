@@ -16,11 +16,11 @@ from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Inode, Node, put
 from ...sim.fs.power_loss import Pending
-from ...sim.fs.process import HostFiles
+from ...sim.interpose.host_files import HostFiles
 from ...sim.machine import SimDisk
+from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer
 from ...sim.runtime.debugging import call_as_debugger
-from ...sim.trace import TraceEvent
 from .files import PathSnapshot, snapshot
 from .sources import calling_frames, current_source
 

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...report.crash_report import SourceLine
-from ...sim.frames import is_program
-from ...sim.interpose import threads
+from ...sim.base.frames import is_program
+from ...sim.runtime import host_threads as threads
 from ...sim.runtime.stacks import running_stack
 from ...sim.runtime.trio_driver import Engine
 

@@ -15,12 +15,12 @@ from dataclasses import dataclass, replace
 from itertools import chain, islice
 from typing import Any, TypeAlias
 
+from ...sim.base.frames import defined_at
+from ...sim.base.user_errors import AuthorError, describe_user_error, format_location
+from ...sim.execution.schedule_validation import find_unknown_names
 from ...sim.fault import Fault
-from ...sim.frames import defined_at
 from ...sim.scenario import ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ...sim.schedule_validation import find_unknown_names
-from ...sim.user_errors import AuthorError, describe_user_error, format_location
 from .context import MAX_ACTIONS, Context, NotApplicableError
 
 __all__ = [

@@ -9,13 +9,13 @@ from typing import Protocol
 import msgspec
 
 from ...properties.history import Value
-from ...sim.clock import UPTIME
+from ...sim.devices.clock import UPTIME
+from ...sim.execution.validation import first_scenario_problem
 from ...sim.fault import Fault
 from ...sim.mix import FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
-from ...sim.validation import first_scenario_problem
 from ..calibration import FailoverMeasurement, InjectionPoint
 from .calls import Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag

@@ -16,9 +16,9 @@ from random import Random
 import msgspec
 
 from ...sim.faults import Kill, PowerLoss
+from ...sim.injecting.targeting import UNSYNCED
 from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
-from ...sim.targeting import UNSYNCED
 from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context

@@ -8,9 +8,9 @@ import msgspec
 
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Pause, PowerLoss
+from ...sim.injecting.targeting import UNSYNCED
 from ...sim.mix import Cast
 from ...sim.schedule import Boundary, Inject
-from ...sim.targeting import UNSYNCED
 from ..calibration import choose
 from .swarm import Swarm
 

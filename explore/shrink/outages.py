@@ -16,11 +16,11 @@ from random import Random
 from msgspec.structs import replace
 
 from ...sim.fault import ANY
+from ...sim.injecting.targeting import UNSYNCED
 from ...sim.mix import draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
-from ...sim.targeting import UNSYNCED
 from ..calibration import log_uniform
 from ..generate import fault_mix
 from .denoise import without_noise

@@ -27,12 +27,12 @@ import msgspec
 
 from ...sim.fault import Fault
 from ...sim.faults import Kill, PowerLoss
+from ...sim.injecting.targeting import UNSYNCED
 from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
-from ...sim.targeting import UNSYNCED
 from ..calibration import InjectionPoint
 from .simplify import move_action, time_of, without_repeats
 

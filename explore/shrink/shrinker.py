@@ -41,12 +41,12 @@ import msgspec
 from ...properties._support.gc_control import gc_frozen
 from ...sim.faults import Kill, PowerLoss
 from ...sim.faults.disk import Scar
+from ...sim.injecting.targeting import UNSYNCED
 from ...sim.record import Record, Strike
+from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import LINGER, Session, run
-from ...sim.targeting import UNSYNCED
-from ...sim.trace import TraceEvent
 from ..calibration import InjectionPoint, injection_point_hits
 from ..generate import fault_mix
 from .arming import arm_late

@@ -12,9 +12,9 @@ from ...properties.history import Value
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
+from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
-from ...sim.trace import TraceEvent
 
 __all__ = [
     "arm_at_injection",

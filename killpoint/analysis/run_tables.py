@@ -9,8 +9,8 @@ from ..properties.verdict import Verdict
 from ..report.formatting import event_text
 from ..report.text import operations_table
 from ..sim.record import ENDED, Record
+from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import Call, Inject
-from ..sim.trace import TraceEvent
 from ..tables import Table, TupleTable
 
 __all__ = ["FAULTS", "OPERATIONS", "SKIPPED", "Trace", "Verdicts", "fault_table", "operation_table", "skipped_table"]

@@ -10,8 +10,8 @@ from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
+from ..sim.execution.validation import first_scenario_problem
 from ..sim.scenario import Scenario, ScenarioError
-from ..sim.validation import first_scenario_problem
 from .frames import require
 from .load import Load
 from .plan import Plan, Rows

@@ -23,9 +23,9 @@ from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monit
 from ..explore.campaign.sampling_timer import sample_main_thread
 from ..properties._support.gc_control import gc_frozen
 from ..properties._support.interruption import check_watcher
-from ..sim.interpose.patching import rebind_imported_names
+from ..sim.base.user_errors import AuthorError
+from ..sim.control.patching import rebind_imported_names
 from ..sim.scenario import ScenarioError
-from ..sim.user_errors import AuthorError
 from .plan import Plan, Rows
 
 __all__ = ["WorkerError", "can_fork", "execute", "interruptible"]

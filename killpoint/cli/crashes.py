@@ -30,10 +30,10 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
 from ..report.crashes import DiskStateCoverage, coverage_text, crash_table
 from ..report.formatting import clean, format_count
+from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject
 from ..sim.session import run as run_schedule
-from ..sim.user_errors import AuthorError
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 from .console import ProgressLog, print_json, progress_bar, show, verdict_to_dict
 from .explore import refuse_unwritable_folder

@@ -18,9 +18,9 @@ _ERRORS = {
     "properties.specification": ("SpecificationError",),
     "properties.writers": ("ExportError",),
     "real.run": ("FolderError",),
-    "sim.user_errors": ("AuthorError",),
+    "sim.base.user_errors": ("AuthorError",),
     "sim.codec": ("ScheduleError",),
-    "sim.platform": ("UnsupportedPlatformError",),
+    "sim.base.platform": ("UnsupportedPlatformError",),
     "sim.scenario": ("ScenarioError",),
 }
 """The error classes, by module.  Only loaded modules are consulted: others cannot have raised, and some do not import on Windows."""

@@ -31,9 +31,9 @@ from ..properties.verdict import Status
 from ..report.formatting import format_count
 from ..report.stats import Tally, as_json
 from ..report.summary import short_summary, summary_table
+from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from ..sim.user_errors import AuthorError
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .explore_results import campaign_of, pool_for, run_into_results

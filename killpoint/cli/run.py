@@ -21,7 +21,7 @@ from ..report.stats import as_json
 from ..report.text import failing_lines, run_lines, verdict_lines
 from ..run import reference_from, scenario_of
 from ..sim import codec
-from ..sim.call_targets import ClientSendTrace
+from ..sim.execution.call_targets import ClientSendTrace
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule

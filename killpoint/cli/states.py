@@ -13,7 +13,7 @@ from ..explore.catalog import find_space
 from ..explore.states import StateError, StateSpace, Visited, visit
 from ..properties.verdict import Status
 from ..report.formatting import format_count
-from ..sim.user_errors import AuthorError, describe_user_error
+from ..sim.base.user_errors import AuthorError, describe_user_error
 from .arguments import INTERRUPTED, UsageError
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, show
 from .interrupt import Interruptible

@@ -13,8 +13,8 @@ from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.options import current
 from ..report.formatting import clean, format_count
+from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
-from ..sim.user_errors import AuthorError
 from .config import NO_SETTINGS, Config, configure
 from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError, UntestedError
 from .misplaced import refuse_misplaced_checks

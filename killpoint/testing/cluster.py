@@ -23,6 +23,7 @@ from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.text import failing_lines, output_lines, run_lines, strike_text
 from ..run import Run
+from ..sim.execution.schedule_validation import find_unknown_names
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.fs.models import MODELS
@@ -30,7 +31,6 @@ from ..sim.record import Record, Strike
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
 from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
-from ..sim.schedule_validation import find_unknown_names
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .script_gaps import warn_about_gaps

@@ -22,10 +22,10 @@ from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current
 from ..report.formatting import format_count
 from ..report.stats import Tally
+from ..sim.execution.validation import first_scenario_problem
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import Action, Schedule
-from ..sim.validation import first_scenario_problem
 from ..strategies import GeneratedSchedules
 from .case import MachineTestCase
 from .cluster import Cluster

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
+from ..sim.execution.validation import list_properties_in
 from ..sim.mix import FaultMix
 from ..sim.scenario import Scenario, ScenarioError
-from ..sim.validation import list_properties_in
 
 __all__ = ["refuse_misplaced_checks"]
 

@@ -13,7 +13,7 @@ import traceback
 from typing import Any
 
 from ...sim.apps.imports import is_user_path
-from ...sim.frames import is_program
+from ...sim.base.frames import is_program
 from ...sim.interpose.escapes import WRITING, EscapeError
 from .paths import REAL_DEVICES, HostRoot, resolve_real
 

@@ -13,12 +13,12 @@ from os import listdir as _real_listdir
 from pathlib import PurePosixPath
 from typing import TYPE_CHECKING
 
-from ..frames import is_installed
+from ..base.frames import is_installed
 from ..fs.filesystem import TEMPORARY
 from ..fs.nodes import Directory
 
 if TYPE_CHECKING:
-    from ..fs.process import HostFiles
+    from ..interpose.host_files import HostFiles
 
 __all__ = ["SourceFolders"]
 

@@ -15,9 +15,9 @@ from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
-from ..frames import ADVICE, is_installed, is_program
-from ..fs.process import files_of
+from ..base.frames import ADVICE, is_installed, is_program
 from ..interpose import current as running
+from ..interpose.host_files import files_of
 from ..runtime.trio_driver import Engine, HostClock
 from ..threaded.context import here
 from .imports import HostModules, Swap, is_user_path

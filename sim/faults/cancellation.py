@@ -1,4 +1,4 @@
-"""The fault that cancels a client's operation.  `sim/cancelling.py` counts the awaits and delivers it."""
+"""The fault that cancels a client's operation.  `sim/execution/cancelling.py` counts the awaits and delivers it."""
 
 from __future__ import annotations
 

@@ -11,7 +11,7 @@ from math import isfinite
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
-from ..cpu import set_clock_rate
+from ..control.cpu import set_clock_rate
 from ..fault import Fault, FaultOutcome
 from ..mix import Cast, FaultMix, duration_of, target_of
 

@@ -11,7 +11,7 @@ from copy import deepcopy
 from math import inf
 from typing import Self
 
-from ..clock import EPOCH
+from ..devices.clock import EPOCH
 from .journal import Journal, JournalEntry
 from .mappings import Mapping
 from .models import EXT4, LEGACY, POSIX

@@ -7,7 +7,7 @@ from operator import attrgetter
 
 import msgspec
 
-from ..clock import EPOCH
+from ..devices.clock import EPOCH
 
 __all__ = ["BLOCK", "SECTOR", "Device", "Directory", "Inode", "Node", "Symlink", "Write", "put", "walk"]
 

@@ -22,9 +22,9 @@ from functools import cache, partial, wraps
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from ..fs.process import files_of
 from . import current as running
 from . import elf, escapes
+from .host_files import files_of
 
 if TYPE_CHECKING:
     from ..machine import Machine

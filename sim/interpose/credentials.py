@@ -14,7 +14,7 @@ from operator import index
 from typing import Any
 
 from ..fs.paths import fail
-from .process_state import Ids, Incarnation, ProcessState, state_of
+from ..runtime.process_state import Ids, Incarnation, ProcessState, state_of
 
 __all__ = ["FUNCTIONS"]
 

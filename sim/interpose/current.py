@@ -12,7 +12,7 @@ from threading import get_ident, main_thread
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from .tracing import Probe
+from ..base.tracing import Probe
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -8,11 +8,11 @@ import sys
 from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
-from ..fs.open_file import OpenFile
 from ..fs.paths import fail
-from ..fs.process import FIRST_DESCRIPTOR, files_of
 from . import escapes
 from .files import as_bytes, is_real
+from .host_files import FIRST_DESCRIPTOR, files_of
+from .open_file import OpenFile
 from .real_files import report_change
 
 if TYPE_CHECKING:

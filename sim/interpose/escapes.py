@@ -18,7 +18,7 @@ import traceback
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from ..frames import is_installed, is_program, locate_own_code
+from ..base.frames import is_installed, is_program, locate_own_code
 from ..record import Handling
 from ..runtime import debugging
 from ..sqlite.interception import VFS_PREFIX

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
+from ..runtime.process_state import Incarnation, state_of
 from . import escapes
-from .process_state import Incarnation, state_of
 
 __all__ = ["FUNCTIONS"]
 

@@ -1,4 +1,4 @@
-"""The module `fcntl` on a host's files: descriptor flags, status flags and locks.  The locks are kept by `sim/fs/locks.py`."""
+"""The module `fcntl` on a host's files: descriptor flags, status flags and locks.  The locks are kept by `sim/interpose/lock_table.py`."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Any
 
-from ..fs.locks import RecordLock
-from ..fs.open_file import OpenFile
 from ..fs.paths import fail
 from .descriptors import file_of, number_of
+from .lock_table import RecordLock
+from .open_file import OpenFile
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -17,10 +17,10 @@ from typing import TYPE_CHECKING, Any
 
 from ..fs.filesystem import PRESENT
 from ..fs.nodes import BLOCK, Directory
-from ..fs.open_file import OpenFile
 from ..fs.paths import fail
-from ..fs.process import FIRST_DESCRIPTOR, HostFiles, files_of
+from .host_files import FIRST_DESCRIPTOR, HostFiles, files_of
 from .numpy_files import adapt_numpy
+from .open_file import OpenFile
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
+from ..runtime import host_threads as threads
 from ..threaded.context import here, stop_if_halted
-from . import threads
 from .native import Native
 
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from functools import partial
 from operator import index
 from typing import Any, NamedTuple
 
+from ..runtime.process_state import Incarnation, state_of
 from . import escapes
-from .process_state import Incarnation, state_of
 
 __all__ = ["FUNCTIONS", "SharedSettings"]
 

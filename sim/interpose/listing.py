@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any, Self
 
 from ..fs.nodes import Directory, Inode, Node, Symlink
 from ..fs.paths import fail
-from ..fs.process import HostFiles, files_of
 from .files import is_real
+from .host_files import HostFiles, files_of
 from .metadata import status
 
 if TYPE_CHECKING:

@@ -15,8 +15,9 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias
 from zlib import crc32
 
+from ..runtime import host_threads as threads
 from . import current as running
-from . import logged_errors, threads
+from . import logged_errors
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, Self
 
 from ..fs.mappings import Mapping
 from ..fs.nodes import BLOCK, Inode
-from ..fs.open_file import OpenFile
 from ..fs.paths import fail
 from .descriptors import file_of
+from .open_file import OpenFile
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -17,9 +17,9 @@ from typing import TYPE_CHECKING, Any
 from .. import disk
 from ..fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ..fs.paths import NAME_MAX, PATH_MAX, decode, fail
-from ..fs.process import files_of
 from .descriptors import file_of
 from .files import is_code
+from .host_files import files_of
 
 if TYPE_CHECKING:
     from ..machine import Machine

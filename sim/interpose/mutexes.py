@@ -18,11 +18,11 @@ import outcome
 import trio
 from trio.lowlevel import Abort, Task, checkpoint, current_task, wait_task_rescheduled
 
+from ..runtime import host_threads as threads
 from ..threaded.context import dispatch, here
 from ..threaded.locks import LOCK_METHODS, RLOCK_METHODS
 from ..threaded.timeouts import check_timeout
 from . import current as running
-from . import threads
 
 if TYPE_CHECKING:
     from ..machine import Machine

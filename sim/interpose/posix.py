@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 from ..fs.nodes import Device, Directory, Inode, Node
 from ..fs.paths import PATH_MAX, Location, decode, fail
-from ..fs.process import HostFiles, files_of
 from . import credentials, descriptors, listing, metadata
+from .host_files import HostFiles, files_of
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -15,9 +15,9 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from ..runtime.process_state import state_of
 from . import current as running
 from .native import Native
-from .process_state import state_of
 
 if TYPE_CHECKING:
     from ..machine import Machine

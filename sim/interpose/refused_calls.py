@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from typing import TypeVar
 
-from ..frames import locate_own_code
+from ..base.frames import locate_own_code
 from ..record import Handling
 from . import current as running
 

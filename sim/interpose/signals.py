@@ -14,7 +14,7 @@ from functools import wraps
 from types import FrameType
 from typing import Any
 
-from ..frames import FOREIGN
+from ..base.frames import FOREIGN
 from ..threaded.context import as_real_thread
 from . import current as running
 

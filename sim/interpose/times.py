@@ -18,9 +18,9 @@ from functools import partial
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from ..runtime import host_threads as threads
 from ..threaded.timeouts import check_timeout
 from . import current as running
-from . import threads
 from .native import Native
 
 if TYPE_CHECKING:

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, TypeAlias
 from trio.lowlevel import checkpoint
 
 from ..interpose import current as running
-from ..interpose import threads
+from ..runtime import host_threads as threads
 from .errors import raise_errno
 from .tcp import would_block
 from .waiting import SocketWaiters

@@ -19,8 +19,8 @@ from ...properties.history import Value
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, UnknownHost
 from ..noise import LEAST_REORDERING, keyed_integer
-from ..payload import SEGMENT, encode
-from ..trace import TRACED_BYTES, TracedSegment
+from ..recording.payload import SEGMENT, encode
+from ..recording.trace import TRACED_BYTES, TracedSegment
 from . import broadcasts
 from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect

@@ -24,11 +24,11 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from ..frames import is_program
+from ..base.frames import is_program
 from ..interpose import current as running
 
 if TYPE_CHECKING:
-    from ..interpose.threads import HostThread
+    from .host_threads import HostThread
 
 __all__ = ["REPLACED", "FinalizerTracker", "abandon", "run_at_exit"]
 

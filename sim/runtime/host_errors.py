@@ -14,10 +14,10 @@ from opcode import opname
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...properties.verdict import Status, Verdict
-from ..frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_line
+from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_line
+from ..base.user_errors import SimulatorError
 from ..interpose import current as running
 from ..record import HandledError, Handling
-from ..user_errors import SimulatorError
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -11,10 +11,10 @@ from itertools import takewhile
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..frames import await_chain, is_program
-from ..interpose import threads
+from ..base.frames import await_chain, is_program
 from ..threaded.context import here
 from ..threaded.engine import ThreadEngine
+from . import host_threads as threads
 from .debugging import call_as_debugger
 from .trio_driver import Engine
 

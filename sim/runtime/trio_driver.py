@@ -37,7 +37,7 @@ from trio._core._run import CONTEXT_RUN_TB_FRAMES, GLOBAL_RUN_CONTEXT, Task, unr
 from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCoroutineObject, WaitTaskRescheduled
 from trio.lowlevel import RunVar
 
-from ..frames import await_chain, innermost_location
+from ..base.frames import await_chain, innermost_location
 from .finalizers import abandon
 from .trio_parts import (
     CallbackTimer,

@@ -26,7 +26,7 @@ from trio._core._traps import WaitTaskRescheduled
 from trio.lowlevel import Abort
 
 from ..interpose import current as running
-from ..interpose import threads
+from . import host_threads as threads
 
 __all__ = [
     "ENDLESS",
@@ -220,7 +220,7 @@ class ParkedWakeup:
 
 
 class HostThreads:
-    """A replacement for trio's thread cache.  See `sim/interpose/threads.py`."""
+    """A replacement for trio's thread cache.  See `sim/runtime/host_threads.py`."""
 
     _idle_workers: ClassVar[dict[object, object]] = {}  # trio clears this after a fork
     thread = 0

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
-from ..frames import is_program
+from ..base.frames import is_program
 
 if TYPE_CHECKING:
     from ..machine import Machine

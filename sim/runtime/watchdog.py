@@ -23,7 +23,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..frames import is_program
+from ..base.frames import is_program
 from ..interpose import current as running
 
 if TYPE_CHECKING:

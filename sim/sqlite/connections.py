@@ -19,9 +19,9 @@ from types import MethodDescriptorType
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, quote
 
-from ..fs.process import files_of
-from ..interpose import threads
+from ..interpose.host_files import files_of
 from ..interpose.refused_calls import note_refusal
+from ..runtime import host_threads as threads
 from ..threaded.context import here
 from .native_vfs import HostVfs, calls
 

@@ -14,8 +14,8 @@ from ctypes import c_int
 from typing import TYPE_CHECKING
 
 from ..fs.nodes import Directory
-from ..fs.process import files_of
 from ..interpose.files import name_of, temporary_folder
+from ..interpose.host_files import files_of
 from ..interpose.posix import remove
 
 if TYPE_CHECKING:

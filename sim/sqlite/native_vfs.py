@@ -19,8 +19,8 @@ from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..disk import SECTOR
-from ..fs.process import files_of
-from ..interpose import threads
+from ..interpose.host_files import files_of
+from ..runtime import host_threads as threads
 from ..threaded.context import here
 from .files import DatabaseFile, delete, full_name, julian_milliseconds, temporary_name
 from .interception import VFS_PREFIX

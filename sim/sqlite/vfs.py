@@ -10,8 +10,8 @@ import apsw
 
 from ..disk import SECTOR
 from ..interpose import current as running
-from ..interpose import threads
 from ..interpose.files import name_of
+from ..runtime import host_threads as threads
 from .files import DatabaseFile, Locks, delete, full_name, julian_milliseconds, temporary_name
 
 if TYPE_CHECKING:

@@ -18,8 +18,8 @@ from functools import cache, partial
 from types import FrameType
 from typing import Any, ClassVar, Protocol
 
+from ..base.tracing import Probe
 from ..interpose import current as running
-from ..interpose.tracing import Probe
 from ..runtime.watchdog import NeverYieldsError, interrupt_thread, watchdog
 from .thread_state import find_slots, release, state_words
 

@@ -20,7 +20,7 @@ from math import inf
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from ..frames import await_chain
+from ..base.frames import await_chain
 from ..runtime.wait_cycles import Wait, calls_release, find_cycle, is_plain_lock, report_cycle
 from ..runtime.watchdog import watchdog
 from .context import here

@@ -15,8 +15,8 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
-from ..frames import is_program
-from ..interpose.process_state import state_of
+from ..base.frames import is_program
+from ..runtime.process_state import state_of
 from ..runtime.trio_driver import LivelockError, close_coroutine
 from .carriers import GreenletCarrier, choose_carrier
 from .lost_tasks import TaskCollector

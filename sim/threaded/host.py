@@ -14,7 +14,7 @@ from typing import Any
 
 import trio
 
-from ..payload import REPLY, REQUEST
+from ..recording.payload import REPLY, REQUEST
 from .waiter import Waiter, call_or_await, calling_thread
 
 __all__ = ["RequestTimeoutError", "use_threads", "use_trio"]

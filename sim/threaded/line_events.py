@@ -14,7 +14,7 @@ from pathlib import Path
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any
 
-from ..frames import is_program
+from ..base.frames import is_program
 from ..runtime.watchdog import watchdog
 from .context import here
 
@@ -26,7 +26,7 @@ __all__ = ["LineEvents", "can_suspend", "own_file_name"]
 _ROOTS = dict.fromkeys(f"{top.as_posix()}/" for top in (Path(__file__).parents[2], Path(__file__).resolve().parents[2]))
 _KILLPOINT = tuple(f"{root}{name}/" for root in _ROOTS for name in ("sim", "real", "properties", "explore", "report", "killpoint"))
 _RUNTIME = tuple(f"{root}sim/{name}/" for root in _ROOTS for name in ("threaded", "apps"))
-_EVENT_LOG = tuple(f"{root}sim/event_log.py" for root in _ROOTS)
+_EVENT_LOG = tuple(f"{root}sim/recording/event_log.py" for root in _ROOTS)
 _TOOL_IDS = (4, 3)
 """The `sys.monitoring` ids that are not reserved for debuggers, coverage, profilers and optimizers."""
 _DISPLACED = (

@@ -19,7 +19,7 @@ from collections import Counter
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
 
-from ..interpose.process_state import state_of
+from ..runtime.process_state import state_of
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine

@@ -12,7 +12,7 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from ..interpose.tracing import callback_depth
+from ..base.tracing import callback_depth
 from .line_events import LineEvents, can_suspend
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from killpoint.explore.shrink import Shrinker, shrink
 from killpoint.properties import Evidence, Linearizable, Status, Verdict, Violation, graph_property, ordered_pairs
 from killpoint.properties.graph import events_of
 from killpoint.properties.writers import write_as
-from killpoint.sim.monitoring import PropertyError
+from killpoint.sim.recording.monitoring import PropertyError
 
 
 @graph_property

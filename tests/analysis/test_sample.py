@@ -18,7 +18,7 @@ from killpoint.analysis.progress import Progress
 from killpoint.analysis.workers import WorkerError
 from killpoint.explore.generate import generate, generate_named
 from killpoint.properties import graph_property
-from killpoint.sim.monitoring import PropertyError
+from killpoint.sim.recording.monitoring import PropertyError
 from killpoint.sim.session import run
 
 TABLES = ("runs", "operations", "faults", "verdicts", "failovers", "skipped")

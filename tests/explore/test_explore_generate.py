@@ -14,9 +14,9 @@ from killpoint import faults
 from killpoint.explore.arguments import argument_pool
 from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
 from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.scenario import Scenario, ScenarioError
 from killpoint.sim.schedule import Call, Inject
-from killpoint.sim.schedule_validation import find_unknown_names
 
 MANY = 300
 

@@ -12,10 +12,10 @@ from killpoint.explore.generate import Traits, generate
 from killpoint.explore.nemeses.bursts import add_burst_noise, group_calls
 from killpoint.explore.nemeses.double_crash import pair_crashes
 from killpoint.sim.faults import Kill, Pause, PowerLoss
+from killpoint.sim.injecting.targeting import UNSYNCED
 from killpoint.sim.mix import AT_ONCE
 from killpoint.sim.schedule import Call, Inject, Noise
 from killpoint.sim.session import run
-from killpoint.sim.targeting import UNSYNCED
 
 HOSTS = ("a", "b", "c")
 OTHERS = (Call(0.1, "c1", "write"), Inject(0.2, Pause(target="a")), Inject(0.3, Kill(target="log")))

@@ -15,7 +15,7 @@ from killpoint import Client, Failed, Host, Scenario, Schedule, operation
 from killpoint.explore.options import ExploreOptions, use
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
-from killpoint.sim.user_errors import AuthorError
+from killpoint.sim.base.user_errors import AuthorError
 from killpoint.testing.machine import machine
 
 pytest_plugins = ["pytester"]

@@ -184,7 +184,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
         "sim/runtime/trio_deadlocks.py",
         "sim/runtime/trio_driver.py",
         "sim/runtime/trio_parts.py",
-        "sim/runtime/trio_sockets.py",
+        "sim/interpose/trio_sockets.py",
     }
 
 
@@ -240,18 +240,20 @@ ALLOWED = {
             ("randomness", ("random", "uuid")),
             ("unsupported", ("threading",)),
             ("current", ("threading",)),
-            ("tracing", ("threading",)),
-            ("threads", ("threading",)),
             ("mutexes", ("threading",)),
-            ("patching", ("random", "threading", "uuid")),
+            ("threaded/patches", ("threading",)),
+            ("threaded/threading_api", ("threading",)),
         )
         for module in modules
     },
     **{
         (f"sim/threaded/{name}.py", "threading"): "simulates threads, of which only one runs at a time"
-        for name in ("carriers", "context", "locks", "patches", "thread", "thread_state", "threading_api")
+        for name in ("carriers", "context", "locks", "thread", "thread_state")
     },
-    ("sim/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
+    **{("sim/control/patching.py", module): "replaces its functions inside hosts only" for module in ("random", "threading", "uuid")},
+    ("sim/base/tracing.py", "threading"): "keeps a view of each real thread's state",
+    ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
+    ("sim/interpose/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
     ("sim/interpose/interpreter.py", "threading"): "replaces its stack size for hosts",
     ("sim/interpose/unsupported.py", "time"): "refuses to set a clock",
     ("sim/sqlite/connections.py", "threading"): "a lock, which is simulated because a host creates it",

@@ -16,8 +16,8 @@ from killpoint.properties.history import Complete, Event, History, Incident, Inv
 from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.sim.faults import Fault, Kill, Partition, PowerLoss
 from killpoint.sim.record import Record, Statistics, Strike
+from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
-from killpoint.sim.trace import TraceEvent
 
 
 class RequestVote(msgspec.Struct, frozen=True):

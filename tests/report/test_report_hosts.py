@@ -6,7 +6,7 @@ import pytest
 from report_records import raft_record
 
 from killpoint.report.hosts import Cut, cuts, spans, states_at
-from killpoint.sim.trace import TraceEvent
+from killpoint.sim.recording.trace import TraceEvent
 
 BOTH = (("a", "b"), ("b", "a"))
 

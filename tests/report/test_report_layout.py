@@ -6,7 +6,7 @@ import pytest
 from report_records import raft_record
 
 from killpoint.report.layout import LABEL, arrange
-from killpoint.sim.trace import TraceEvent
+from killpoint.sim.recording.trace import TraceEvent
 
 
 def event(index: int, time: float, kind: str, host: str | None, cause: int | None = None, /, **detail: object) -> TraceEvent:

@@ -7,7 +7,7 @@ from report_records import AppendEntries, RequestVote, raft_record
 from killpoint.properties.history import Value
 from killpoint.report.formatting import message_name
 from killpoint.report.messages import arrows, message_types
-from killpoint.sim.trace import TraceEvent
+from killpoint.sim.recording.trace import TraceEvent
 
 
 class Beat(msgspec.Struct, frozen=True):

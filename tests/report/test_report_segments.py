@@ -15,9 +15,9 @@ from killpoint import Scenario, operation
 from killpoint.report.messages import arrows
 from killpoint.report.payloads import read_payload
 from killpoint.run import Run
+from killpoint.sim.recording.trace import TracedSegment, TraceEvent
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
-from killpoint.sim.trace import TracedSegment, TraceEvent
 
 ACCEPT = {"from": "n1", "type": "accept", "slot": 1}
 JSON = json.dumps(ACCEPT).encode()

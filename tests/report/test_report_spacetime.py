@@ -23,8 +23,8 @@ from killpoint.report.spacetime import MissingTraceError, spacetime_fragment, sp
 from killpoint.report.spacetime_data import SpacetimeTable
 from killpoint.report.text import run_lines, schedule_lines
 from killpoint.sim.record import Record, Statistics
+from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Call, Schedule
-from killpoint.sim.trace import TraceEvent
 
 RECORD = raft_record()
 TRACE = RECORD.trace or ()

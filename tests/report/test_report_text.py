@@ -13,8 +13,8 @@ from killpoint.sim.faults import Kill, Partition, PowerLoss
 from killpoint.sim.faults.partition import SHAPES
 from killpoint.sim.host import Host
 from killpoint.sim.record import Record, Statistics, Strike
+from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
-from killpoint.sim.trace import TraceEvent
 from killpoint.sim.world import World
 
 HISTORY = History(

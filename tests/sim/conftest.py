@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 import pytest
 
-from killpoint.sim.interpose.patching import rebind_imported_names
+from killpoint.sim.control.patching import rebind_imported_names
 
 
 @pytest.fixture(scope="module", autouse=True)

@@ -10,10 +10,10 @@ import trio
 from hypothesis import settings
 
 from killpoint.sim import faults
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.scenario import Client, Failed, Scenario, Unknown, operation, unique
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise
-from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 STEADY = settings(derandomize=True, database=None, deadline=None)

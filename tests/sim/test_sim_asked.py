@@ -6,7 +6,7 @@ from typing import ClassVar
 
 import trio
 
-from killpoint.sim.call_targets import ClientSendTrace
+from killpoint.sim.execution.call_targets import ClientSendTrace
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Client, Scenario, operation
 from killpoint.sim.schedule import Call, Schedule

@@ -3,7 +3,7 @@
 import trio
 from sim_worlds import idle, open_world
 
-from killpoint.sim.entropy import RESEED_INTERVAL, Entropy
+from killpoint.sim.devices.entropy import RESEED_INTERVAL, Entropy
 
 
 def draws(moments, *, seed=0, kill_at=None):

@@ -10,7 +10,7 @@ from killpoint.properties import Linearizable, Specification, UniqueIds
 from killpoint.properties.history import Complete, Incident, Invoke, Observe, Outcome
 from killpoint.properties.specification import SpecificationError
 from killpoint.properties.verdict import Status, Verdict, verdict_of
-from killpoint.sim.monitoring import PropertyError, verdict_after_stop
+from killpoint.sim.recording.monitoring import PropertyError, verdict_after_stop
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run

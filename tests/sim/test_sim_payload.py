@@ -14,7 +14,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from sim_worlds import STEADY, idle, open_world
 
-from killpoint.sim.payload import encode, encode_recorded
+from killpoint.sim.recording.payload import encode, encode_recorded
 from killpoint.sim.scenario import Scenario, ScenarioError, operation
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
@@ -220,7 +220,7 @@ def test_different_values_have_different_forms(one, other):
 
 def test_the_form_of_a_set_does_not_depend_on_the_hash_seed():
     code = (
-        "from killpoint.sim.payload import encode; from killpoint.sim.digest import encode_detail;"
+        "from killpoint.sim.recording.payload import encode; from killpoint.sim.recording.digest import encode_detail;"
         "words = frozenset(map(str, range(50)));"
         "print((encode((words, 1), 'a', 'b') + encode_detail({'words': words, 'set': {*words}})).hex())"
     )

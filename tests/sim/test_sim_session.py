@@ -10,7 +10,7 @@ from killpoint.properties.history import Complete, History, Incident, Invoke
 from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.sim.fault import Fault, FaultError, FaultOutcome
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss
-from killpoint.sim.monitoring import PropertyError
+from killpoint.sim.recording.monitoring import PropertyError
 from killpoint.sim.scenario import Scenario, ScenarioError, operation
 from killpoint.sim.schedule import Noise, Schedule
 from killpoint.sim.session import Session, run

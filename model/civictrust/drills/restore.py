@@ -14,7 +14,7 @@ import msgspec
 
 from ....explore.drills import DrillError
 from ....properties.history import Observe
-from ....sim.clock import UPTIME
+from ....sim.devices.clock import UPTIME
 from ....sim.record import Record
 from ....sim.scenario import HOSTS
 from ....sim.schedule import Call, Schedule

@@ -16,10 +16,10 @@ from killpoint.explore.finding import expected
 from killpoint.explore.generate import MAX_ACTIONS, check_nemesis, generate, generate_named
 from killpoint.explore.nemeses.selection import available
 from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.base.user_errors import AuthorError
 from killpoint.sim.fault import Fault
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.session import run
-from killpoint.sim.user_errors import AuthorError
 
 
 def isolate_then_read(ctx):

@@ -20,13 +20,13 @@ from killpoint.explore.shrink.ordering import load, size
 from killpoint.explore.shrink.resample_tail import draw_tail
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
+from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Delay, Kill, Loss, Pause, PowerLoss, SlowDisk
 from killpoint.sim.host import Message
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
-from killpoint.sim.schedule_validation import find_unknown_names
 from killpoint.sim.session import run
 
 WRITE, READ = Call(0.1, "c1", "write", {"value": 1}), Call(1.0, "c1", "read")

@@ -12,12 +12,12 @@ from killpoint.explore.shrink.simplify import (
     without_crash,
 )
 from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.fault import ANY
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss, SlowDisk
 from killpoint.sim.record import Strike
+from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
-from killpoint.sim.schedule_validation import find_unknown_names
-from killpoint.sim.trace import TraceEvent
 
 
 def test_a_pinned_fault_waits_for_the_next_crossing_and_any_host_has_a_name() -> None:

@@ -6,9 +6,9 @@ import msgspec
 import trio
 
 from killpoint.model.statehouse.engine import Engine, RecordKey, Settings
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
-from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 SETTINGS = Settings(data_dir="/data", snapshot_interval=3)

@@ -13,7 +13,7 @@ from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.statehouse.storage_sqlite import SqliteStorage
 from killpoint.model.wal import SegmentedLog
 from killpoint.sim.disk.errors import DiskEffect
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
 
 KINDS = ["log", "sqlite"]

@@ -15,7 +15,7 @@ from killpoint.model.statehouse.scenario import FsyncOff
 from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.wal.segment import FIRST_FRAME
 from killpoint.sim.disk.errors import DiskEffect
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 
 ARCHIVED = 3
 SMALL = planted(segment_size=4096)

@@ -12,7 +12,7 @@ from killpoint.model.statehouse.records import Operation, Transaction
 from killpoint.model.statehouse.storage import DamageError
 from killpoint.model.statehouse.storage_log import EventLog
 from killpoint.model.wal.ordinary import replace_file_atomically, sync_directory
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
 
 LOG = bytes.fromhex(

@@ -13,9 +13,9 @@ import trio
 
 from killpoint.model.wal import SegmentedLog
 from killpoint.model.wal.ordinary import replace_file_atomically
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
-from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 DIRECTORY, SNAPSHOT = Path("/log"), Path("/snapshot")

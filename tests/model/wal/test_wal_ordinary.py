@@ -12,7 +12,7 @@ from killpoint.model.wal.ordinary import make_directory, replace_file_atomically
 from killpoint.model.wal.segmented import SegmentedLog
 from killpoint.sim.disk.errors import DiskEffect
 from killpoint.sim.disk.states import crash_states
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
 
 PATH = Path("/log/events.wal")

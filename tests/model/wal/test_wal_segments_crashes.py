@@ -12,9 +12,9 @@ from crashing_logs import DIRECTORY, KEEP, SNAPSHOT, Program, Violation, crash_e
 
 from killpoint.model.wal import SegmentedLog, ordinary
 from killpoint.model.wal.ordinary import replace_file_atomically
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.noise import NoiseSource
 from killpoint.sim.schedule import Noise
-from killpoint.sim.targeting import ArmedFault
 from killpoint.sim.world import World
 
 

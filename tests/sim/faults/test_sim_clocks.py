@@ -12,8 +12,8 @@ from sim_worlds import idle, open_world
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
-from killpoint.sim.clock import EPOCH, UPTIME
 from killpoint.sim.codec import ScheduleError, decode, encode
+from killpoint.sim.devices.clock import EPOCH, UPTIME
 from killpoint.sim.faults import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe
 from killpoint.sim.mix import Cast, FaultMix
 from killpoint.sim.scenario import Scenario, operation

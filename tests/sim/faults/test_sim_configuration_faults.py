@@ -9,13 +9,13 @@ import pytest
 
 from killpoint import Client, Scenario, operation
 from killpoint.properties.history import Incident
+from killpoint.sim.execution.validation import first_scenario_problem
 from killpoint.sim.faults import every
 from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.mix import draw_from_mix
 from killpoint.sim.noise import keyed_integer
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import Session
-from killpoint.sim.validation import first_scenario_problem
 
 
 async def node(version, host):

@@ -12,8 +12,8 @@ from sim_worlds import STEADY, idle, open_world
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
-from killpoint.sim.clock import EPOCH
 from killpoint.sim.codec import decode, encode
+from killpoint.sim.devices.clock import EPOCH
 from killpoint.sim.faults import Corrupt, Kill, MisdirectedWrite, Pause, PowerLoss, TruncatedFile
 from killpoint.sim.mix import Cast
 from killpoint.sim.net.corruption import corrupt_value

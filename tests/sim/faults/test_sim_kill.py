@@ -8,7 +8,7 @@ import trio
 from sim_worlds import at_boundary, gossip, idle, open_world
 
 from killpoint.sim.fault import ANY
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 
 BOUNDARIES = ("send", "deliver", "disk", "disk:write", "disk:fsync", "middle")
 

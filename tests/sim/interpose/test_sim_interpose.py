@@ -25,7 +25,7 @@ import pytest
 import trio
 from sim_worlds import at_boundary, open_world
 
-from killpoint.sim.clock import EPOCH
+from killpoint.sim.devices.clock import EPOCH
 from killpoint.sim.interpose.current import outside
 from killpoint.sim.world import World
 

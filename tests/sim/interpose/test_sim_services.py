@@ -32,7 +32,7 @@ from uuid import uuid1 as uuid1_by_name
 import pytest
 import trio
 
-from killpoint.sim.clock import EPOCH
+from killpoint.sim.devices.clock import EPOCH
 from killpoint.sim.world import World
 
 open_by_name = open

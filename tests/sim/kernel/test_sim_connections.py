@@ -10,7 +10,7 @@ import pytest
 import trio
 from sim_worlds import at_boundary, idle, open_world
 
-from killpoint.sim.clock import UPTIME
+from killpoint.sim.devices.clock import UPTIME
 from killpoint.sim.schedule import MessageNoise
 
 PORT = 8000

@@ -19,12 +19,13 @@ import trio
 from killpoint import Scenario, Schedule, faults, operation
 from killpoint.properties import NoCrash
 from killpoint.sim import machine as sim_machine
-from killpoint.sim.interpose import current, tracing
+from killpoint.sim.base import tracing
+from killpoint.sim.base.user_errors import SimulatorError
+from killpoint.sim.interpose import current
 from killpoint.sim.record import Handling
 from killpoint.sim.schedule import Inject
 from killpoint.sim.session import run
 from killpoint.sim.threaded.context import here
-from killpoint.sim.user_errors import SimulatorError
 
 log = logging.getLogger("service")
 

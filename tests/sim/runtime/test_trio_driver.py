@@ -15,8 +15,8 @@ from trio import _file_io, _path, _socket, _threads, _timeouts
 from trio._core import _asyncgens, _entry_queue, _instrumentation, _ki, _parking_lot, _run, _thread_cache, _traps
 
 import killpoint.sim.runtime.trio_driver as driver
+from killpoint.sim.interpose import trio_sockets as sockets
 from killpoint.sim.runtime import trio_parts as parts
-from killpoint.sim.runtime import trio_sockets as sockets
 
 SOURCES = [Path(module.__file__) for module in (driver, parts, sockets)]
 PROJECT = Path(__file__).resolve().parents[3]

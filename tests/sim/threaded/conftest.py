@@ -2,7 +2,7 @@
 
 import pytest
 
-from killpoint.sim.targeting import ArmedFault
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.world import World
 
 

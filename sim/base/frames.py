@@ -1,0 +1,124 @@
+"""Distinguish the stack frames of user code from those of the simulator, trio and Python.
+
+Error messages point to the user's line.  For example, `host.send` to an unknown name raises in `sim/net/network.py`, but the useful
+location is the call of `host.send`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import os
+import traceback
+from collections.abc import Iterable
+from functools import cache
+from itertools import takewhile
+from pathlib import Path
+from types import CodeType, FrameType
+from typing import Any
+
+__all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
+__all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "locate_own_code", "locate_own_line"]
+
+ADVICE = "_killpoint_advice"
+"""The attribute of an exception that holds advice for the crash report."""
+
+FOREIGN = "_killpoint_foreign"
+"""The attribute that marks an exception of a real signal handler.  Such an exception is never the fault of a host."""
+
+_HERE = Path(__file__)
+_TOPS = _HERE.parents[2], _HERE.resolve().parents[2]
+_RUNNERS = ("sim/", "real/", "explore/crashes/script.py")
+_OURS = tuple(f"{top.as_posix()}/{name}" for top in _TOPS for name in _RUNNERS)
+_SIMULATOR = tuple(f"{top.as_posix()}/sim/" for top in _TOPS)
+_EXPLORE = tuple(f"{top.as_posix()}/explore/" for top in _TOPS)
+_CHECKERS = _HERE.parents[2].as_posix() + "/properties/"
+_PYTHON = Path(os.__file__).parent.as_posix() + "/"
+
+
+@cache
+def is_program(filename: str) -> bool:
+    """Return True unless the file belongs to the simulator, the runners of real processes and scripts, trio, `outcome` or Python itself."""
+    name = filename.replace("\\", "/")
+    if name.startswith(_PYTHON) and "/site-packages/" not in name:
+        return False
+    return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
+
+
+def is_simulator(filename: str) -> bool:
+    """Return True if the file belongs to the simulator."""
+    return filename.startswith(_SIMULATOR)
+
+
+def is_installed(filename: str) -> bool:
+    """Return True if the file belongs to an installed package."""
+    return "/site-packages/" in filename or "/dist-packages/" in filename
+
+
+def is_checker(filename: str) -> bool:
+    """Return True if the file belongs to Killpoint's built-in properties and specifications."""
+    return filename.replace("\\", "/").startswith(_CHECKERS)
+
+
+def defined_at(function: object) -> str:
+    """Return `file:line in name` for the definition of a function or coroutine, or "" if it has no Python source."""
+    while callable(function) and not hasattr(function, "__code__") and hasattr(function, "func"):
+        function = function.func  # unwrap functools.partial
+    unwrapped = inspect.unwrap(function) if callable(function) else function
+    code = getattr(unwrapped, "__code__", None) or getattr(unwrapped, "cr_code", None)
+    return f"{code.co_filename}:{code.co_firstlineno} in {code.co_qualname}" if isinstance(code, CodeType) else ""
+
+
+def locate_own_line(stack: Iterable[tuple[FrameType, int]]) -> str:
+    """Return `file:line in function` for the first frame of the user's own code in a stack that begins with the innermost frame.
+
+    Fall back to an installed package, then to any frame, and then to "".
+    """
+    places = [(frame.f_code, line) for frame, line in stack]
+    programs = [place for place in places if is_program(place[0].co_filename)]
+    own = [place for place in programs if not is_installed(place[0].co_filename)]
+    candidates = own or programs or places
+    if not candidates:
+        return ""
+    code, line = candidates[0]
+    return f"{code.co_filename}:{line} in {code.co_name}"
+
+
+def locate_own_code(frame: FrameType) -> str:
+    """Return `locate_own_line` for the stack of the running host whose innermost frame is `frame`."""
+    stack = takewhile(lambda entry: entry[0].f_globals.get("__name__") != "killpoint.sim.world", traceback.walk_stack(frame))
+    return locate_own_line(stack)
+
+
+def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:
+    """Return the innermost user frame of an exception.  Fall back to a frame of a checker or the generator, then to the innermost frame."""
+    frames: list[traceback.FrameSummary] = list(traceback.extract_tb(error.__traceback__))
+    programs = [frame for frame in frames if is_program(frame.filename)]
+    own = [frame for frame in programs if not is_checker(frame.filename) and not frame.filename.startswith(_EXPLORE)]
+    return next((some[-1] for some in (own, programs, frames) if some), None)
+
+
+def awaited_object(coroutine: object) -> object:
+    """Return the object that a suspended coroutine or generator is awaiting, or None."""
+    return getattr(coroutine, "cr_await", None) or getattr(coroutine, "gi_yieldfrom", None)
+
+
+def await_chain(coroutine: Any) -> list[Any]:
+    """Return a suspended coroutine and the chain of closable objects that it awaits, outermost first."""
+    found = []
+    while hasattr(coroutine, "close"):
+        found.append(coroutine)
+        coroutine = awaited_object(coroutine)
+    return found
+
+
+def innermost_location(coroutine: object) -> str:
+    """Return `file:line in name` for the deepest user frame of a suspended coroutine."""
+    place = "nowhere"
+    while coroutine is not None:
+        frame: FrameType | None = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
+        if frame is None:
+            break
+        if is_program(frame.f_code.co_filename):
+            place = f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
+        coroutine = awaited_object(coroutine)
+    return place

@@ -1,0 +1,34 @@
+"""Timing effects on a whole machine: blocking calls, CPU starvation and clock drift."""
+
+from __future__ import annotations
+
+from math import inf
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..world import World
+
+__all__ = ["set_clock_rate", "stall_machine"]
+
+
+def stall_machine(world: World, machine: Machine) -> None:
+    """Pause a machine after a slice for the time that it spent blocked or starved of CPU.  Messages to it wait."""
+    seconds = machine.clock.unblock() + machine.slow
+    if not machine.paused:
+        machine.paused = True
+        incarnation = machine.incarnation
+
+        def resume_machine() -> None:
+            if machine.incarnation == incarnation and machine.alive:
+                world.resume(machine)
+
+        world.schedule_timer(world.now + seconds, machine, resume_machine)
+
+
+def set_clock_rate(world: World, machine: Machine, rate: float) -> None:
+    """Change the rate of a machine's clocks and reschedule its wake-up."""
+    machine.clock.run_at(rate)
+    machine.bound = -inf  # makes the world reschedule the machine after its slice
+    if machine.engine is not None and not machine.paused and world.running is not machine:
+        world.wake(machine, max(world.now, machine.clock.in_world(machine.engine.next_deadline())))

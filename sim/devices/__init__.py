@@ -1,0 +1,1 @@
+"""The parts of a machine other than its disk and network: clocks, entropy and memory."""

@@ -1,0 +1,1 @@
+"""The parts of a session: validation, operations, injected faults, and the check for hangs."""

@@ -1,0 +1,77 @@
+"""Find out from a trace which hosts each client call contacted.
+
+An operation may pick its server at random, so its arguments do not show the server.  A client runs one operation at a time, so every
+message that it sends between an invocation and its completion belongs to that operation.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Collection, Iterable, Mapping, Sequence
+
+from ..recording.trace import TraceEvent
+from ..schedule import Action, Call
+
+__all__ = ["ClientSendTrace", "find_call_targets"]
+
+_SEGMENT = re.compile(r"(syn-ack|syn|ack|data|fin|rst|unreachable) \d+ > \d+(, encrypted)?")
+"""Matches the trace text of a TCP segment."""
+
+
+class ClientSendTrace(list[TraceEvent]):
+    """A trace that keeps only the events that `find_call_targets` needs, so that a long run takes little memory."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._clients: set[str | None] = set()
+
+    def append(self, event: TraceEvent) -> None:
+        """Keep the event if it is an invocation, a completion or a client's send."""
+        if event.kind == "invoke":
+            self._clients.add(event.host)
+        if event.kind in ("invoke", "complete") or (event.kind == "send" and event.host in self._clients):
+            super().append(event)
+
+
+def find_call_targets(
+    actions: Sequence[Action], missed: Mapping[int, str], trace: Iterable[TraceEvent], system: Collection[str]
+) -> dict[int, tuple[str, ...]]:
+    """Map the position of each call to the `system` hosts that it contacted, in order of first contact.
+
+    `missed` holds the positions of calls that never started.  The result is empty for a system with one host.
+    """
+    if len(system) < 2:
+        return {}
+    begun: dict[str, list[int]] = {}
+    for place in reversed(range(len(actions))):
+        action = actions[place]
+        if isinstance(action, Call) and place not in missed:
+            begun.setdefault(action.client, []).append(place)
+    found: dict[int, dict[str, None]] = {}
+    now: dict[str | None, dict[str, None]] = {}
+    segments: set[tuple[str | None, str, str]] = set()
+    for event in trace:
+        if event.kind == "invoke":
+            left = begun.get(event.host or "")
+            now[event.host] = found.setdefault(left.pop(), {}) if left else {}  # final operations are not in the schedule
+        elif event.kind == "complete":
+            now.pop(event.host, None)
+        elif event.kind == "send" and event.host in now:
+            to, body = str(event.detail["to"]), event.detail["body"]
+            if to in system and (not isinstance(body, str) or _is_new_request(body, event.host, to, segments)):
+                now[event.host][to] = None
+    return {place: tuple(hosts) for place, hosts in found.items() if hosts}
+
+
+def _is_new_request(body: str, client: str | None, to: str, known: set[tuple[str | None, str, str]]) -> bool:
+    """Return True for a plain message, or for a SYN or data segment that is not a known retransmission."""
+    segment = _SEGMENT.match(body)
+    if segment is None:
+        return True
+    if segment[1] not in ("syn", "data"):
+        return False
+    if segment[2]:
+        return True
+    again = (client, to, body) in known
+    known.add((client, to, body))
+    return not again

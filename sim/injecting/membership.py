@@ -1,0 +1,124 @@
+"""Changes to the set of system hosts and to the programs that they run.
+
+A scenario's `spares` are machines that do not run until a fault adds them.  An added spare counts as a system host for faults and for the
+budget.  A removed host never restarts and counts as impaired for the rest of the run.
+
+A program learns its peers when it starts, as if from a configuration file.  Running programs keep their old list.  A scenario that must
+announce a change through its own protocol does so in `Scenario.added` and `Scenario.removed`.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, cast
+
+from .targeting import Aim, Target
+
+if TYPE_CHECKING:
+    from ..scenario import Scenario
+    from ..world import World
+
+__all__ = ["REMOVED", "SPARE", "Member", "Membership", "Roster"]
+
+SPARE, REMOVED = "spare", "removed"
+"""Roles of machines that run no program."""
+
+
+class Member(Target, Protocol):
+    """The attributes of a machine that membership changes need."""
+
+    def install(self, program: Callable[[Any], Any], version: str) -> None:
+        """Set the program that the next incarnation runs."""
+        ...
+
+
+_Machine = TypeVar("_Machine", bound=Member)
+
+
+class _World(Protocol[_Machine]):
+    machines: dict[str, _Machine]
+    system: tuple[str, ...]
+    scenario: Scenario | None
+
+    def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Any) -> int: ...
+    def start(self, machine: _Machine) -> None: ...
+    def kill(self, machine: _Machine, *, keep: str | None = None, cause: int | None = None) -> str: ...
+
+
+class Roster(Generic[_Machine]):
+    """Adds, removes and upgrades the system hosts of a world, and calls the scenario's hooks for these changes."""
+
+    def __init__(self, world: _World[_Machine]) -> None:
+        self.owner = world
+
+    @property
+    def members(self) -> tuple[str, ...]:
+        """The names of the system hosts that have not been removed."""
+        return tuple(name for name in self.owner.system if self.owner.machines[name].role != REMOVED)
+
+    def spare(self, name: str = "") -> _Machine | None:
+        """Return the unused spare called `name`, or the first unused spare if `name` is empty.  Return None if there is none."""
+        spares = [machine for machine in self.owner.machines.values() if machine.role == SPARE]
+        return next((machine for machine in spares if not name or machine.name == name), None)
+
+    def add(self, machine: _Machine, cause: int | None = None) -> None:
+        """Add a spare machine to the system and start it."""
+        machine.role = "system"
+        self.owner.system = (*self.owner.system, machine.name)
+        self.owner.incident("add", machine.name, cause)
+        self.owner.start(machine)
+        if self.owner.scenario is not None:
+            self.owner.scenario.added(self._as_world(), machine.name)
+
+    def remove(self, machine: _Machine, cause: int | None = None) -> None:
+        """Kill a machine and remove it from the system permanently."""
+        self.owner.kill(machine, cause=cause)
+        machine.role = REMOVED
+        self.owner.incident("remove", machine.name, cause)
+        if self.owner.scenario is not None:
+            self.owner.scenario.removed(self._as_world(), machine.name)
+
+    def install(self, machine: _Machine, version: str) -> None:
+        """Select the scenario version that a machine runs at its next start.  An empty `version` selects the original program."""
+        scenario = self.owner.scenario
+        assert scenario is not None
+        programs = scenario.versions[version] if version else {**scenario.hosts, **scenario.spares}
+        if machine.name in programs:
+            machine.install(programs[machine.name], version)
+
+    def compromise(self, key: str) -> tuple[str, ...]:
+        """Call `Scenario.compromise` for a stolen key and return the affected hosts."""
+        return self.owner.scenario.compromise(self._as_world(), key) if self.owner.scenario is not None else ()
+
+    def notice(self, key: str) -> None:
+        """Call `Scenario.notice` to report that the theft of a key was detected."""
+        if self.owner.scenario is not None:
+            self.owner.scenario.notice(self._as_world(), key)
+
+    def _as_world(self) -> World:
+        return cast("World", self.owner)
+
+
+class Membership(Roster[_Machine], Aim[_Machine]):
+    """Base class for a world that inherits the methods of `Roster` and `Targeting` instead of holding them.
+
+    `system` names the past and present system hosts.
+    """
+
+    def __init__(self) -> None:
+        Aim.__init__(self)
+        Roster.__init__(self, self)
+        self.system: tuple[str, ...] = ()
+        self.scenario: Scenario | None = None
+
+    def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Any) -> int:
+        """Record an incident and return its index."""
+        raise NotImplementedError
+
+    def start(self, machine: _Machine) -> None:
+        """Start a machine's program for the first time."""
+        raise NotImplementedError
+
+    def kill(self, machine: _Machine, *, keep: str | None = None, cause: int | None = None) -> str:
+        """Kill a host."""
+        raise NotImplementedError

@@ -1,0 +1,163 @@
+"""Resolve fault targets to machines, and inject armed faults when a host hits a boundary."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Generic, Protocol, TypeVar
+
+from ...properties.history import Value
+from ..fault import ANY
+from ..noise import keyed_integer
+
+__all__ = ["UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+
+UNSYNCED = "disk:unsynced"
+"""A boundary event that matches any boundary at which the host's disk holds unsynced changes.
+
+A power loss at any other moment loses nothing.
+"""
+
+
+class Target(Protocol):
+    """The attributes of a machine that targeting needs."""
+
+    name: str
+    role: str
+    observed: dict[str, Value]
+    armed: dict[str, list[ArmedFault]]
+
+    @property
+    def disk(self) -> object:
+        """The machine's disk."""
+        ...
+
+    @property
+    def alive(self) -> bool:
+        """True while a program runs there."""
+        ...
+
+    def disarm(self, armed: ArmedFault) -> None:
+        """Unregister a waiting fault, if it is registered."""
+        ...
+
+
+class ArmedFault:
+    """A fault that waits for a boundary.  `strike` is called at the `remaining`-th occurrence of `event` from now.
+
+    With a `role`, the fault is armed on every system host, and only events of a host that has the role count.  With a `phase`, events count
+    only while the host is in that phase.  `number` is the position of the action in the schedule.
+    """
+
+    __slots__ = ("event", "number", "phase", "remaining", "role", "strike")
+
+    def __init__(self, number: int, event: str, role: str | None, phase: str, remaining: int, strike: Callable[[], None]) -> None:
+        self.number = number
+        self.event = event
+        self.role = role
+        self.phase = phase
+        self.remaining = remaining
+        self.strike = strike
+
+    def counts(self, machine: Target) -> bool:
+        """Return True if the machine has the role and the phase that this fault waits for."""
+        observed = machine.observed
+        return (self.role is None or self.role == observed.get("role")) and (not self.phase or self.phase == observed.get("phase"))
+
+
+_Machine = TypeVar("_Machine", bound=Target)
+
+
+class _World(Protocol[_Machine]):
+    machines: dict[str, _Machine]
+    seed: int
+
+    def fail(self, error: Exception) -> None: ...
+
+
+class Targeting(Generic[_Machine]):
+    """Resolves the targets of faults, and injects armed faults at their injection points.
+
+    `crossing` is the machine at whose injection point a fault is being injected, or None.
+    """
+
+    def __init__(self, world: _World[_Machine]) -> None:
+        self.world = world
+        self.crossing: _Machine | None = None
+        self.after_strike: Callable[..., None] | None = None
+        """Stops a simulated thread at the injection point where its host was killed or paused."""
+
+    def resolve(self, target: str) -> _Machine | None:
+        """Return the live machine that a host name or a role such as `leader` refers to, or None.
+
+        If several live hosts report the role, the host that triggered the fault wins.  Otherwise the highest `term` wins, and ties go to
+        the first name.  `any` means the host that triggered the fault.
+        """
+        machine = self.world.machines.get(target)
+        if machine is None and self.crossing is not None and target in (ANY, self.crossing.observed.get("role")):
+            machine = self.crossing
+        if machine is not None:
+            return machine if machine.alive else None
+        holders = [m for m in self.world.machines.values() if m.alive and m.observed.get("role") == target]
+        return min(holders, key=lambda m: (-_term(m), m.name), default=None)
+
+    def resolve_several(self, target: str, key: int) -> list[_Machine]:
+        """Return the live machines that a target refers to.
+
+        The target is `minority`, `majority`, `all`, a number of system hosts, or anything that `resolve` accepts.  The run's seed and `key`
+        decide which hosts make up a number.
+        """
+        system = [machine for machine in self.world.machines.values() if machine.role == "system"]
+        counts = {"minority": (len(system) - 1) // 2, "majority": len(system) // 2 + 1, "all": len(system)}
+        count = counts.get(target, int(target) if target.isdecimal() and target not in self.world.machines else None)
+        if count is None or target in self.world.machines:
+            machine = self.resolve(target)
+            return [machine] if machine is not None else []
+        chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
+        return [machine for machine in chosen if machine.alive]
+
+    def cross(self, machine: _Machine, *events: str) -> None:
+        """Count a boundary of `machine` for its armed faults, and inject the first fault that is due."""
+        ready: ArmedFault | None = None
+        if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and self.has_unsynced(machine):
+            events = (*events, UNSYNCED)
+        for event in events:
+            for armed in machine.armed.get(event, ()):
+                if armed.counts(machine):
+                    armed.remaining -= 1
+                    if armed.remaining <= 0 and (ready is None or armed.number < ready.number):
+                        ready = armed
+        if ready is not None:
+            # Inject one fault per boundary.  Others that are due wait for the next boundary, so that they happen in sequence.
+            for other in self.world.machines.values():
+                other.disarm(ready)
+            outer, self.crossing = self.crossing, machine
+            try:
+                ready.strike()
+            except Exception as error:  # noqa: BLE001  # a fault can be user code
+                self.world.fail(error)
+            finally:
+                self.crossing = outer
+            if self.after_strike is not None:
+                self.after_strike(pausable=events[0] not in ("send", "deliver"))
+
+    def has_unsynced(self, machine: _Machine) -> bool:
+        """Return True if a power loss could lose data.  Always False for real processes.  Cost: linear in the pending changes."""
+        return bool(getattr(machine.disk, "pending", False))
+
+
+class Aim(Targeting[_Machine]):
+    """Base class for a world that inherits the methods of `Targeting` instead of holding one."""
+
+    def __init__(self) -> None:
+        Targeting.__init__(self, self)
+        self.machines: dict[str, _Machine] = {}
+        self.seed = 0
+
+    def fail(self, error: Exception) -> None:
+        """Report that a fault raised `error`."""
+        raise NotImplementedError
+
+
+def _term(machine: Target) -> int:
+    term = machine.observed.get("term")
+    return term if isinstance(term, int) else 0

@@ -1,0 +1,1 @@
+"""The replacements that only a world with threads or asyncio installs.  `patches.py` lists them."""

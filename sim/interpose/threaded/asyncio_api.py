@@ -1,0 +1,85 @@
+"""Make asyncio's tasks and futures repeatable.
+
+asyncio keeps them in sets, and `asyncio.run` cancels tasks in set order.  The C classes hash by address, so loops create subclasses that
+hash by age.  Tasks are also numbered per incarnation.  The order of ready callbacks is never shuffled, because asyncio promises it.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from itertools import count
+from time import monotonic
+from typing import Any
+
+from ...threaded.context import here
+from .threading_api import hash_by_age
+
+__all__ = ["Future", "Task", "TimerHandle", "create_future", "loop_time", "run_once"]
+
+
+class Task(asyncio.Task[Any]):
+    """An asyncio task that its incarnation names, hashes and keeps track of."""
+
+    __hash__ = hash_by_age
+
+    def __init__(self, coro: Any, *, name: str | None = None, **options: Any) -> None:
+        thread = here.thread
+        if thread is not None:
+            number = thread.engine.count("task")
+            thread.engine.asyncio_tasks[number] = self
+            name = f"Task-{number}" if name is None else name
+        super().__init__(coro, name=name, **options)
+
+
+class Future(asyncio.Future[Any]):
+    """An asyncio future that is hashed by age."""
+
+    __hash__ = hash_by_age
+
+
+_timer_numbers = count()  # only the order of the numbers matters
+
+
+class TimerHandle(asyncio.TimerHandle):
+    """A timer that expires after the older timers with the same deadline.
+
+    A real clock advances between two calls of `sleep`.  The virtual clock does not, and the loop's heap would shuffle equal deadlines.
+    """
+
+    __slots__ = ("_number",)
+    _when: float
+
+    def __init__(self, *args: Any, **kwargs: Any) -> None:
+        super().__init__(*args, **kwargs)
+        self._number = next(_timer_numbers)
+
+    def __lt__(self, other: Any) -> bool:
+        if self._when == other._when:
+            return self._number < getattr(other, "_number", 0)
+        return self._when < other._when  # type: ignore[no-any-return]
+
+
+_run_once = asyncio.BaseEventLoop._run_once  # type: ignore[attr-defined]
+
+# A loop calls these functions for every message, so they do without the generic `dispatch`.
+
+
+def create_future(loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
+    """Replace `loop.create_future`."""
+    return asyncio.Future(loop=loop) if here.thread is None else Future(loop=loop)
+
+
+def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
+    """Replace `loop.time`."""
+    thread = here.thread
+    return monotonic() if thread is None else thread.engine.clock.monotonic()
+
+
+def run_once(loop: asyncio.AbstractEventLoop) -> None:
+    """Replace one iteration of a loop, to collect lost tasks before it."""
+    thread = here.thread
+    if thread is not None:
+        engine = thread.engine
+        if engine.now() >= engine.task_collector.due:
+            engine.task_collector.collect(engine)
+    _run_once(loop)

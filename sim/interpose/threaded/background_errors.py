@@ -1,0 +1,172 @@
+"""Report the exceptions of asyncio's tasks and callbacks, and of executor jobs, which do not end a real process.
+
+An exception that reaches a loop's exception handler is a crash, unless the scenario tolerates its type.
+
+A task reaches the handler only when it is freed, and an executor's future never does.  So the end of a run also looks for exceptions that
+no code has retrieved.  The program might still have retrieved such an exception later.  It is therefore a crash only if it is a failed
+assertion, or if a live host has ignored its task for the whole recovery phase.  The others are counted.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+from collections.abc import Iterator, Mapping
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from ...base.frames import defined_at
+from ...record import Handling
+from ...runtime.host_errors import Crash, describe_crash, is_among, locate
+from ...runtime.watchdog import watchdog
+from ...threaded.context import here
+from .. import current as running
+from ..logged_errors import mark_seen
+
+if TYPE_CHECKING:
+    from ...machine import Machine
+
+__all__ = ["REPLACED", "Unretrieved"]
+
+_init_loop = asyncio.BaseEventLoop.__init__
+_call_handler = asyncio.BaseEventLoop.call_exception_handler
+_set_exception = concurrent.futures.Future.set_exception
+_get_exception = concurrent.futures.Future.exception
+_get_result = vars(concurrent.futures.Future)["_Future__get_result"]
+
+
+class _Owner(NamedTuple):
+    """One incarnation of a host.  `run` distinguishes it from its namesakes in earlier runs, whose garbage may still exist."""
+
+    run: object
+    host: str
+    incarnation: int
+
+    def is_running(self, machine: Machine) -> bool:
+        return machine.alive and machine.incarnation == self.incarnation
+
+
+class _FailedJob(NamedTuple):
+    """The exception of an executor job.  `crash` is set for a failed assertion."""
+
+    host: str
+    error: str
+    where: str
+    crash: Crash | None
+
+
+class Unretrieved:
+    """The tasks and executor jobs of one run whose exceptions the program may never look at."""
+
+    def __init__(self) -> None:
+        self.run = object()
+        self.tasks: dict[_Owner, Mapping[int, asyncio.Task[Any]]] = {}
+        self.jobs: dict[object, _FailedJob] = {}
+        self._old: set[tuple[_Owner, int]] = set()
+
+    def _list_failed_tasks(self) -> Iterator[tuple[_Owner, int, Any]]:
+        for owner, tasks in self.tasks.items():
+            for number, task in list(tasks.items()):
+                if getattr(task, "_log_traceback", False):
+                    yield owner, number, task
+
+    def begin_recovery(self) -> None:
+        """Remember the tasks that have failed so far."""
+        self._old = {(owner, number) for owner, number, _task in self._list_failed_tasks()}
+
+    def check(self, machines: Mapping[str, Machine]) -> None:
+        """Report or count every exception that is still not retrieved.  Call this once, at the end of the run."""
+        for owner, number, task in self._list_failed_tasks():
+            machine = machines[owner.host]
+            abandoned = (owner, number) in self._old and owner.is_running(machine)
+            _handle(machine, task.exception(), "in a task whose exception was never retrieved", abandoned=abandoned)
+        for job in self.jobs.values():
+            machine = machines[job.host]
+            if job.crash is None:
+                machine.world.errors.counts[Handling.UNRETRIEVED, job.error, job.where] += 1
+            elif not machine.world.stopped:
+                machine.world.crash(machine, *job.crash)
+
+
+def _handle(machine: Machine, error: BaseException, remark: str, *, abandoned: bool) -> None:
+    """Report or count an exception.  `abandoned` is true if the program can no longer be expected to handle it."""
+    errors = machine.world.errors
+    if machine.world.stopped or watchdog.has_interrupted(machine.world):
+        return
+    mark_seen(error)  # the default handler logs it next
+    if is_among(error, errors.tolerated):
+        errors.count(Handling.TOLERATED, error)
+    elif abandoned or isinstance(error, AssertionError):
+        errors.report(machine, error, remark)
+    else:
+        errors.count(Handling.UNRETRIEVED, error)
+
+
+def _create_loop(loop: Any) -> None:
+    _init_loop(loop)
+    if here.thread is not None:
+        engine = here.thread.engine
+        unretrieved = engine.world.unretrieved
+        owner = loop._killpoint_owner = _Owner(unretrieved.run, engine.machine.name, engine.machine.incarnation)
+        unretrieved.tasks[owner] = engine.asyncio_tasks
+
+
+def _handle_loop_error(loop: asyncio.BaseEventLoop, context: dict[str, Any]) -> None:
+    # The garbage collector can call this for a task, outside the slices of its host.
+    owner: _Owner | None = getattr(loop, "_killpoint_owner", None)
+    found = running.current()
+    if owner is not None and found is not None and owner in found[0].unretrieved.tasks:
+        _handle_context(found[0].machines[owner.host], owner, context)
+    _call_handler(loop, context)
+
+
+def _handle_context(machine: Machine, owner: _Owner, context: dict[str, Any]) -> None:
+    error, task = context.get("exception"), context.get("task")
+    if not isinstance(error, BaseException):
+        if task is not None and owner.is_running(machine):  # such as a task that was destroyed while it was pending
+            machine.world.errors.counts[Handling.LOGGED, str(context.get("message")), defined_at(task.get_coro())] += 1
+    elif owner.is_running(machine):
+        _handle(machine, error, "passed to asyncio's exception handler", abandoned=True)
+    elif here.thread is None:  # otherwise the cleanup code of a killed host has raised it
+        _handle(machine, error, "in a task whose exception was never retrieved", abandoned=False)
+
+
+def _fail_job(future: Any, exception: BaseException | None) -> None:
+    machine = running.machine()
+    if machine is not None and machine.alive and exception is not None:
+        world = machine.world
+        crash = None
+        if isinstance(exception, AssertionError) and not is_among(exception, world.errors.tolerated):
+            crash = describe_crash(exception, "in an executor job whose result was never retrieved")
+        key = future._killpoint_job = object()
+        world.unretrieved.jobs[key] = _FailedJob(machine.name, type(exception).__name__, locate(exception), crash)
+    _set_exception(future, exception)
+
+
+def _mark_retrieved(future: Any) -> None:
+    key = getattr(future, "_killpoint_job", None)
+    if key is not None and (machine := running.machine()) is not None:
+        machine.world.unretrieved.jobs.pop(key, None)
+
+
+def _retrieve_exception(future: Any, timeout: float | None = None) -> BaseException | None:
+    error = _get_exception(future, timeout)
+    _mark_retrieved(future)
+    return error
+
+
+def _retrieve_result(future: Any) -> Any:
+    _mark_retrieved(future)
+    try:
+        return _get_result(future)
+    finally:
+        future = None  # the exception's traceback must not refer to its future
+
+
+REPLACED: tuple[tuple[Any, str, object], ...] = (
+    (asyncio.BaseEventLoop, "__init__", _create_loop),
+    (asyncio.BaseEventLoop, "call_exception_handler", _handle_loop_error),
+    (concurrent.futures.Future, "set_exception", _fail_job),
+    (concurrent.futures.Future, "exception", _retrieve_exception),
+    (concurrent.futures.Future, "_Future__get_result", _retrieve_result),
+)
+"""The replacements, as (owner, name, replacement)."""

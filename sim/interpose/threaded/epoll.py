@@ -1,0 +1,83 @@
+"""An `epoll` for simulated threads that looks only at sockets which have changed, so idle connections cost nothing."""
+
+from __future__ import annotations
+
+from functools import partial
+from typing import Any
+
+from ...threaded.context import here
+from ...threaded.thread import SimThread, Watch
+from ..polling import Epoll
+
+__all__ = ["ThreadEpoll"]
+
+
+class ThreadEpoll(Epoll):
+    """A `select.epoll`.  `_changed` holds the descriptors that had an event since the last poll, or were ready in it."""
+
+    def __init__(self, thread: SimThread, sizehint: int = -1, flags: int = 0) -> None:
+        super().__init__(thread.engine.machine, sizehint, flags)
+        self._changed: dict[int, object] = {}
+        self._watches: dict[int, tuple[Watch, Any]] = {}
+        self._pollers: list[SimThread] = []
+
+    def _note_change(self, number: int) -> None:
+        if number not in self._watches:
+            watch = Watch(None)
+            self._interests[number].description.waiting.watches.append(watch)
+            self._watches[number] = watch, partial(self._mark, number)
+        self._mark(number)
+
+    def _remove(self, number: int) -> None:
+        watch, _ = self._watches.pop(number)
+        self._interests.pop(number).description.waiting.watches.remove(watch)
+
+    def _mark(self, number: int, _value: object = None) -> None:
+        self._changed[number] = None
+        for thread in self._pollers:
+            thread.wake()
+
+    def poll(self, timeout: float | None = None, maxevents: int = -1) -> list[tuple[int, int]]:
+        """Return the ready (descriptor, events) pairs.  `timeout` is in seconds."""
+        thread = here.thread
+        if thread is None:  # a finalizer during teardown
+            return []
+        if thread.unwinds:
+            thread.leave()  # dead sockets are always ready, so the cleanup of `asyncio.run` would spin
+        seconds = self._check_poll(timeout, maxevents)
+        deadline = None
+        while True:
+            if self._kernel.looped:
+                self._kernel.catch_up(at_once=True)
+            if self._changed and (found := self._collect(maxevents)):
+                return found
+            if seconds == 0:
+                thread.spin()
+                return []
+            if deadline is None:
+                deadline = thread.deadline_after(seconds)
+            elif thread.engine.now() >= deadline:
+                return []
+            self._pollers.append(thread)
+            try:
+                thread.park(deadline)
+            finally:
+                self._pollers.remove(thread)
+
+    def _collect(self, maxevents: int) -> list[tuple[int, int]]:
+        found, interests = [], self._interests
+        for number in self._changed:
+            interest = interests.get(number)
+            if interest is not None:
+                watch, mark = self._watches[number]
+                watch.task = mark
+                if events := interest.find_events():
+                    found.append((number, events))
+        if 0 < maxevents < len(found):
+            self._changed = dict(found[maxevents:] + found[:maxevents])  # the others come first next time
+            del found[maxevents:]
+        else:
+            self._changed = dict(found)
+        for number, _ in found:
+            interests[number].note_report()
+        return found

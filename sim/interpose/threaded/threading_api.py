@@ -1,0 +1,156 @@
+"""`threading.Thread`, thread identities and executors for simulated threads."""
+
+from __future__ import annotations
+
+import _thread
+import os
+import sys
+import threading
+import weakref
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from queue import SimpleQueue
+from typing import Any
+
+from ...threaded.context import dispatch, here
+from ...threaded.thread import SimThread
+from ...threaded.timeouts import check_timeout
+
+__all__ = ["IDENTITY", "METHODS", "hash_by_age"]
+
+_POOL_SIZE = 8
+"""The default size of an executor.  The real default depends on the number of processors."""
+
+_REAL = dict(vars(threading.Thread))
+_init_pool, _real_submit = ThreadPoolExecutor.__init__, ThreadPoolExecutor.submit
+
+
+def hash_by_age(thing: Any) -> int:
+    """Hash an object by the order of first use in its incarnation, so that sets of such objects have a repeatable order."""
+    try:
+        number: int = thing._killpoint_hash
+    except AttributeError:
+        thread = here.thread
+        if thread is None:
+            return object.__hash__(thing)
+        number = thing._killpoint_hash = thread.engine.count("hash")
+    return number
+
+
+def _public(thread: SimThread) -> threading.Thread:
+    """Return the `Thread` object of a simulated thread, creating one for the main thread and for operations."""
+    if thread.public is None:
+        name = "MainThread" if thread is thread.engine.main else f"Operation-{thread.engine.count('operation')}"
+        public = object.__new__(threading._MainThread if thread is thread.engine.main else threading.Thread)  # type: ignore[attr-defined]
+        thread.public = public
+        _REAL["__init__"](public, name=name, daemon=False)
+        _attach(thread, public)
+    return thread.public
+
+
+def _attach(thread: SimThread, public: Any) -> None:
+    thread.public, thread.daemon = public, public.daemon
+    public._simulated, public._ident, public._native_id = thread, thread.ident, _native_id(thread)
+    public._started.set()
+
+
+def _native_id(thread: SimThread) -> int:
+    return thread.ident >> 12 & 0xFFFF
+
+
+def _start(thread: SimThread, public: Any) -> None:
+    if not public._initialized:
+        raise RuntimeError("thread.__init__() not called")
+    if public._started.is_set():
+        raise RuntimeError("threads can only be started once")
+    context = getattr(public, "_context", None)  # from Python 3.14 on
+    _attach(thread.engine.spawn(public.run if context is None else partial(context.run, public.run)), public)
+    thread.engine.may_be_trio = False
+    thread.yield_to_others()
+
+
+_real_get_ident = _thread.get_ident
+
+
+def _get_ident(thread: SimThread) -> int:
+    """Simulate `_thread.get_ident`.  The import system gets the real one, because all hosts share its locks."""
+    is_import = sys._getframe(2).f_code.co_filename.startswith("<frozen importlib")
+    return _real_get_ident() if is_import else thread.ident
+
+
+def _start_raw(thread: SimThread, function: Callable[..., object], args: tuple[Any, ...], kwargs: dict[str, Any] | None = None) -> int:
+    """Simulate `_thread.start_new_thread`, whose threads do not keep the process alive."""
+    if not callable(function):
+        raise TypeError("first arg must be callable")
+    if not isinstance(args, tuple):
+        raise TypeError("2nd arg must be a tuple")
+    if not isinstance(kwargs, dict | None):
+        raise TypeError("optional 3rd arg must be a dictionary")
+    public = threading.Thread(target=function, args=args, kwargs=kwargs, daemon=True)
+    _start(thread, public)
+    return public.ident or 0
+
+
+def _join(thread: SimThread, public: Any, timeout: float | None = None) -> None:
+    other: SimThread | None = getattr(public, "_simulated", None)
+    if other is None:
+        real = public._started.is_set()
+        raise RuntimeError("a simulated host cannot join a real thread" if real else "cannot join thread before it is started")
+    if other is thread:
+        raise RuntimeError("cannot join current thread")
+    if timeout is not None and not other.done:
+        check_timeout(max(timeout, 0))
+    other.joiners.append(thread)
+    try:
+        thread.wait_for(lambda: not _is_alive(thread, public), timeout, other)
+    finally:
+        other.joiners.remove(thread)
+
+
+def _is_alive(thread: SimThread, public: Any) -> bool:
+    # A thread of an earlier incarnation can be reached through module globals.
+    other: SimThread | None = getattr(public, "_simulated", None)
+    return other is not None and not other.done and other.engine is thread.engine
+
+
+def _create_pool(
+    thread: SimThread, pool: ThreadPoolExecutor, max_workers: int | None = None, thread_name_prefix: str = "", *args: Any, **kwargs: Any
+) -> None:
+    prefix = thread_name_prefix or f"ThreadPoolExecutor-{thread.engine.count('pool') - 1}"
+    _init_pool(pool, _POOL_SIZE if max_workers is None else max_workers, prefix, *args, **kwargs)
+
+
+def _submit(thread: SimThread, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
+    # An executor in a module global outlives its process.  Its workers and queued calls must not.
+    if getattr(pool, "_killpoint_engine", lambda: None)() is not thread.engine:
+        pool._killpoint_engine = weakref.ref(thread.engine)
+        pool._threads, pool._work_queue, pool._idle_semaphore = set(), SimpleQueue(), threading.Semaphore(0)
+    return _real_submit(pool, *args, **kwargs)
+
+
+_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "get_ident": lambda thread: thread.ident,
+    "get_native_id": _native_id,
+    "current_thread": _public,
+    "main_thread": lambda thread: _public(thread.engine.main),
+    "enumerate": lambda thread: [_public(each) for each in thread.engine.threads],
+    "active_count": lambda thread: len(thread.engine.threads),
+    "_newname": lambda thread, template: template % thread.engine.count("thread"),
+}
+
+IDENTITY = tuple((threading, name, dispatch(getattr(threading, name), function)) for name, function in _FUNCTIONS.items())
+"""Replacements for functions of `threading`.  Programs often import these by name, so `control/patching.py` installs them."""
+
+METHODS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
+    (_thread, "start_new_thread", _start_raw),
+    (_thread, "get_ident", _get_ident),
+    (_thread, "get_native_id", _native_id),
+    (os, "sched_yield", lambda thread: thread.sleep(0)),
+    (threading.Thread, "start", _start),
+    (threading.Thread, "join", _join),
+    (threading.Thread, "is_alive", _is_alive),
+    (ThreadPoolExecutor, "__init__", _create_pool),
+    (ThreadPoolExecutor, "submit", _submit),
+)
+"""Replacements for methods, as (owner, name, function that takes the calling thread first)."""

@@ -1,0 +1,66 @@
+"""`trio.run` in the main thread of a host.
+
+Only the world can drive a trio loop, so the thread stops and the machine switches to the trio engine.  When the main task has ended, the
+machine switches back, and `trio.run` returns.  No other thread could run meanwhile, so there must be none.
+"""
+
+from __future__ import annotations
+
+import contextvars
+from collections.abc import Awaitable, Callable, Sequence
+from typing import Any, NoReturn
+
+import outcome
+import trio
+
+from ...threaded.thread import SimThread
+from ..refused_calls import note_refusal
+from ..unsupported import describe_caller
+
+__all__ = ["run_trio"]
+
+
+def _refuse(circumstance: str, advice: str) -> NoReturn:
+    raise note_refusal(RuntimeError(f"a simulated host cannot call trio.run {circumstance}{describe_caller()}; {advice}"))
+
+
+def run_trio(
+    thread: SimThread,
+    async_fn: Callable[..., Awaitable[Any]],
+    *args: object,
+    clock: trio.abc.Clock | None = None,
+    instruments: Sequence[trio.abc.Instrument] = (),
+    restrict_keyboard_interrupt_to_checkpoints: bool = False,  # a host gets no Ctrl-C from outside
+    strict_exception_groups: bool = True,
+) -> Any:
+    """Simulate `trio.run`.
+
+    Raises:
+        RuntimeError: The caller is not the only thread of a host, or an option cannot be simulated.
+    """
+    engine = thread.engine
+    if thread.unwinds:
+        thread.leave()  # raises, because only teardown runs a dead host
+    if engine.machine.role == "client":
+        _refuse("in an operation", "make the operation an `async def`")
+    if thread is not engine.main:
+        _refuse("outside its main thread", "call it in the main thread, and use trio.to_thread.run_sync for blocking work")
+    if others := [other.name for other in engine.threads if other is not thread]:
+        _refuse(f"while it has other threads, such as {others[0]}", "join them first, or use trio.to_thread.run_sync")
+    if clock is not None or not strict_exception_groups:
+        _refuse("with `clock` or `strict_exception_groups=False`", "leave out that argument")
+    context = contextvars.copy_context()
+    results: list[outcome.Outcome[Any]] = []
+
+    async def main() -> None:
+        for variable, value in context.items():
+            variable.set(value)
+        for instrument in instruments:
+            trio.lowlevel.add_instrument(instrument)
+        results.append(await outcome.acapture(async_fn, *args))
+
+    engine.trio_main, engine.in_trio_run = main, True
+    engine.finished = engine.halted = True
+    engine.may_be_trio = False
+    thread.yield_to_others()
+    return results.pop().unwrap()

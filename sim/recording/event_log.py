@@ -1,0 +1,239 @@
+"""The event log of a world: its history, trace and digest.
+
+Every event has a position in one sequence, its **global index**.  There are three views of that sequence:
+
+- The history holds the events that properties need.  Monitors see each one at once, so a run stops at the first violation.
+- The trace is optional and holds every event with its cause.
+- The digest is a hash of the events.
+
+Indices do not depend on tracing, so an index from an untraced run names the same event in a traced replay.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from typing import TYPE_CHECKING, Protocol
+
+import msgspec
+
+from ...properties._support.interruption import Interrupted
+from ...properties.history import EVENTS, Event, Incident, Observe, Value
+from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
+from ..record import LogLine
+from .digest import Digest, encode_detail
+from .monitoring import InterruptedMonitor, PropertyError, validate_feed_result, wrap_monitor_error
+from .payload import encode_observed
+from .trace import TraceEvent
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["Chronicle", "EventLog"]
+
+
+class _World(Protocol):
+    now: float
+    running: Machine | None
+    stopped: bool
+
+
+class EventLog:
+    """The history, trace and digest of one world, and the monitors that check the history."""
+
+    __slots__ = (
+        *("__dict__", "_observers_by_names", "_watchers", "_watching", "digest", "failed", "history", "index", "monitors", "note"),
+        *("trace", "verdict", "world"),
+    )
+    """Attributes that every event reads are slots, for speed."""
+
+    def __init__(self, world: _World, *, trace: bool) -> None:
+        self.world = world
+        self._escapes: set[tuple[str, int, str]] = set()
+        self.index = 0
+        self.trace: list[TraceEvent] | None = [] if trace else None
+        self.history: list[Event] = []
+        self.logs: list[LogLine] = []
+        self.conditions: dict[str, bool] = {}
+        """For each name given to `host.sometimes`, whether its condition has held."""
+        self.properties: list[Property] = []
+        self.monitors: list[Monitor] = []
+        """The monitors of `properties`, in the same order.  An extra monitor without a property is reported by its class name."""
+        self._watching: list[Monitor] = []
+        self._watchers: dict[type[Event], list[tuple[int, Monitor]]] = {kind: [] for kind in EVENTS}
+        self._observers_by_names: dict[tuple[str, ...], list[tuple[int, Monitor]]] = {}
+        """A cache of the monitors that are interested in an observation, by the observed names."""
+        self.verdict: Verdict | None = None
+        self.violated: Monitor | None = None
+        self.digest = Digest()
+        self.note = self.digest.note
+        self.failed: Exception | None = None
+        self.looks: Counter[int] = Counter()
+        """For each monitor's position, how many samples of the check timeout found that monitor running."""
+
+    def record(self, event: Event, left: Sequence[tuple[int, Monitor]] | None = None) -> None:
+        """Append an event to the history and feed it to the monitors until one reports a violation.
+
+        If `left` is given, the event is already in the history, and only those monitors are fed.
+        """
+        if left is None:
+            self.history.append(event)
+            if self.verdict is not None:
+                return
+            if self._watching != self.monitors:
+                self._sort_monitors()
+            left = self._watchers[type(event)] if type(event) is not Observe else self._observers(event)
+        if not left:
+            return
+        # Clear `running`, so that a monitor's CPU time and output are not attributed to the running host.
+        world = self.world
+        running, world.running = world.running, None
+        try:
+            for place, monitor in left:
+                verdict = monitor.feed(event)
+                if verdict is not None:
+                    prop = self._property_at(place)
+                    self.verdict, self.violated = validate_feed_result(prop, monitor, verdict, event), monitor
+                    world.stopped = True
+                    return
+        except PropertyError as error:
+            world.running = running
+            self.fail(error)
+        except Interrupted as stop:
+            stop.heard = True
+            world.running = running
+            self.monitors[place] = InterruptedMonitor(self._property_at(place), monitor, str(stop))
+            self.record(event, [later for later in left if later[0] > place])
+        except Exception as error:  # noqa: BLE001  # a property is user code
+            world.running = running
+            wrapped = wrap_monitor_error(self._property_at(place), monitor, error, event)
+            wrapped.__cause__ = error
+            self.fail(wrapped)
+        finally:
+            world.running = running
+
+    def _sort_monitors(self) -> None:
+        """Index the monitors by the event types that they handle."""
+        self._watching = [*self.monitors]
+        kinds = [kinds_of(monitor) for monitor in self._watching]
+        self._watchers = {kind: [(place, self._watching[place]) for place, seen in enumerate(kinds) if kind in seen] for kind in EVENTS}
+        self._observers_by_names = {}
+
+    def _observers(self, event: Observe) -> list[tuple[int, Monitor]]:
+        """Return the monitors that are interested in any name in this observation."""
+        names = tuple(event.values)
+        found = self._observers_by_names.get(names)
+        if found is None:
+            looks_at = [(place, monitor, observations_of(monitor)) for place, monitor in self._watchers[Observe]]
+            found = [(place, monitor) for place, monitor, wanted in looks_at if wanted is None or not wanted.isdisjoint(names)]
+            self._observers_by_names[names] = found
+        return found
+
+    def _property_at(self, place: int) -> Property | None:
+        """Return the property of the monitor at `place`, or None if it has none."""
+        return self.properties[place] if place < len(self.properties) else None
+
+    def fail(self, error: Exception) -> None:
+        """End the run because a fault or a property raised `error`.
+
+        Outside a slice, raise the error at once.  Inside a slice, store it for the world to raise afterwards, so that the running program
+        neither sees it nor is blamed for it.
+        """
+        self.world.stopped = True
+        if self.world.running is None:
+            raise error
+        self.failed = self.failed or error
+
+    def next_index(self) -> int:
+        """Allocate and return the next global index."""
+        self.index += 1
+        return self.index
+
+    def traced(self, index: int, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> None:
+        """Append an event to the trace.  Tracing must be on."""
+        assert self.trace is not None
+        self.trace.append(TraceEvent(index, self.world.now, kind, host, cause, detail))
+
+    def amend(self, index: int, more: Mapping[str, Value]) -> None:
+        """Add details to an earlier trace event, such as the outcome of a fault.  Tracing must be on."""
+        assert self.trace is not None
+        for place in range(len(self.trace) - 1, -1, -1):
+            event = self.trace[place]
+            if event.index <= index:
+                if event.index == index:
+                    self.trace[place] = msgspec.structs.replace(event, detail={**event.detail, **more})
+                return
+
+    def emit(self, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> int:
+        """Record an incident and return its index."""
+        index = self.next_index()
+        # Crash texts contain paths and addresses that vary between identical runs, so the digest omits them.
+        shown = {key: value for key, value in detail.items() if key not in ("message", "traceback", "where")}
+        self.note((7, self.world.now, kind, host, encode_detail(shown)))
+        if self.trace is not None:
+            self.traced(index, kind, host, cause, detail)
+        self.record(Incident(index, self.world.now, kind, host, detail))
+        return index
+
+    def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
+        """Record an incident of one host, or of the whole run if `host` is None.  Return its index."""
+        return self.emit(kind, host, cause, detail)
+
+    def escaped(self, machine: Machine, what: str, where: str) -> None:
+        """Record that a program reached the real system through the call `what`, once per incarnation and source line."""
+        place = machine.name, machine.incarnation, where
+        if place not in self._escapes:
+            self._escapes.add(place)
+            self.emit("escape", machine.name, None, {"what": what, "where": where})
+
+    def observed(self, machine: Machine, values: Mapping[str, Value]) -> None:
+        """Record the values that a host passed to `host.observe`."""
+        code = encode_observed(values, machine.name)
+        index = self.next_index()
+        self.note((8, self.world.now, machine.index, code))
+        if self.trace is not None:
+            self.traced(index, "observe", machine.name, None, values)
+        self.record(Observe(index, self.world.now, machine.name, machine.incarnation, values))
+
+    def disk_operation(self, machine: Machine, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
+        """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
+        self.index = index = self.index + 1
+        self.note((6, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
+        if self.trace is not None:
+            detail: dict[str, Value] = {"operation": operation, "path": path, "size": size, "boundary": machine.disk_operations}
+            if failed:
+                detail["failed"] = failed
+            self.traced(index, "disk", machine.name, None, detail)
+
+    def last_checksum(self) -> int:
+        """Return the CRC-32 of the data of the disk operation that is being traced.  Only the digest records it."""
+        kind, *_, checksum = self.digest.entries[-1]
+        assert kind == 6
+        assert isinstance(checksum, int)
+        return checksum
+
+    def passed_killpoint(self, machine: Machine, name: str) -> None:
+        """Record that a host reached a kill point."""
+        index = self.next_index()
+        self.note((9, self.world.now, machine.index, name))
+        if self.trace is not None:
+            self.traced(index, "killpoint", machine.name, None, {"name": name, "ordinal": machine.crossings[name]})
+
+    def log(self, level: str, text: str) -> None:
+        """Record a line that the running host printed or logged."""
+        running = self.world.running
+        if running is not None and running.alive:
+            index = self.next_index()
+            self.logs.append(LogLine(index, self.world.now, running.name, level, text))
+            if self.trace is not None:
+                self.traced(index, "log", running.name, None, {"level": level, "message": text})
+
+
+class Chronicle(EventLog):
+    """An event log that stands alone: it keeps `now`, `running` and `stopped` itself."""
+
+    def __init__(self, *, trace: bool) -> None:
+        self.now = 0.0
+        self.running: Machine | None = None
+        self.stopped = False
+        super().__init__(self, trace=trace)

@@ -1,0 +1,80 @@
+"""The full trace: every event of a run, with its cause.
+
+During exploration a run keeps only its history and digest.  Replaying the schedule produces the trace.  Indices are the same in both runs,
+so an index in a verdict names the same event in the trace.
+
+`cause` is the index of the event that caused this one, such as the send of a delivery or the injection of a kill.  Causes and the order of
+events on each host together give Lamport's happened-before relation.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+import msgspec
+
+from ...properties.history import Value
+
+__all__ = ["TRACED_BYTES", "TraceEvent", "TracedSegment"]
+
+TRACED_BYTES = 512
+"""The most bytes of a segment's data that a trace keeps."""
+
+
+class TracedSegment(msgspec.Struct, frozen=True):
+    """A TCP segment or UDP datagram in a trace.
+
+    Attributes:
+        kind: `data`, `datagram`, `syn`, `syn-ack`, `ack`, `fin`, `rst` or `unreachable`.
+        source: The sender's port.
+        target: The receiver's port.
+        sequence: The offset of the data in its TCP stream.
+        size: The length of the data, in bytes.
+        data: The first `TRACED_BYTES` of the data.
+        encrypted: Whether the data is TLS.  It differs between identical runs, so `sequence`, `size` and `data` are left empty.
+    """
+
+    kind: str
+    source: int
+    target: int
+    sequence: int = 0
+    size: int = 0
+    data: bytes = b""
+    encrypted: bool = False
+
+
+class TraceEvent(msgspec.Struct, frozen=True):
+    """One event.  `time` is in virtual seconds.
+
+    `kind` and what `detail` holds:
+
+    ============  ======================================================================================
+    send          `to`, `body` (the message), `boundary` (which of the host's sends this is)
+    deliver       `sender`, `body`, `sent` (time of the send); cause: the send
+    drop          `sender`, `body`, `why` (lost, cut, dead, paused, duplicate, ...); cause: the send
+    disk          `operation` (write, append, fsync, rename, ...), `path`, `size`, `boundary`
+    killpoint     `name`, `ordinal`
+    invoke        `process`, `operation` (id), `function`, `argument`
+    complete      `process`, `operation` (id), `outcome`, `result`, `error`; cause: the invocation
+    observe       whatever the host observed
+    log           `level`, `message`
+    start         `incarnation`
+    exit          the host's program returned
+    crash         `error`, `where` (file:line), `traceback`
+    strike        a fault's turn: `action` (its position in the schedule), `fault`, `target`, `effect`, `why` if it did nothing
+    kill          `mode` (process or power), `kept` (what the disk kept); cause: the strike
+    restart       `incarnation`
+    pause resume
+    cut heal      `links`: pairs (from, to); cause: the strike
+    calm          faults ended; from here on progress is demanded
+    ============  ======================================================================================
+
+    For TCP and UDP, the `body` of a send, delivery or drop is a line of text, and `segment` is a `TracedSegment`.
+    """
+
+    index: int
+    time: float
+    kind: str
+    host: str | None
+    cause: int | None
+    detail: Mapping[str, Value]
