@@ -40,6 +40,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         "Pulse": "ProgressLog", "as_plain": "verdict_to_dict", "code_of": "exit_code_for", "open_aside": "bind_stderr",
         "telling": "report_slow_checks",
     }),
+    "cli.errors": ("errors", {}),
     "cli.gather": ("cli.explore_results", {"gather": "run_into_results"}),
     "cli.heartbeat": ("cli.heartbeat", {"patient": "watch_progress"}),
     "cli.piped": ("cli.stdin", {"on_disk": "spool_stdin"}),
@@ -185,7 +186,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "model.wal.planted": ("model.wal.planted", {"Patient": "IgnoresFsyncErrors", "Unsettled": "SkipsSpareSync"}),
     "model.wal.reading": ("model.wal.reading", {"segments_among": "parse_segment_names"}),
     "model.wal.segment": ("model.wal.segment", {"seed_of": "compute_epoch_seed"}),
-    "orphans": ("stale_schedules", {}),
+    "orphans": ("pytest_plugin.stale_schedules", {}),
     "pictures": ("visualize", {}),
     "properties.bags": ("properties.models.unordered_queue", {}),
     "properties.beginnings": ("properties.linearizability.first_invalid_prefix", {

@@ -15,10 +15,10 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
 from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
+from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.graph_confirm import confirm_on_graph
 from .explore.stale import stale_warning, variant_warning
-from .moment import FileState, HostState, Moment, UnknownHostError, capture
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
@@ -40,7 +40,7 @@ from .tables import Table
 from .visualize import Picture, draw
 
 if TYPE_CHECKING:
-    from .diff import Difference
+    from .debugging.diff import Difference
     from .properties.graph import HistoryGraph, Node
 
 __all__ = ["Explanation", "FileState", "HostState", "Moment", "Run", "Timeline", "UnknownHostError", "end_of", "load", "parse_time"]
@@ -250,7 +250,7 @@ class Run:
         Returns:
             A `Difference`, which can be printed.
         """
-        from .diff import Difference  # noqa: PLC0415  # few replays need it
+        from .debugging.diff import Difference  # noqa: PLC0415  # few replays need it
 
         return Difference(self, other, limit=limit, everything=everything)
 
@@ -373,7 +373,7 @@ class Run:
             NoStopError: the host runs no code after `at`, or `at` is not given and the run does not fail.
             DebuggerQuit: the user quit the debugger.  This is a `KeyboardInterrupt`.
         """
-        from . import debugger  # noqa: PLC0415  # imports pdb
+        from .debugging import debugger  # noqa: PLC0415  # imports pdb
 
         if host is not None and host not in self.record.hosts:
             raise UnknownHostError(f"there is no host {host!r}; there are {', '.join(self.record.hosts)}")

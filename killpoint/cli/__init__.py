@@ -5,7 +5,7 @@ Results go to standard output.  Progress and errors go to standard error.  With 
 Exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or unwritable output, 130 interrupted, 141 broken pipe.
 
 Bad input gets a one-line message, never a traceback.  Code that reads files or references must therefore raise one of the errors listed in
-`errors.py`, which `main` catches.
+`killpoint/errors.py`, which `main` catches.
 """
 
 from __future__ import annotations
@@ -16,8 +16,8 @@ from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 
+from ..errors import is_bad_input
 from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
-from .errors import is_bad_input
 from .restart import required_hash_seed, restart_with_hash_seed
 from .streams import abandon_output, open_closed, output_fails
 

@@ -1,4 +1,4 @@
-"""Parse the command line.  This module imports nothing from Killpoint, so `killpoint --help` is fast."""
+"""Parse the command line.  This module imports nothing heavy, so `killpoint --help` is fast."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
-__all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "build_parser", "parse"]
+from ..errors import BAD_INPUT, BROKEN_PIPE, FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 
-VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, BROKEN_PIPE = 0, 1, 2, 3, 130, 141
+__all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "build_parser", "parse"]
 
 _CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 130 interrupted, 141 broken pipe"
 _DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 130 interrupted"
@@ -24,10 +24,6 @@ _BUDGET = "inject only faults that leave a quorum, or any faults (default: chose
 _JOBS = "run on N processes; the result is the same (default 1)"
 _OUT = "folder for failing schedules (default .killpoint)"
 _NEMESIS = "draw schedules with these nemeses only, separated by commas (see `killpoint nemeses`)"
-
-
-class UsageError(ValueError):
-    """The arguments are invalid or contradict each other."""
 
 
 class _Parser(argparse.ArgumentParser):

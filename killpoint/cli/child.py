@@ -19,9 +19,9 @@ from typing import NoReturn
 
 import msgspec
 
+from ..errors import is_bad_input
 from ..properties.verdict import Verdict
 from .arguments import UsageError
-from .errors import is_bad_input
 
 __all__ = ["run_in_child"]
 

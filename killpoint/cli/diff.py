@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from ..diff import Difference
+from ..debugging.diff import Difference
 from ..run import Run, load
 from ..sim.runtime.debugging import ignoring_breakpoints
 from .arguments import UsageError

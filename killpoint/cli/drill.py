@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 from rich.progress import Progress
 
+from ..errors import is_bad_input
 from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_scenario, select_drills
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
@@ -31,7 +32,6 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, show
-from .errors import is_bad_input
 from .interrupt import Interruptible
 from .run import HISTORY
 from .scenarios import load_valid_scenario

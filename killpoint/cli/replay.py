@@ -6,7 +6,7 @@ from argparse import Namespace
 from collections.abc import Callable
 from pathlib import Path
 
-from ..debugger import NoStopError, host_breakpoints
+from ..debugging.debugger import NoStopError, host_breakpoints
 from ..explore.explain.crashes import explain_crashes
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Literal
 
-from ..cli.arguments import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
+from ..errors import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
 from ..explore.catalog import reference_to
 from ..explore.determinism.confirm import fresh_environment
 from ..explore.options import current

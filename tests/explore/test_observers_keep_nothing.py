@@ -11,7 +11,7 @@ import pytest
 import trio
 
 from killpoint import Scenario, faults, operation
-from killpoint.diff import _Checksums, _StackAt
+from killpoint.debugging.diff import _Checksums, _StackAt
 from killpoint.explore.explain.observer import CrashObserver
 from killpoint.sim.faults import Kill, PowerLoss
 from killpoint.sim.rerun import rerun

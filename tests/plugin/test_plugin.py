@@ -384,7 +384,7 @@ def test_a_machine_named_like_a_test_is_an_error_that_shows_the_fix(project: pyt
     ("damage", "reason"),
     [
         ("import pytest; pytest.__version__ = '7.4.4'", "needs pytest 8"),
-        ("sys.modules['killpoint.stale_schedules'] = None", "cannot be loaded"),
+        ("sys.modules['killpoint.pytest_plugin.stale_schedules'] = None", "cannot be loaded"),
     ],
 )
 def test_a_plugin_that_cannot_load_stops_only_sessions_that_use_killpoint(project: pytest.Pytester, damage: str, reason: str) -> None:

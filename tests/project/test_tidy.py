@@ -171,6 +171,12 @@ def test_the_public_api_imports_no_bundled_system() -> None:
         assert not is_in(target, "model"), f"{name} imports {target}: scenarios are found by their entry points"
 
 
+def test_the_library_does_not_import_the_command_line() -> None:
+    for name, target in arrows(*LINKED, "killpoint"):
+        if not name.startswith(("killpoint/cli/", "killpoint/__main__.py")):
+            assert not is_in(target, "cli"), f"{name} imports {target}"
+
+
 def test_imports_inside_the_package_are_relative() -> None:
     for name, tree in modules(*LINKED, "killpoint").items():
         for line, target in absolute_imports(tree):

@@ -12,18 +12,18 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from ..report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
+from ..report.formatting import clean, event_text, format_count, instant
+from ..report.verdicts import columns, indent_lines
+from ..sim.recording.trace import TraceEvent
+from ..sim.rerun import Observer, rerun
+from ..sim.runtime.debugging import ignoring_breakpoints
+from ..sim.runtime.stacks import running_stack
+from ..sim.world import World
 from .moment import TaskState, capture_task
-from .report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
-from .report.formatting import clean, event_text, format_count, instant
-from .report.verdicts import columns, indent_lines
-from .sim.recording.trace import TraceEvent
-from .sim.rerun import Observer, rerun
-from .sim.runtime.debugging import ignoring_breakpoints
-from .sim.runtime.stacks import running_stack
-from .sim.world import World
 
 if TYPE_CHECKING:
-    from .run import Run
+    from ..run import Run
 
 __all__ = ["Difference"]
 

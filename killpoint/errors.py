@@ -1,14 +1,21 @@
-"""Recognize the errors that describe bad input in one sentence, and so need no traceback."""
+"""The exit codes of commands, and the errors that describe bad input in one sentence and so need no traceback."""
 
 from __future__ import annotations
 
 import sys
 
-__all__ = ["is_bad_input"]
+__all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "is_bad_input"]
+
+VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, BROKEN_PIPE = 0, 1, 2, 3, 130, 141
+
+
+class UsageError(ValueError):
+    """The arguments are invalid or contradict each other."""
+
 
 _ERRORS = {
     "checking": ("ReadError", "UnknownModelError"),
-    "cli.arguments": ("UsageError",),
+    "errors": ("UsageError",),
     "explore.catalog": ("UnknownScenarioError",),
     "explore.crashes.results": ("SweepStateError",),
     "explore.campaign.executors": ("PoolError",),

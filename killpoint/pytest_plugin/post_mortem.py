@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any
 
 import pytest
 
-from .cli.errors import is_bad_input
+from ..errors import is_bad_input
 
 if TYPE_CHECKING:
     import pdb
 
-    from .debugger import Stop
+    from ..debugging.debugger import Stop
 
 _BUILT_IN = "pdbinvoke"
 """The name of the plugin with which pytest implements `--pdb`."""
@@ -50,7 +50,7 @@ class _HostPostMortem:
 
     def pytest_enter_pdb(self, pdb: pdb.Pdb) -> None:
         if self._stop is not None:
-            from .debugger import add_commands  # noqa: PLC0415  # heavy
+            from ..debugging.debugger import add_commands  # noqa: PLC0415  # heavy
 
             add_commands(pdb, self._stop.world)
             pdb.message(self._stop.header)
@@ -59,11 +59,11 @@ class _HostPostMortem:
         """Open the debugger in the failing host.  Return False if the error does not come from a schedule that fails."""
         error = call.excinfo.value if call.excinfo is not None else None
         path = getattr(error, "path", None)
-        if not isinstance(path, Path | str) or not str(path).endswith(".json") or f"{__package__}.sim.session" not in sys.modules:
+        if not isinstance(path, Path | str) or not str(path).endswith(".json") or "killpoint.sim.session" not in sys.modules:
             return False
-        from .debugger import NoStopError, stop_at_failure  # noqa: PLC0415  # heavy, like the next two
-        from .run import load  # noqa: PLC0415
-        from .sim.runtime.debugging import ignoring_breakpoints  # noqa: PLC0415
+        from ..debugging.debugger import NoStopError, stop_at_failure  # noqa: PLC0415  # heavy, like the next two
+        from ..run import load  # noqa: PLC0415
+        from ..sim.runtime.debugging import ignoring_breakpoints  # noqa: PLC0415
 
         def interact(stop: Stop) -> None:
             in_host = copy(call)

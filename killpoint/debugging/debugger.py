@@ -18,20 +18,20 @@ from opcode import opname
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple
 
+from ..report.formatting import clean, event_text, instant
+from ..report.spacetime_data import evidence_items
+from ..sim.base.frames import is_program
+from ..sim.interpose import current as running
+from ..sim.machine import Machine
+from ..sim.record import Record
+from ..sim.recording.trace import TraceEvent
+from ..sim.rerun import Observer, rerun
+from ..sim.runtime.debugging import call_as_debugger, instrument
+from ..sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
+from ..sim.scenario import Scenario
+from ..sim.threaded.carriers import RealCarrier
+from ..sim.world import World
 from .moment import short_path
-from .report.formatting import clean, event_text, instant
-from .report.spacetime_data import evidence_items
-from .sim.base.frames import is_program
-from .sim.interpose import current as running
-from .sim.machine import Machine
-from .sim.record import Record
-from .sim.recording.trace import TraceEvent
-from .sim.rerun import Observer, rerun
-from .sim.runtime.debugging import call_as_debugger, instrument
-from .sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
-from .sim.scenario import Scenario
-from .sim.threaded.carriers import RealCarrier
-from .sim.world import World
 
 __all__ = ["NoStopError", "Stop", "add_commands", "break_at", "host_breakpoints", "post_mortem", "stop_at_failure"]
 

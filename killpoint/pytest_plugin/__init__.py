@@ -1,6 +1,6 @@
 """The pytest plugin: options, the seed, and failure reports without tracebacks.  PYTEST_DONT_REWRITE
 
-`pytest_entry.py` loads this module into every project of the environment, so it imports nothing heavy.  Tests get their options
+`pytest_entry.py` loads this package into every project of the environment, so it imports nothing heavy.  Tests get their options
 through `explore/options.py`.  Under xdist the controller chooses the seed and hands it to the workers.
 """
 
@@ -16,16 +16,16 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import pytest
 
-from .cli.errors import is_bad_input
-from .explore.options import PROFILES, ExploreOptions, as_seed, current, use
-from .pytest_summary import INTERRUPTED, PREFIX, write_summary
+from ..errors import is_bad_input
+from ..explore.options import PROFILES, ExploreOptions, as_seed, current, use
 from .stale_schedules import Explored
+from .summary import INTERRUPTED, PREFIX, write_summary
 
 if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
     from _pytest.terminal import TerminalReporter
 
-pytest_plugins = ["killpoint.pytest_pdb"]
+pytest_plugins = ["killpoint.pytest_plugin.post_mortem"]
 
 __tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 
@@ -234,7 +234,7 @@ def pytest_runtest_makereport(
         return report
     notes = dict(options.notes)
     failed = call.excinfo.value if call.excinfo is not None else None
-    ours = failed if type(failed).__module__.startswith(f"{__package__}.") else None
+    ours = failed if type(failed).__module__.startswith("killpoint.") else None
     path, replay = getattr(ours, "path", None), getattr(ours, "replay", None)
     if isinstance(path, Path) and isinstance(replay, str):
         notes.update(schedule=str(path), replay=replay)
