@@ -30,6 +30,7 @@ from typing import TYPE_CHECKING, TypeVar
 
 import msgspec
 
+from .. import __version__
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Value
 from .execution.schedule_validation import find_unknown_names, operations_of
@@ -96,7 +97,7 @@ def versions() -> Mapping[str, str]:
     """Return the versions of the software that a run depends on.  The first call takes a few milliseconds."""
     from importlib.metadata import version  # noqa: PLC0415  # slow to import, and needed only when a file is written
 
-    return {"killpoint": version("killpoint"), "behaviour": str(BEHAVIOUR), "python": platform.python_version(), "trio": version("trio")}
+    return {"killpoint": __version__, "behaviour": str(BEHAVIOUR), "python": platform.python_version(), "trio": version("trio")}
 
 
 # -- writing ----------------------------------------------------------------------------------------

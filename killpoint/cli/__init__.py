@@ -70,9 +70,9 @@ def _run(arguments: Sequence[str] | None) -> int:
     if here not in sys.path and "" not in sys.path:
         sys.path.append(here)  # last, so that a local file cannot shadow a standard module
     if options.command not in ("check", "convert"):
-        from ..sim.base.platform import require_posix  # noqa: PLC0415
+        from ..sim.base.platform import require_platform  # noqa: PLC0415
 
-        require_posix(f"`killpoint {options.command}`")
+        require_platform(f"`killpoint {options.command}`")
     command = import_module(f".{options.command}", __package__)
     if options.command in ("check", "convert"):  # these have their own time limits
         return int(command.run(options))

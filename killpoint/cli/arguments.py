@@ -8,6 +8,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NoReturn
 
+from .. import __version__
 from ..errors import BAD_INPUT, BROKEN_PIPE, FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 
 __all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "build_parser", "parse"]
@@ -36,7 +37,7 @@ class _Parser(argparse.ArgumentParser):
 def build_parser() -> argparse.ArgumentParser:
     """Return the parser of all commands."""
     parser = _Parser(prog="killpoint", description="Break a simulated cluster until a property fails, and say why.", epilog=_CODES)
-    parser.add_argument("--version", action=_Version, nargs=0, help="show the version and exit")
+    parser.add_argument("--version", action="version", version=f"killpoint {__version__}", help="show the version and exit")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
     _explore(commands.add_parser("explore", help="run random schedules until a property fails", epilog=_CODES))
     _campaign(commands.add_parser("campaign", help="show the results of a campaign", epilog=_CODES))
@@ -276,16 +277,6 @@ def _determinism(command: argparse.ArgumentParser) -> None:
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--python", type=Path, metavar="EXE", help="interpreter for the second process; it needs Killpoint installed")
     command.add_argument("--json", action="store_true", help="print the result as JSON")
-
-
-class _Version(argparse.Action):
-    """Print the version.  It is looked up only on demand, because reading package metadata is slow."""
-
-    def __call__(self, parser: argparse.ArgumentParser, *_: object) -> None:
-        from importlib.metadata import version  # noqa: PLC0415
-
-        print(f"killpoint {version('killpoint')}")  # noqa: T201  # a result, so on standard output
-        parser.exit(0)
 
 
 class _Joined(argparse.Action):

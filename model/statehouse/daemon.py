@@ -16,11 +16,11 @@ import socket
 import sys
 from collections.abc import Callable, Sequence
 from contextlib import suppress
-from importlib.metadata import PackageNotFoundError, version
 from pathlib import Path
 
 import trio
 
+from ... import __version__
 from ..wal.ordinary import CAN_LOCK
 from .engine import DamageError, DirectoryError, Engine, Settings
 from .grpc_address import AddressError
@@ -88,7 +88,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         "STATEHOUSE_FSYNC_ON_COMMIT (1), STATEHOUSE_SNAPSHOT_INTERVAL (1000 commits), STATEHOUSE_TX_TIMEOUT_MS (30000), "
         "STATEHOUSE_STORAGE (log, or sqlite).",
     )
-    parser.add_argument("--version", action="version", version=_build())
+    parser.add_argument("--version", action="version", version=__version__)
     parser.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")
     parser.add_argument("--restart-sec", type=_seconds, default=1.0, metavar="S", help="seconds to wait before a restart (default: 1)")
     parser.add_argument("--memory-max", type=_size, metavar="SIZE", help="with --supervise, restart above this memory use, such as 2G")
@@ -136,7 +136,7 @@ async def _run(settings: Settings, until_stdin_ends: bool) -> int:  # trio.run p
         if until_stdin_ends:
             nursery.start_soon(_stop_when_alone, stop)
         try:
-            await live(settings, log=_log, stop=stop, ready=_notify, build=_build())
+            await live(settings, log=_log, stop=stop, ready=_notify, build=__version__)
         except (DirectoryError, AddressError, DamageError) as error:
             _log(str(error))
             code = BAD_INPUT
@@ -174,13 +174,6 @@ def _notify(_: str) -> None:
 
 def _log(line: str) -> None:
     print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # the daemon's log, to which systemd adds timestamps
-
-
-def _build() -> str:
-    try:
-        return version("killpoint")
-    except PackageNotFoundError:  # run from a source tree
-        return "0"
 
 
 def _seconds(text: str) -> float:

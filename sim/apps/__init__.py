@@ -3,3 +3,7 @@
 `entry.py` has `killpoint.app`.  `process.py` swaps the arguments, the environment and the modules whenever the host runs.  `imports.py`
 decides which modules belong to the host and which are shared.  `folders.py` shows their folders on the simulated disk.
 """
+
+from ..base.platform import require_platform
+
+require_platform()

@@ -1,21 +1,47 @@
-"""Check that the operating system has what the simulator needs."""
+"""Check that the operating system and the interpreter have what the simulator needs.
+
+The simulator writes into CPython's objects and thread states, and replaces parts of its import system.  On a layout that it does not know,
+that could crash the process.  So every module that does it is behind a call of `require_platform`, its own or its package's.
+"""
 
 from __future__ import annotations
 
 import select
+import sys
+import sysconfig
 
-__all__ = ["UnsupportedPlatformError", "require_posix"]
+__all__ = ["NEWEST_PYTHON", "OLDEST_PYTHON", "UnsupportedPlatformError", "require_platform"]
+
+OLDEST_PYTHON = (3, 11)
+NEWEST_PYTHON = (3, 14)
 
 
 class UnsupportedPlatformError(ImportError):
-    """A part of Killpoint cannot work on this operating system."""
+    """A part of Killpoint cannot work on this operating system or interpreter."""
 
 
-def require_posix(what: str = "the simulator") -> None:
-    """Check for the POSIX interfaces that Windows lacks.
+def require_platform(what: str = "the simulator") -> None:
+    """Check for the POSIX interfaces that Windows lacks, and for an interpreter whose memory layout is known.
 
     Raises:
-        UnsupportedPlatformError: they are missing.  The message names `what` and the way around it.
+        UnsupportedPlatformError: either is missing.  The message names `what` and the way around it.
     """
     if not hasattr(select, "POLLIN"):
         raise UnsupportedPlatformError(f"{what} needs Linux or macOS; on Windows, run it under WSL")
+    unknown = _describe_unknown_python()
+    if unknown is not None:
+        known = "CPython {}.{} to {}.{} (64-bit, with the GIL)".format(*OLDEST_PYTHON, *NEWEST_PYTHON)
+        raise UnsupportedPlatformError(f"{what} needs {known}, and this is {unknown}: use one of those, or look for a newer Killpoint")
+
+
+def _describe_unknown_python() -> str | None:
+    """Return the name of this interpreter if it is not supported."""
+    if sys.implementation.name != "cpython":
+        return sys.implementation.name
+    if not OLDEST_PYTHON <= sys.version_info[:2] <= NEWEST_PYTHON:
+        return "Python {}.{}".format(*sys.version_info[:2])
+    if sys.maxsize < 2**32:
+        return "a 32-bit build"
+    if sysconfig.get_config_var("Py_GIL_DISABLED"):
+        return "a free-threaded build"
+    return None

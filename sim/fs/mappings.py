@@ -11,9 +11,12 @@ import weakref
 from collections.abc import Iterator
 from mmap import mmap
 
+from ..base.platform import require_platform
 from .nodes import SECTOR, Inode
 
 __all__ = ["Mapping"]
+
+require_platform()
 
 
 class _Buffer(ctypes.Structure):

@@ -7,6 +7,6 @@ program.  For any other caller, such as the simulator or another thread, it call
 The attributes are replaced when driving starts and restored when it ends.  A host that does not use them pays nothing more.
 """
 
-from ..base.platform import require_posix
+from ..base.platform import require_platform
 
-require_posix()
+require_platform()

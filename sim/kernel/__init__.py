@@ -4,6 +4,6 @@ The kernel survives a kill, and closes the dead process's connections.  After a 
 timeout, or when the rebooted machine resets the connection.  A host's stack is created when its program first opens a socket.
 """
 
-from ..base.platform import require_posix
+from ..base.platform import require_platform
 
-require_posix()
+require_platform()

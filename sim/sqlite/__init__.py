@@ -7,3 +7,7 @@ as a check of the disk model.
 - For `sqlite3`, `interception.py` redirects `connect` to `connections.py`.  `native_vfs.py` is its VFS, and `library.py` finds the C API.
 - For apsw, `connecting.py` opens a connection on `vfs.py`.  Only these two need the `sqlite` extra.
 """
+
+from ..base.platform import require_platform
+
+require_platform()

@@ -6,3 +6,7 @@ to the world.  asyncio needs no loop of ours: the standard loop runs in a thread
 `engine.py` schedules the threads, and `carriers.py` gives each its own stack.  `patches.py` redirects the standard library to the other
 modules.  trio programs have their own, faster engine in `runtime/trio_driver.py`.
 """
+
+from ..base.platform import require_platform
+
+require_platform()

@@ -5,12 +5,12 @@ from __future__ import annotations
 import subprocess
 import sys
 from functools import cache
-from importlib.metadata import version
 from pathlib import Path
 
 import pytest
 from cli_runs import Killpoint, interrupted_after
 
+from killpoint import __version__
 from killpoint.cli import determinism
 from killpoint.explore.determinism.compare import check_determinism
 from killpoint.model.civictrust.scenario import CivicTrust
@@ -329,7 +329,7 @@ def test_determinism_can_be_interrupted(killpoint: Killpoint, monkeypatch: pytes
 def test_help_and_version_are_exit_code_0(killpoint: Killpoint) -> None:
     assert "explore" in killpoint("--help").out
     assert "--until" in killpoint("replay", "--help").out
-    assert killpoint("--version").out == f"killpoint {version('killpoint')}\n"
+    assert killpoint("--version").out == f"killpoint {__version__}\n"
 
 
 def test_help_imports_nothing_that_is_slow() -> None:

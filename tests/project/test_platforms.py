@@ -1,10 +1,15 @@
-"""The commands work without the names that macOS lacks.  Without those that Windows lacks, each works or says why not."""
+"""The commands work without the names that macOS lacks.  On Windows and on an unknown Python, each works or says why not."""
 
 import os
+import re
 import subprocess
 import sys
+import tomllib
 
 import pytest
+from project_files import ROOT
+
+from killpoint.sim.base.platform import NEWEST_PYTHON, OLDEST_PYTHON
 
 # A sitecustomize module, so that child processes lose the names too.
 MACOS = """
@@ -31,6 +36,32 @@ sys.modules["fcntl"] = sys.modules["resource"] = None
 hide(select, "poll", "POLL")
 hide(os, "fork", "O_ACCMODE")
 hide(signal, "SIGKILL", "SIGSTOP", "SIGALRM", "setitimer")
+"""
+NEWER = """
+import sys, trio, msgspec  # these choose their code by the real version
+sys.version_info = (3, 99, 0, "final", 0)
+"""
+UNKNOWN_PYTHONS = {
+    "Python 3.99": NEWER,
+    "pypy": "import sys, trio; sys.implementation.name = 'pypy'",
+    "a free-threaded build": "import sysconfig; sysconfig.get_config_vars()['Py_GIL_DISABLED'] = 1",
+    "a 32-bit build": "import sys; sys.maxsize = 2**31 - 1",
+}
+IMPORT_EACH = """
+import ctypes, importlib, sys
+from killpoint.sim.base.platform import UnsupportedPlatformError
+
+def fail_on_access(event, arguments):
+    if event in ("ctypes.cdata", "ctypes.dlsym", "gc.get_referents"):
+        sys.exit(f"{name} caused {event} before it checked the interpreter")
+
+sys.addaudithook(fail_on_access)
+for name in sys.argv[1:]:
+    try:
+        importlib.import_module(name)
+    except UnsupportedPlatformError:
+        continue
+    sys.exit(f"{name} does not check the interpreter")
 """
 HISTORY = "{:process 0, :type :invoke, :f :read, :value nil}\n{:process 0, :type :ok, :f :read, :value 1}\n"
 SOCKETS = """
@@ -107,3 +138,31 @@ def test_on_windows_the_bundled_systems_say_so_in_one_sentence(run_on, line):
 def test_on_windows_recorded_histories_are_checked(run_on, line, code):
     done = run_on(WINDOWS, f"killpoint {line}")
     assert (done.returncode, "Traceback" in done.stderr, "WSL" in done.stderr) == (code, False, False), done.stderr
+
+
+@pytest.mark.parametrize("python", UNKNOWN_PYTHONS)
+def test_an_unknown_python_is_refused_in_one_sentence(run_on, python):
+    done = run_on(UNKNOWN_PYTHONS[python], "killpoint explore civictrust")
+    assert (done.returncode, done.stderr.count("\n")) == (3, 1), done.stderr
+    assert f"needs CPython 3.11 to 3.14 (64-bit, with the GIL), and this is {python}:" in done.stderr
+
+
+def test_on_an_unknown_python_recorded_histories_are_checked(run_on):
+    done = run_on(NEWER, "killpoint check history.edn --model register --html o.html")
+    assert (done.returncode, done.stderr) == (1, "")
+
+
+def test_on_an_unknown_python_every_module_that_uses_interpreter_internals_refuses_before_it_touches_them():
+    internals = re.compile(r"pythonapi|from_address|get_referents\(vars|modules\[._frozen_importlib")
+    files = [path for folder in ("sim", "explore", "real") for path in sorted((ROOT / folder).rglob("*.py"))]
+    users = [path.relative_to(ROOT).with_suffix("") for path in files if internals.search(path.read_text(encoding="utf-8"))]
+    names = [".".join(("killpoint", *path.parts)) for path in users]
+    assert len(names) > 10
+    done = subprocess.run([sys.executable, "-c", NEWER + IMPORT_EACH, *names], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_the_accepted_pythons_are_those_that_the_package_claims():
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    claimed = [each.rpartition(" ")[2] for each in project["classifiers"] if "Python :: 3." in each]
+    assert claimed == [f"3.{minor}" for minor in range(OLDEST_PYTHON[1], NEWEST_PYTHON[1] + 1)]

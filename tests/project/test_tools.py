@@ -82,9 +82,9 @@ def test_doctest_finds_examples_by_the_path_that_people_type(tmp_path: Path) -> 
             shutil.copy(source, target)
         else:
             shutil.copytree(source, target, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))
-    module = tmp_path / "sim" / "digest.py"
+    module = tmp_path / "sim" / "noise.py"
     module.write_text(module.read_text(encoding="utf-8") + PLANTED, encoding="utf-8")
-    done = python("-m", "pytest", "-p", "no:cacheprovider", "--doctest-modules", "sim/recording/digest.py", tree=tmp_path)
+    done = python("-m", "pytest", "-p", "no:cacheprovider", "--doctest-modules", "sim/noise.py", tree=tmp_path)
     assert done.returncode == 1, done.stdout + done.stderr
     line = 1 + module.read_text(encoding="utf-8").splitlines().index("    >>> planted() + 1")
     assert f"{module}:{line}: DocTestFailure" in done.stdout

@@ -13,6 +13,8 @@ from pathlib import Path
 import pytest
 from project_files import LINKED, ROOT, modules
 
+import killpoint
+
 
 def wheel(distribution: Path) -> zipfile.ZipFile:
     """Open the wheel."""
@@ -49,6 +51,7 @@ def test_the_wheel_is_described(distribution: Path) -> None:
         (description,) = (name for name in archive.namelist() if name.endswith("METADATA"))
         described = message_from_string(archive.read(description).decode())
         assert described["Name"] == "killpoint"
+        assert described["Version"] == killpoint.__version__
         assert described["Requires-Python"] == ">=3.11"
         assert described["License-Expression"] == "Apache-2.0"
         assert any(name.endswith("licenses/LICENSE") for name in archive.namelist())
