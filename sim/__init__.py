@@ -5,18 +5,16 @@
 The package has these layers, lowest first.  At run time a module imports only from its own layer and from lower ones.  A module that is
 listed by its dotted name belongs to that layer, not to the layer of its package.
 
-1. Basics: `platform`, `forwarding`, `frames`, `user_errors`, `digest`, `payload`, `memory`, `trace`, `host`, `fs.models`.
-2. Data types of a run: `fault`, `mix`, `schedule`, `noise`, `record`, `call_targets`, `fault_ends`, `monitoring`, `targeting`.
-3. Devices: `clock`, `entropy`, `fs`, `disk`.
-4. The operating system and event loop that a program sees: `kernel`, `interpose`, `runtime`, `threaded`,
-   `apps`, `fs.locks`, `fs.process`, `sqlite`.
+1. Basics: `base`, `forwarding`, `host`, `fs.models`, `recording.digest`, `recording.payload`, `recording.trace`.
+2. Data types of a run: `fault`, `mix`, `schedule`, `noise`, `record`, `recording.monitoring`, `injecting`.
+3. Devices: `devices`, `fs`, `disk`.
+4. The operating system and event loop that a program sees: `kernel`, `interpose`, `runtime`, `threaded`, `apps`, `sqlite`.
    These packages import each other, because a blocking call needs all of them.
 5. One host: `machine`.
 6. Links between hosts: `net`.
-7. Fault kinds and scenarios: `budget`, `cpu`, `faults`, `scenario`, `operations`, `cancelling`, `validation`, `hash_seed`, `apps.entry`.
-8. All hosts together: `world`, `event_log`, `membership`, `injection`, `runtime.activation`, `runtime.capture`, `runtime.task_order`,
-   `runtime.teardown`.
-9. Executing and storing schedules: `schedule_validation`, `codec`, `runtime.hangs`, `session`, `rerun`.
+7. Fault kinds and scenarios: `budget`, `control.cpu`, `faults`, `scenario`, `apps.entry`.
+8. All hosts together: `world`, `recording`, `control`, `execution.injection`.
+9. Executing and storing schedules: `execution`, `codec`, `session`, `rerun`.
 
 A few annotations name a class of a higher layer, nearly always `World` or `Machine`.  `tests/project/test_sim_layers.py`
 checks the order and lists those type-only imports.

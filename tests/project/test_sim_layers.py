@@ -9,23 +9,23 @@ import re
 from project_files import imports, is_in, modules
 
 TYPE_ONLY_UPWARD = {
-    "fs.process": [
-        "fs.open_file",
-    ],
     "machine": [
-        "clock", "fs.locks", "fs.process", "interpose.current", "interpose.descriptors", "interpose.dns", "interpose.escapes",
-        "interpose.file_locks", "interpose.files", "interpose.host_signals", "interpose.listing", "interpose.logs",
-        "interpose.memory_maps", "interpose.metadata", "interpose.mutexes", "interpose.patching", "interpose.polling", "interpose.posix",
-        "interpose.randomness", "interpose.threads", "interpose.times", "interpose.unsupported", "kernel.address",
-        "kernel.stack", "kernel.waiting", "runtime.stacks", "runtime.trio_sockets", "runtime.watchdog", "sqlite.vfs",
-        "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "threaded.engine", "interpose.c_calls",
-        "runtime.trio_deadlocks", "runtime.wait_cycles", "runtime.host_errors", "interpose.logged_errors", "threaded.background_errors",
+        "devices.clock", "interpose.c_calls", "interpose.current", "interpose.descriptors", "interpose.dns", "interpose.escapes",
+        "interpose.file_locks", "interpose.files", "interpose.host_files", "interpose.host_signals", "interpose.listing",
+        "interpose.lock_table", "interpose.logged_errors", "interpose.logs", "interpose.memory_maps", "interpose.metadata",
+        "interpose.mutexes", "interpose.polling", "interpose.posix", "interpose.randomness", "interpose.threaded.background_errors",
+        "interpose.times", "interpose.trio_sockets", "interpose.unsupported", "kernel.address", "kernel.stack", "kernel.waiting",
+        "runtime.host_errors", "runtime.host_threads", "runtime.stacks", "runtime.trio_deadlocks", "runtime.wait_cycles",
+        "runtime.watchdog", "sqlite.connections", "sqlite.files", "sqlite.native_vfs", "sqlite.vfs", "threaded.engine",
+    ],
+    "scenario": [
+        "injecting.membership",
     ],
     "world": [
-        "apps.process", "faults.cancellation", "faults.preemption", "faults.shutdown",
-        "budget", "cpu", "fault", "faults.clock", "faults.crash", "faults.disk", "faults.keys", "faults.membership", "faults.packet",
-        "faults.partition", "faults.pause", "faults.process", "faults.scripted", "interpose.current", "interpose.logs",
-        "interpose.patching", "kernel.address", "machine", "net.network", "runtime.watchdog", "scenario",
+        "apps.process", "budget", "control.cpu", "fault", "faults.cancellation", "faults.clock", "faults.crash", "faults.disk",
+        "faults.keys", "faults.membership", "faults.packet", "faults.partition", "faults.pause", "faults.preemption", "faults.process",
+        "faults.scripted", "faults.shutdown", "injecting.membership", "interpose.current", "interpose.logs", "kernel.address",
+        "machine", "net.network", "runtime.watchdog", "scenario",
     ],
 }
 """For each module, the lower modules that import it under `TYPE_CHECKING` to annotate their signatures."""
