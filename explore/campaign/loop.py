@@ -11,6 +11,7 @@ from collections.abc import Callable
 import msgspec
 
 from ...properties._support.gc_control import gc_frozen
+from ...properties._support.interruption import check_watcher
 from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -49,7 +50,7 @@ def search(
                 return None
             schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             record = run(schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions]), scenario)
-            if record.failure is None:
+            if record.failure is None and not check_watcher.stopped:
                 record = find_fault_free_failure(scenario, number, record) or record
             record = msgspec.structs.replace(record, nemeses=nemeses)
             each(number, record)

@@ -82,8 +82,9 @@ def watch() -> None:
         sys.addaudithook(_audit)
 
 
-def _audit(event: str, arguments: tuple[Any, ...]) -> None:
-    if event in _WATCHED:
+def _audit(event: str, arguments: tuple[Any, ...], watched: frozenset[str] = _WATCHED) -> None:
+    # The hook outlives the globals of this module, which become None when the interpreter shuts down.
+    if event in watched and running is not None:
         if event in debugging.EVENTS:
             if running.driven():
                 debugging.audit(event, arguments)

@@ -137,7 +137,7 @@ def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint)
     summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
     size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith("!")][-3:]
     assert re.search(r"OneServer  \d+ schedules?, ", size)
-    assert re.fullmatch(r"\d+ faults? injected, \d+ of \d+ operations? ok \(--verbose shows the tables\)", activity)
+    assert re.fullmatch(r"\d+ faults? injected( \(\d+ effective\))?, \d+ of \d+ operations? ok \(--verbose shows the tables\)", activity)
     assert verdict.startswith("verdict invalid")
     assert re.search(r"valid +invalid +unknown", killpoint(*arguments, "--out", "full", "--verbose").out)
 
@@ -330,9 +330,9 @@ def test_the_module_can_be_run(folder: Path) -> None:
 
 
 def test_an_inapplicable_fault_gets_a_warning_before_the_run(killpoint: Killpoint) -> None:
-    ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 1, "--faults", "partition,kill")
-    assert "partition cannot be injected, as " in ended.err
-    assert "use flap or swizzle to cut a host off" in ended.err
+    ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 1, "--faults", "disk-swap,kill")
+    assert "disk-swap cannot be injected, as " in ended.err
+    assert "use disk-loss to give the host an empty disk" in ended.err
     assert "kill cannot" not in ended.err
 
 
