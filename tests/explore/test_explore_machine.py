@@ -75,7 +75,7 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     result = outcome(machine(OneServer), options)
     assert result.wasSuccessful()
     assert result.testsRun == 1
-    assert re.fullmatch(r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected", options.notes["summary"])
+    assert re.fullmatch(r"12 schedules, [\d,]+ virtual seconds, [\d,]+ faults injected( \([\d,]+ effective\))?", options.notes["summary"])
     assert "vacuous" not in options.notes
 
 
