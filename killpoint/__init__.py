@@ -1,7 +1,7 @@
-"""Killpoint: a Jepsen-style, property-based model checker for distributed systems written in Python on trio.
+"""Killpoint: a Jepsen-style, property-based model checker for distributed systems in Python, on trio, asyncio or threads.
 
-The names in `__all__` are the public interface.  Everything else is reached through its module, such as `killpoint.properties` or
-`killpoint.sim`.
+The public interface is what the manual documents: the names in `__all__`, and modules such as `killpoint.properties`.  See
+`docs/reference/compatibility.md`.
 
 Names are imported on first use.  pytest loads Killpoint's plugin into every project in the environment, and projects that do not use it
 should not pay for importing trio, Hypothesis and networkx.
@@ -19,13 +19,17 @@ if TYPE_CHECKING:
     from .analysis.result import Sample
     from .analysis.sampling import sample
     from .checking import check
+    from .explore.catalog import UnknownScenarioError
     from .explore.drills import Drill, ends, observes
     from .recorder import Recorder
     from .run import Run, load
     from .sim import faults
     from .sim.apps.entry import app
+    from .sim.budget import affords
+    from .sim.codec import ScheduleError
     from .sim.host import Disk, Host, Message
-    from .sim.scenario import Client, Failed, Scenario, Unknown, operation, planted, unique
+    from .sim.interpose.escapes import EscapeError
+    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, operation, planted, unique
     from .sim.schedule import Boundary, Call, Inject, Noise, Schedule
     from .sim.session import Session
     from .testing.cluster import Cluster
@@ -46,6 +50,7 @@ __all__ = [
     "ClusterMachine",
     "Disk",
     "Drill",
+    "EscapeError",
     "Failed",
     "Host",
     "Inject",
@@ -58,9 +63,13 @@ __all__ = [
     "Run",
     "Sample",
     "Scenario",
+    "ScenarioError",
     "Schedule",
+    "ScheduleError",
     "Session",
     "Unknown",
+    "UnknownScenarioError",
+    "affords",
     "app",
     "check",
     "check_crashes",
@@ -82,13 +91,17 @@ _HOMES = {
     "analysis.result": ("Sample",),
     "analysis.sampling": ("sample",),
     "checking": ("check",),
+    "explore.catalog": ("UnknownScenarioError",),
     "explore.drills": ("Drill", "ends", "observes"),
     "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
     "run": ("Run", "load"),
     "sim.apps.entry": ("app",),
+    "sim.budget": ("affords",),
+    "sim.codec": ("ScheduleError",),
     "sim.host": ("Disk", "Host", "Message"),
-    "sim.scenario": ("Client", "Failed", "Scenario", "Unknown", "operation", "planted", "unique"),
+    "sim.interpose.escapes": ("EscapeError",),
+    "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "operation", "planted", "unique"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule"),
     "sim.session": ("Session",),
     "testing.cluster": ("Cluster",),

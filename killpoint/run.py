@@ -78,12 +78,11 @@ class Timeline:
 class Explanation:
     """The causal past of a violation: all the events that could have influenced it.
 
-    Printing it shows the events that the verdict names, irregular deliveries, faults, and the events nearest to the violation (see
-    `report/causal_past.py`).
+    Printing it shows the events that the verdict names, irregular deliveries, faults, and the events nearest to the violation.
 
     Attributes:
         verdict: The violation.
-        graph: The causal past as a networkx graph (see `properties/graph.py`).
+        graph: The causal past as a networkx graph.
     """
 
     def __init__(self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None) -> None:
@@ -238,6 +237,30 @@ class Run:
             ScenarioError: The scenario has no such mutant.
         """
         return Run(run(self.schedule.replace(mutant=name), self.scenario, trace=True), self.scenario, self._filed or self._varies)
+
+    def shrink(self, *, max_runs: int | None = None) -> Run:
+        """Search for a smaller schedule that fails in the same way.
+
+        There is no time limit, so the result is the same on every machine.
+
+        Args:
+            max_runs: The most schedules to try.  The default is 10,000.
+
+        Returns:
+            The run of the smallest schedule that was found.  This run is not changed.
+
+        Raises:
+            ValueError: No property failed in this run, or `max_runs` is less than 1.
+        """
+        from .explore.shrink import shrink  # noqa: PLC0415  # few replays need it
+
+        if self.failure is None:
+            raise ValueError(f"no property failed in this run of {self.schedule.scenario}; only a failing run can be shrunk")
+        if max_runs is not None and max_runs < 1:
+            raise ValueError(f"max_runs must be at least 1, not {max_runs}")
+        with ignoring_breakpoints():
+            shrunk = shrink(self.scenario, self.record, budget=max_runs)
+        return Run(shrunk.record, self.scenario)
 
     def diff(self, other: Run, *, limit: int | None = 20, everything: bool = False) -> Difference:
         """Find where this run and another first differ, and the differences that follow.

@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from .models.sets import GrowSet, Set
     from .models.unordered_queue import UnorderedQueue
     from .models.versioned_register import VersionedRegister
-    from .specification import Call, Refusal, Specification, SpecificationError
+    from .specification import Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError
     from .verdict import Evidence, Monitor, Property, Status, Verdict, verdict_of
     from .workloads import (
         Bank,
@@ -113,12 +113,14 @@ __all__ = [
     "Specification",
     "SpecificationError",
     "Stack",
+    "State",
     "Stats",
     "Status",
     "Terminal",
     "TotalQueue",
     "UnhandledErrors",
     "UniqueIds",
+    "UnknownFunctionError",
     "UnorderedQueue",
     "Value",
     "Verdict",
@@ -149,7 +151,7 @@ _NAMES_BY_MODULE = {
     "invariants.revocation": ("RevocationEnforced",),
     "invariants.selectors": ("Selector",),
     "models.sets": ("GrowSet", "Set"),
-    "specification": ("Call", "Refusal", "Specification", "SpecificationError"),
+    "specification": ("Call", "Refusal", "Specification", "SpecificationError", "State", "UnknownFunctionError"),
     "models.kv": ("KeyValue", "Mutex"),
     "verdict": ("Evidence", "Monitor", "Property", "Status", "Verdict", "verdict_of"),
     "models.versioned_register": ("VersionedRegister",),

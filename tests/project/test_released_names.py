@@ -1,8 +1,10 @@
-"""Every module path of a released version still imports, with the names in its `__all__` and the public names that it defined.
+"""Every module path of version 0.1.0 still imports, with the names in its `__all__` and the public names that it defined.
 
-`released_names.txt` has one line per module.  Add to it at each release, and never remove from it.
+`released_names.txt` has one line per module.  It is frozen: add nothing to it, and remove nothing from it.  A later name is public only if
+the manual documents it (see docs/reference/compatibility.md).
 """
 
+import hashlib
 import pickle
 import subprocess
 import sys
@@ -13,6 +15,10 @@ from killpoint.explore.nemeses.leader_pause import LeaderPause
 
 LINES = Path(__file__).with_name("released_names.txt").read_text(encoding="utf-8").splitlines()
 RELEASED = {module: names.split() for module, _, names in (line.partition(":") for line in LINES)}
+
+
+def test_the_list_is_frozen():
+    assert hashlib.sha256("\n".join(LINES).encode()).hexdigest()[:16] == "48529f585c598a07"
 
 
 def test_every_released_name_imports():
