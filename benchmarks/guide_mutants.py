@@ -17,7 +17,7 @@ from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.scenario import Scenario
 
 DOCS = Path(__file__).resolve().parent.parent / "docs"
-PAGES = ("tutorial/first-bug.md", "tutorial/existing-service.md", "how-to/write-checks.md")
+PAGES = ("tutorial/write-ahead-log.md", "tutorial/existing-service.md", "how-to/write-checks.md")
 
 Edits: TypeAlias = Mapping[str, str]
 """Replacements by the old text, which must occur exactly once in the program."""
@@ -67,7 +67,7 @@ _IS_NEW = "(key, value) not in log.entries"
 STORE = Example(
     "Store",
     ("store.py",),
-    {'nursery.start_soon(log.sync)  # the bug: "done" does not wait for it': "await log.sync()"},
+    {"nursery.start_soon(log.sync)  # the bug: not awaited": "await log.sync()"},
     {
         # A put, a power loss.
         "answer-before-sync": Mutant(2, {"await log.sync()": "nursery.start_soon(log.sync)"}),

@@ -17,10 +17,11 @@ service = app(
 
 def request(method: str, **options):
     """Call the service like a production client, which retries after an error."""
-    with httpx.Client(base_url="http://shop:8000", timeout=2, trust_env=False, verify=False) as http:  # noqa: S501  # no TLS here
+    url = "http://shop:8000/orders"
+    with httpx.Client(timeout=2, trust_env=False, verify=False) as http:  # noqa: S501
         for _ in range(4):
             try:
-                return http.request(method, "/orders", **options).raise_for_status().json()
+                return http.request(method, url, **options).raise_for_status().json()
             except httpx.HTTPError:
                 time.sleep(1)
     raise Unknown("no answer")
@@ -38,7 +39,8 @@ class Orders(Scenario):
     @operation(cart=unique, timeout=15)
     def place(self, client: Client, cart: int):
         """Order a cart.  Every retry has the same key."""
-        return request("POST", json={"cart": cart}, headers={"Idempotency-Key": f"cart-{cart}"})
+        headers = {"Idempotency-Key": f"cart-{cart}"}
+        return request("POST", json={"cart": cart}, headers=headers)
 
     @operation(final=True, timeout=15)
     def carts(self, client: Client):

@@ -25,7 +25,7 @@ from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Call, Inject, Noise
 from killpoint.sim.session import run
 
-PAGES = ["tutorial/first-bug", "tutorial/existing-service", "reference/fault-injection", "how-to/write-checks"]
+PAGES = ["tutorial/write-ahead-log", "tutorial/existing-service", "reference/fault-injection", "how-to/write-checks"]
 PAGES += ["reference/history-formats", "reference/schedules"]
 GUIDE = "\n".join((ROOT / "docs" / f"{page}.md").read_text(encoding="utf-8") for page in PAGES)
 
@@ -36,7 +36,8 @@ def blocks(language: str) -> list[str]:
 
 
 EXAMPLE, BUG, FIX, PLANTED, SERVICE, OUTAGE, GROWS, FIFO, JOBS = blocks("python")
-HISTORY, SCHEDULE = sorted(blocks("json"), key=lambda block: "killpoint.schedule" in block)
+(SCHEDULE,) = blocks("json")
+HISTORY = blocks("text")[-1]
 
 
 @pytest.fixture
@@ -163,7 +164,7 @@ def test_the_custom_specification_catches_a_lost_job(tmp_path: Path, monkeypatch
 def test_the_custom_property_resets_after_a_restart(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aware: bool
 ) -> None:
-    unaware = ("before.incarnation != event.incarnation or ", "")
+    unaware = (" or before.incarnation != event.incarnation", "")
     killed = ("faults.pauses()", "faults.kills()")
     forgetful = jobs(tmp_path, monkeypatch, killed, *([] if aware else [unaware]))
     monkeypatch.setattr(forgetful, "properties", forgetful.properties[1:])
@@ -190,7 +191,7 @@ def test_a_schedule_written_by_hand_is_quorum_safe_unless_it_says_otherwise(tmp_
     effects = []
     for more in ("", f"{unlimited}, "):
         path = tmp_path / "mine.json"
-        path.write_text(SCHEDULE.replace('"seed": 1, ', f'"seed": 1, {more}'), encoding="utf-8")
+        path.write_text(SCHEDULE.replace('"seed": 1,', f'"seed": 1, {more}'), encoding="utf-8")
         effects += [strike.effect for strike in run(codec.read(path, store).schedule, store).strikes]
     assert effects == ["over-budget", "struck"]
 
@@ -199,7 +200,7 @@ def test_the_override_of_the_guide_delivers_the_put_twice(tmp_path: Path, monkey
     store = pasted(tmp_path, monkeypatch, EXAMPLE)
     (override,) = re.findall(r'`("overrides": .*)`', GUIDE)
     path = tmp_path / "mine.json"
-    path.write_text(SCHEDULE.replace('"seed": 1, ', f'"seed": 1, {override}, '), encoding="utf-8")
+    path.write_text(SCHEDULE.replace('"seed": 1,', f'"seed": 1, {override},'), encoding="utf-8")
     trace = run(codec.read(path, store).schedule, store, trace=True).trace
     puts = [event.time for event in trace or () if event.kind in ("deliver", "drop") and event.detail["body"] == ("put", "x", 1)]
     assert puts == pytest.approx([0.1 + LATENCY, 0.6 + LATENCY])

@@ -1,5 +1,6 @@
-"""The examples of the pages on pytest, nemeses, key compromise, the file system and crash reports work in an empty folder."""
+"""The examples of the first tutorial and of the pages on pytest, nemeses, key compromise, the file system and crash reports work."""
 
+import doctest
 import json
 import os
 import re
@@ -35,6 +36,24 @@ def shell(tmp_path):
         return subprocess.run(command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
 
     return run
+
+
+def test_the_first_tutorial_starts_with_less_than_40_lines():
+    assert len(blocks("docs/tutorial/first-bug.md", "python")[0].splitlines()) < 40
+
+
+@pytest.mark.slow
+def test_the_first_tutorial_fails_and_then_passes_as_it_shows(paste, shell):
+    page = "docs/tutorial/first-bug.md"
+    (fix,) = blocks(page, "py")
+    edits = [("", ""), (fix.splitlines(keepends=True)[0], fix)]
+    for session, edit, code in zip(blocks(page, "console"), edits, (1, 0), strict=True):
+        paste(page, *edit)
+        command, _, shown = session.removeprefix("$ ").partition("\n")
+        done = shell(command)
+        assert done.returncode == code
+        assert doctest.OutputChecker().check_output(shown, done.stdout, doctest.ELLIPSIS), done.stdout
+    assert " 1 passed" in shell("pytest --killpoint-seed=1 --killpoint-examples=20").stdout
 
 
 @pytest.mark.slow
@@ -81,7 +100,7 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
 
 @pytest.mark.slow
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
-    paste("docs/tutorial/first-bug.md", *blocks("docs/tutorial/first-bug.md", "python")[1:3])
+    paste("docs/tutorial/write-ahead-log.md", *blocks("docs/tutorial/write-ahead-log.md", "python")[1:3])
     paste("docs/how-to/pytest-and-ci.md")
     done = shell("pytest --killpoint-seed=1 --killpoint-examples=20 --hypothesis-seed=1 --ignore=test_kv_invariants.py")
     assert done.returncode == 0, done.stdout

@@ -37,6 +37,11 @@ def test_the_example_is_the_file_in_the_examples_folder() -> None:
     assert example() == (ROOT / "examples" / "test_register_invariants.py").read_text(encoding="utf-8")
 
 
+def test_the_first_two_commands_are_one_line_each_and_install_killpoint() -> None:
+    for command in blocks("console", README)[:2]:
+        assert re.fullmatch(r"python3 -m venv \.venv && .* && pip install .* && pytest .*\n", command)
+
+
 def test_the_generated_reference_pages_are_current() -> None:
     pages = runpy.run_path(str(ROOT / "docs" / "generate.py"))["generate_pages"]()
     assert [path.name for path, text in pages.items() if path.read_text(encoding="utf-8") != text] == [], "run docs/generate.py"
@@ -50,7 +55,8 @@ class Paste:
         self.python = python
         name = example().partition("\n")[0].removeprefix("# ")
         assert re.fullmatch(r"test_\w*invariants\w*\.py", name), "the example's first line names its file"
-        (folder / name).write_text(example(), encoding="utf-8")
+        (folder / "examples").mkdir()
+        (folder / "examples" / name).write_text(example(), encoding="utf-8")
 
     def run(self, line: str, *, hash_seed: int) -> subprocess.CompletedProcess[str]:
         """Run a line as a user would paste it."""
@@ -89,8 +95,8 @@ def missing(transcript: str, output: str) -> list[str]:
 @pytest.mark.slow
 def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_path: Path) -> None:
     paste = Paste(tmp_path, installed)
-    (transcript,) = [block for block in blocks("console", README) if "Linearizable(Register) fails: " in block]
-    found = paste.run(transcript.partition("\n")[0].removeprefix("$ "), hash_seed=1)
+    (transcript,) = blocks("text", README)
+    found = paste.run(blocks("console", README)[0].rpartition(" && ")[2], hash_seed=1)
     assert found.returncode == 1, found.stdout + found.stderr
     assert missing(transcript, found.stdout) == []
     assert len(set(re.findall(r"TestRegisterInvariants-(\w+)\.json", README))) == 1
@@ -117,7 +123,7 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
 
 
 @pytest.mark.slow
-def test_the_first_command_prints_what_the_readme_shows(installed: Path, tmp_path: Path) -> None:
+def test_the_planted_bug_is_reported_as_the_readme_shows(installed: Path, tmp_path: Path) -> None:
     (transcript,) = [block for block in blocks("console", README) if "RevocationHolds fails: " in block]
     found = Paste(tmp_path, installed).run(transcript.partition("\n")[0].removeprefix("$ "), hash_seed=1)
     assert missing(transcript, found.stdout) == []
@@ -134,6 +140,6 @@ def test_links_lead_somewhere(page: Path) -> None:
 @pytest.mark.parametrize("page", PAGES, ids=named)
 def test_commands_are_accepted_by_the_command_line(page: Path) -> None:
     for block in blocks("console", page.read_text(encoding="utf-8")):
-        for arguments in re.findall(r"(?:^|[$&] ?|/)killpoint ([a-z].*?)(?=$| &&| \|)", block, re.MULTILINE):
+        for arguments in re.findall(r"(?:^|[$&] ?|/)killpoint ([a-z].*?)(?=$| &&| \|)", block.replace("\\\n", ""), re.MULTILINE):
             if not re.search(r"\b(SCENARIO|FILE|NAME|N)\b", arguments):
                 parse(shlex.split(arguments, comments=True))

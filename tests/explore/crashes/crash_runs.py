@@ -15,7 +15,7 @@ Written = Callable[[str, str], type[Scenario]]
 """A function that writes source code to a file and loads its scenario."""
 
 DOCS = Path(__file__).parents[3] / "docs"
-GUIDE = "\n".join((DOCS / page).read_text(encoding="utf-8") for page in ("tutorial/first-bug.md", "how-to/crash-sweep.md"))
+GUIDE = "\n".join((DOCS / page).read_text(encoding="utf-8") for page in ("tutorial/write-ahead-log.md", "how-to/crash-sweep.md"))
 
 
 def _block(first: str) -> str:
