@@ -10,6 +10,7 @@ Cost: one pass over each module, and a few lookups per reference each time that 
 from __future__ import annotations
 
 import asyncio
+import atexit
 import selectors
 import sys
 from collections.abc import Iterable, Mapping
@@ -102,6 +103,14 @@ def search_modules() -> None:
         if _searched.get(name) is not module:
             _searched[name] = module
             _search_module(name, _namespace(module))
+
+
+@atexit.register
+def _release_modules() -> None:
+    """Drop the references to modules, so that the interpreter can finalize their objects before it sets their globals to None."""
+    _searched.clear()
+    _references.clear()
+    _last_state.clear()
 
 
 def _namespace(module: object) -> dict[str, Any]:

@@ -2,6 +2,7 @@
 
 import importlib
 import os
+import subprocess
 import sys
 import time
 from pathlib import Path
@@ -93,3 +94,22 @@ def test_a_wrapper_that_calls_trio_too_early_runs_once_and_gets_advice():
     (crash,) = run(program)
     assert starts == [1]
     assert "make the program an `async def`" in str(crash)
+
+
+FINALIZED_AT_EXIT = """
+from os import write
+from killpoint.sim.world import World
+message = b"closed"
+class Resource:
+    def __del__(self):
+        write(1, message)
+resource = Resource()
+world = World({"n1": lambda host: None})
+world.boot()
+world.advance(1.0)
+"""
+
+
+def test_a_finalizer_at_exit_still_sees_the_globals_of_its_module():
+    done = subprocess.run([sys.executable, "-c", FINALIZED_AT_EXIT], capture_output=True, text=True, check=True)
+    assert (done.stdout, done.stderr) == ("closed", "")
