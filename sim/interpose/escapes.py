@@ -118,7 +118,9 @@ def _is_harmless(machine: Machine, event: str, arguments: tuple[Any, ...]) -> bo
     if any("__pycache__" in str(argument) or _is_below(sys.pycache_prefix, argument) for argument in arguments[:2]):
         return True  # bytecode caches
     if event == "open":
-        path, _, flags = arguments
+        path, mode, flags = arguments
+        if mode == "rb" and isinstance(path, str) and path.startswith("<") and path.endswith(">"):
+            return True  # the parser looks for the line of a SyntaxError in a "file" such as <unknown>
         return isinstance(path, int) or (isinstance(flags, int) and not flags & WRITING and is_code(path, machine))
     return event == "sqlite3.connect" and (str(arguments[0]) == ":memory:" or f"vfs={VFS_PREFIX}" in str(arguments[0]))
 

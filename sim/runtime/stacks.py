@@ -66,10 +66,19 @@ def task_stacks(machine: Machine) -> list[TaskStack]:
     for task in machine.engine.tasks() if machine.engine is not None else ():
         entries = tuple(StackEntry.of(frame) for frame in _task_frames(task) if is_program(frame.f_code.co_filename))
         if entries:
-            # The simulator starts clients and some programs, and trio names those tasks after the simulator's functions.
-            named_by_us = task.name.startswith(("killpoint.sim.", "<"))
-            stacks.append(TaskStack(entries[0].frame.f_code.co_qualname if named_by_us else task.name, entries))
+            stacks.append(TaskStack(_name_task(task.name, entries[0].frame), entries))
     return stacks
+
+
+def _name_task(given: str, outermost: FrameType) -> str:
+    """Return the name to show for a task that trio calls `given`."""
+    # The simulator starts clients and some programs, and trio names those tasks after the simulator's functions.
+    if given.startswith(("killpoint.sim.", "<")):
+        return outermost.f_code.co_qualname
+    # trio unwraps only one `partial`, and Python does not always flatten nested ones.  The repr contains an address.
+    if given.startswith("functools.partial("):
+        return f"{outermost.f_globals.get('__name__')}.{outermost.f_code.co_qualname}"
+    return given
 
 
 def _thread_stacks(engine: ThreadEngine) -> list[TaskStack]:
