@@ -24,13 +24,18 @@ def _block(first: str) -> str:
     return found[1]
 
 
+def _edit(text: str, old: str, new: str) -> str:
+    assert old in text, f"the guide's example no longer contains {old!r}"
+    return text.replace(old, new)
+
+
 WRONG = _block("# store.py")
-STORE = WRONG.replace('nursery.start_soon(log.sync)  # the bug: "done" does not wait for it', "await log.sync()")
+STORE = _edit(WRONG, 'nursery.start_soon(log.sync)  # the bug: not awaited', "await log.sync()")
 """The guide's second example, corrected."""
 
-NAMELESS = STORE.replace('await self.disk.fsync_directory("wal")', "pass")
-READ_NOT_SYNCED = STORE.replace("truncate(PATH, good)\n        await self.sync()\n", "truncate(PATH, good)\n")
-TWICE = STORE.replace("if (key, value) not in log.entries:", "if True:")
+NAMELESS = _edit(STORE, 'await self.disk.fsync_directory("wal")', "pass")
+READ_NOT_SYNCED = _edit(STORE, "truncate(PATH, good)\n        await self.sync()\n", "truncate(PATH, good)\n")
+TWICE = _edit(STORE, "if (key, value) not in log.entries:", "if True:")
 """Variants that each omit one safeguard: syncing the log's name, syncing after recovery, or deduplicating puts."""
 
 JOURNAL = _block("# journal.py")
