@@ -130,7 +130,7 @@ def _has_similar(wanted: frozenset[str], known: frozenset[str]) -> bool:
 
 
 def collect_judged(name: str, monitor: Monitor, events: EventCounts) -> Iterator[tuple[str, Judged]]:
-    """Yield the name and the count of a property, or those of each of its parts.
+    """Yield the name and the count of a property, or of each of its parts.
 
     Raises:
         TypeError: The monitor's `count_judged` did not return a `Judged`.

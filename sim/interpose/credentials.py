@@ -1,6 +1,6 @@
 """The functions of `os` for the user, groups, session and priority of a host's process.  None of them changes the real process.
 
-The rules are those of setuid(2), setreuid(2), setresuid(2), setsid(2), setpriority(2) and sched_setaffinity(2).
+The rules follow setuid(2), setreuid(2), setresuid(2), setsid(2), setpriority(2) and sched_setaffinity(2).
 """
 
 from __future__ import annotations

@@ -234,9 +234,9 @@ class SocketHandle:
 
 
 class HostSocket(REAL_SOCKET):
-    """A `socket.socket` of a simulated host.  Its methods are those of the standard library, which documents them."""
+    """A `socket.socket` of a simulated host.  The standard library documents its methods."""
 
-    # The layout must be that of `socket.socket`, so that an instance of any subclass can become an instance of this class too.
+    # The layout must match `socket.socket`, so that an instance of any subclass can become an instance of this class too.
     # The handle therefore lives in the slot of `_io_refs`, and the count of that name lives in the handle.
     __slots__ = ()
     _simulated: SocketHandle = vars(REAL_SOCKET)["_io_refs"]

@@ -1,6 +1,6 @@
 """The settings of the interpreter, as a host's program sees and changes them.
 
-Settings that the simulator overrides anyway, such as those of the garbage collector, are kept per process.  Settings that only work in the
+Settings that the simulator overrides anyway, such as the garbage collector's, are kept per process.  Settings that only work in the
 real interpreter, such as the locale, are shared by the hosts of a world and are in force only while that world is driven.
 """
 
@@ -60,7 +60,7 @@ class SharedSettings:
             setting.write(value)
 
     def undo(self) -> None:
-        """Remember the hosts' values, and restore those of the process."""
+        """Remember the hosts' values, and restore the process's values."""
         for setting, outside in zip(_SHARED, self._outside, strict=True):
             value = setting.read()
             if value != outside or setting in self._changes:
