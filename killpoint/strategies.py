@@ -13,7 +13,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from random import Random
-from typing import TYPE_CHECKING, Generic, TypeVar
+from typing import Any, TypeVar
 
 from hypothesis import strategies as st
 
@@ -25,9 +25,7 @@ from .properties.history import Value
 from .sim.execution.validation import first_scenario_problem
 from .sim.scenario import Scenario, ScenarioError
 from .sim.schedule import Noise, Schedule
-
-if TYPE_CHECKING:
-    from hypothesis.internal.conjecture.data import ConjectureData
+from .testing.hypothesis_adapter import WeightedStrategy
 
 __all__ = ["schedules"]
 
@@ -67,7 +65,7 @@ def uniform_integers() -> st.SearchStrategy[int]:
     return st.binary(min_size=6, max_size=6).map(int.from_bytes)
 
 
-class GeneratedSchedules(st.SearchStrategy[_T], Generic[_T]):
+class GeneratedSchedules(WeightedStrategy[_T]):
     """A strategy that draws a schedule number, generates that schedule, and returns the result of passing it to `wrap`."""
 
     def __init__(
@@ -79,16 +77,16 @@ class GeneratedSchedules(st.SearchStrategy[_T], Generic[_T]):
     def __repr__(self) -> str:
         return f"schedules({self._scenario.__name__})"
 
-    def do_draw(self, data: ConjectureData) -> _T:
+    def build(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> _T:
         """Draw the number, then the arguments, then which actions stay."""
 
         def argument(random: Random, description: object) -> Value:
-            return data.draw(description) if isinstance(description, st.SearchStrategy) else draw_argument(random, description)
+            return draw(description) if isinstance(description, st.SearchStrategy) else draw_argument(random, description)
 
-        number = data.draw(uniform_integers())
+        number = draw(uniform_integers())
         schedule, nemeses = generate_named(
             self._scenario, 0, number, mutant=self._mutant, budget=self._budget, nemesis=self._nemesis, arguments=argument
         )
-        noise = schedule.noise if data.draw_boolean(_KEEP) else Noise()
-        actions = tuple(action for action in schedule.actions if data.draw_boolean(_KEEP))
+        noise = schedule.noise if draw_boolean(_KEEP) else Noise()
+        actions = tuple(action for action in schedule.actions if draw_boolean(_KEEP))
         return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses), simplest=not number)

@@ -12,6 +12,7 @@ from hypothesis.database import ExampleDatabase
 
 from ..explore.options import DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
 from .errors import KillpointWarning
+from .hypothesis_adapter import get_seed, has_own_profile, has_reproduce_failure
 
 if TYPE_CHECKING:
     from .machine import BaseMachine
@@ -74,7 +75,7 @@ def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptio
     for problem in _inapplicable(kind, chosen):
         _warn(f"{name}: {problem}", own=own)
 
-    decorated = getattr(kind, "_hypothesis_internal_use_seed", None)  # set by @seed
+    decorated = get_seed(kind)
     if options.seed_source == "killpoint":
         seed = options.seed
     elif decorated is not None:
@@ -99,12 +100,7 @@ def _count(kind: type[BaseMachine], chosen: settings, options: ExploreOptions, *
         return kind.examples
     if options.profile_given or options.profile != "default":
         return None if options.profile == "default" else PROFILES[options.profile]
-    return chosen.max_examples if chosen.max_examples != _MAX_EXAMPLES or _has_own_profile() else None
-
-
-def _has_own_profile() -> bool:
-    name = getattr(settings, "get_current_profile_name", lambda: "default")()
-    return name.partition("-with-")[0] not in ("default", "ci")  # options such as --hypothesis-verbosity add "-with-..."
+    return chosen.max_examples if chosen.max_examples != _MAX_EXAMPLES or has_own_profile() else None
 
 
 def _inapplicable(kind: type[BaseMachine], chosen: settings) -> list[str]:
@@ -116,7 +112,7 @@ def _inapplicable(kind: type[BaseMachine], chosen: settings) -> list[str]:
     if not kind.is_stateful():
         if chosen.backend != "hypothesis":
             problems.append("the setting `backend` has no effect, because nemeses draw the schedules; ClusterMachine supports it")
-        if getattr(kind, "_hypothesis_internal_use_reproduce_failure", None) is not None:
+        if has_reproduce_failure(kind):
             problems.append("@reproduce_failure has no effect, because nemeses draw the schedules; use --killpoint-replay=FILE")
     return problems
 

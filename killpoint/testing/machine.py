@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dataclasses
 import inspect
 import sys
 from collections import deque
@@ -30,6 +29,7 @@ from ..strategies import GeneratedSchedules
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError, is_failure
+from .hypothesis_adapter import is_step, postpone_initializers, run_invariants, wrap_steps
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
 from .stateful import MachineRun, UnshrunkFailure
@@ -100,14 +100,10 @@ class BaseMachine(RuleBasedStateMachine):
         self._nemeses: tuple[str, ...] = ()
         self._outer_error = sys.exception()
         # Hypothesis runs @initialize rules in any order, but the user's need a running cluster.
-        rules = self._initialize_rules_to_run
-        self._later_rules = [each for each in rules if each.function.__name__ != self._opening_rule]
-        rules[:] = [each for each in rules if each.function.__name__ == self._opening_rule]
-        for each in self.rules:
-            each.function = _counted(each.function)
-        self.invariants = [dataclasses.replace(each, function=_counted(each.function)) for each in self.invariants]
+        self._release_initializers = postpone_initializers(self, self._opening_rule)
+        steps = wrap_steps(self, _count_calls)
         if self._machine_run is not None and self._machine_run.progress is not None:
-            for function in [each.function for each in self.rules] + [each.function for each in self.invariants]:
+            for function in steps:
                 if not function.__module__.startswith(f"{__package__}."):
                     self._machine_run.progress.steps.setdefault(function.__name__, 0)
 
@@ -140,7 +136,7 @@ class BaseMachine(RuleBasedStateMachine):
     def _open(self, cluster: Cluster, *, simplest: bool) -> None:
         cluster._hand_over()
         self._cluster = cluster
-        self._initialize_rules_to_run += self._later_rules
+        self._release_initializers()
         # Hypothesis starts every batch with its simplest example.
         if simplest and self._machine_run is not None and self._machine_run.batch:
             reject()
@@ -184,7 +180,7 @@ class BaseMachine(RuleBasedStateMachine):
 
 
 @cache
-def _counted(function: Callable[..., Any]) -> Callable[..., Any]:
+def _count_calls(function: Callable[..., Any]) -> Callable[..., Any]:
     """Wrap a rule or an invariant, so that the summary can name those that never ran."""
     if hasattr(function, "is_counted"):
         return function
@@ -233,7 +229,7 @@ class ScenarioMachine(BaseMachine):
     """The base of the classes that `machine` returns.  Nemeses draw each schedule, as in `killpoint explore`.
 
     A subclass may add rules and invariants that use `self.cluster`.  Its rules run between the actions of the schedule, and its invariants
-    after each action and each rule.
+    after each action and each rule.  Hypothesis's engine then draws the schedules, so a seed gives other ones than without them.
     """
 
     nemesis: ClassVar[str | NemesisLike | None] = None
@@ -242,9 +238,9 @@ class ScenarioMachine(BaseMachine):
 
     @classmethod
     def is_stateful(cls) -> bool:
-        """Return True if a subclass or a mixin defines any method, such as a rule or an invariant."""
+        """Return True if a subclass or a mixin adds a rule or an invariant, or overrides a method such as `__init__` or `teardown`."""
         own = [base for base in cls.__mro__ if base not in ScenarioMachine.__mro__]
-        return any(inspect.isfunction(member) and name != "nemesis" for base in own for name, member in vars(base).items())
+        return any(_needs_engine(cls, name) for base in own for name in vars(base))
 
     @classmethod
     def chosen_nemesis(cls) -> str | NemesisLike | None:
@@ -282,10 +278,15 @@ class ScenarioMachine(BaseMachine):
     def _complete_steps(self) -> None:
         while self._actions:
             self.act()
-            # As in Hypothesis, invariants wait for the @initialize rules.  A shrunk example may end before those.
-            for invariant in self.invariants if not self._initialize_rules_to_run else ():
-                if all(precondition(self) for precondition in invariant.preconditions):
-                    invariant.function(self)
+            run_invariants(self)
+
+
+def _needs_engine(kind: type[ScenarioMachine], name: str) -> bool:
+    """Return True if a member of a subclass takes effect only when Hypothesis's engine creates and runs the machine."""
+    if is_step(getattr(kind, name, None)):
+        return True
+    overridden = inspect.getattr_static(ScenarioMachine, name, None)
+    return inspect.isfunction(overridden) and name != "__repr__"
 
 
 def machine(

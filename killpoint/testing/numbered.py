@@ -32,10 +32,7 @@ def explore_numbered(kind: type[BaseMachine], progress: Progress) -> Record | No
         progress.add(record)
         if config.options.statistics:
             runtime, previous = time.perf_counter() - previous, time.perf_counter()
-            failed = record.failure is not None
-            case = {"status": "interesting" if failed else "valid", "runtime": runtime, "drawtime": 0.0, "events": [*events_of(record)]}
-            phase = {"test-cases": [case], "duration-seconds": runtime, "distinct-failures": int(failed)}
-            progress.add_statistics({"generate-phase": phase})
+            progress.statistics.add_example(runtime, [*events_of(record)], failed=record.failure is not None)
         if config.settings.verbosity >= Verbosity.verbose:
             size = format_count(len(record.schedule.actions), "action")
             print(f"Schedule {number}: {size} from {', '.join(record.nemeses)}: {record.status.value}")  # noqa: T201  # as Hypothesis does

@@ -5,9 +5,6 @@ from __future__ import annotations
 import time
 from collections import Counter
 from collections.abc import Iterator
-from typing import Any
-
-from hypothesis.statistics import describe_statistics
 
 from ..explore.campaign.coverage import Novelty
 from ..report.checked import describe_judged
@@ -16,6 +13,7 @@ from ..report.handled import describe_errors
 from ..report.stats import Tally
 from ..sim.record import Record
 from .config import Config
+from .hypothesis_adapter import Statistics
 
 __all__ = ["Progress", "events_of"]
 
@@ -33,8 +31,7 @@ class Progress:
     def __init__(self, config: Config, tally: Tally) -> None:
         self.config = config
         self.tally = tally
-        self.statistics: dict[str, Any] = {}
-        """The merged statistics of all batches, in the format of Hypothesis's engine."""
+        self.statistics = Statistics()
         self.batch_end = 0
         """The number of schedules at the end of the current batch.  Repeating a batch needs its full size."""
         self.steps: Counter[str] = Counter()
@@ -61,19 +58,6 @@ class Progress:
         self.tally.merge(alone)
         self._digests.add(record.digest)
 
-    def add_statistics(self, more: dict[str, Any]) -> None:
-        """Merge the statistics of a batch of examples into `statistics`."""
-        for key, value in more.items():
-            known = self.statistics.setdefault(key, value)
-            if known is value:
-                continue
-            if key.endswith("-phase"):
-                known["test-cases"] += value["test-cases"]
-                known["duration-seconds"] += value["duration-seconds"]
-                known["distinct-failures"] = value["distinct-failures"]
-            elif key == "targets":
-                known.update({label: max(score, known.get(label, score)) for label, score in value.items()})
-
     def write_notes(self, *, failed: bool) -> None:
         """Leave the summary where the pytest plugin finds it."""
         tally, options = self.tally, self.config.options
@@ -94,8 +78,7 @@ class Progress:
         if undecided and not failed:
             notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())
         if options.statistics:
-            stopped = {"nodeid": options.node, "stopped-because": self._stop_reason(failed=failed)}
-            notes["statistics"] = describe_statistics(self.statistics | stopped)  # type: ignore[arg-type, unused-ignore]
+            notes["statistics"] = self.statistics.describe(options.node, self._stop_reason(failed=failed))
         options.notes.update({key: text for key, text in notes.items() if text})
 
     def _novelty_line(self) -> str:

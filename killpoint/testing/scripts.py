@@ -39,8 +39,9 @@ def save_script(path: Path, run: Record | Schedule, scenario: type[Scenario], no
 
 def is_final_attempt() -> bool:
     """Return False while Hypothesis is searching or shrinking.  Only the example that it reports is worth a file."""
-    if "hypothesis" not in sys.modules:
+    hypothesis = sys.modules.get("hypothesis")  # slow to import, and a script does not need it
+    if hypothesis is None or not hypothesis.currently_in_test_context():
         return True
-    from hypothesis.control import current_build_context, currently_in_test_context  # noqa: PLC0415  # slow, and optional here
+    from .hypothesis_adapter import is_final_example  # noqa: PLC0415
 
-    return not currently_in_test_context() or current_build_context().is_final
+    return is_final_example()

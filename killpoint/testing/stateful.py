@@ -7,21 +7,14 @@ examples in the same order.
 from __future__ import annotations
 
 import os
-import re
 from binascii import crc32
-from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 import hypothesis
 from hypothesis import HealthCheck, Phase, settings
-from hypothesis.core import decode_failure, encode_failure
-from hypothesis.errors import DidNotReproduce
-from hypothesis.internal.conjecture import engine
-from hypothesis.reporting import current_reporter, with_reporter
 from hypothesis.stateful import run_state_machine_as_test
-from hypothesis.statistics import collector
 
 from ..explore.finding import limit
 from ..sim.noise import keyed_integer
@@ -29,6 +22,7 @@ from ..sim.record import Record
 from ..sim.schedule import Schedule
 from .config import Config
 from .errors import is_failure
+from .hypothesis_adapter import StaleStepsError, limit_shrinking, list_rule_signatures, repeat_steps, take_blob, use_seed
 from .progress import Progress
 
 if TYPE_CHECKING:
@@ -46,8 +40,6 @@ BATCH = 9
 
 TARGETED_BATCH = 100
 """`hypothesis.target` works by mutation, so a machine that calls it gets larger batches."""
-
-_BLOB = re.compile(r"@reproduce_failure\('([^']+)', b'([^']+)'\)")
 
 
 class UnshrunkFailure(BaseException):
@@ -86,14 +78,14 @@ def explore_stateful(kind: type[BaseMachine], progress: Progress) -> StepsFailur
     state = MachineRun(progress, shrinks_itself=kind.shrinks_schedules)
     while not config.is_enough(progress.tally.schedules, progress.seconds):
         done = progress.tally.schedules
-        size = min(TARGETED_BATCH if progress.statistics.get("targets") else BATCH, config.most - done)
+        size = min(TARGETED_BATCH if progress.statistics.has_targets else BATCH, config.most - done)
         progress.batch_end = done + size
         skipped = {Phase.explain} | (set() if config.reuses_database and not state.batch else {Phase.reuse})
         chosen = _settings(config, skipped | (set() if limit() else {Phase.shrink}), max_examples=size, database=config.database)
         seed = keyed_integer(config.seed, "batch", state.batch)
         try:
-            with collector.with_value(progress.add_statistics), _shrinking_limit():  # type: ignore[arg-type, unused-ignore]
-                failure = _run(kind, state, chosen, _hypothesis_internal_use_seed=seed)
+            with progress.statistics.collect(), _limit_shrinking(), use_seed(kind, seed):
+                failure = _run(kind, state, chosen)
         except UnshrunkFailure as stop:
             return stop.record
         if failure is not None:
@@ -111,17 +103,13 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
         return f"they were saved with Hypothesis {version}, and this is {hypothesis.__version__}"
     if rules != _signature(kind):
         return "the machine's rules have changed"
-    state = MachineRun()
     printed: list[str] = []
+    failure = None
     try:
-        # The saved choices end at the failing step.  If that passes now, one more choice tells Hypothesis to end the example.
-        choices = encode_failure([*decode_failure(blob.encode()), True])
-        with with_reporter(lambda line: printed.append(str(line))):  # here Hypothesis prints the steps instead of noting them
-            failure = _run(kind, state, _settings(config, set()), _hypothesis_internal_use_reproduce_failure=(version, choices))
-    except DidNotReproduce as error:
-        return None if "completed successfully" in str(error) else "the rules now draw other arguments"
-    except hypothesis.errors.InvalidArgument as error:
-        return f"Hypothesis cannot read them: {error}"
+        with repeat_steps(kind, blob, printed):
+            failure = _run(kind, MachineRun(), _settings(config, set()))
+    except StaleStepsError as error:
+        return str(error)
     if failure is None:
         return None
     failure.error.add_note("\n".join(printed))
@@ -130,9 +118,7 @@ def replay_steps(kind: type[BaseMachine], config: Config, steps: str) -> StepsFa
 
 def _signature(kind: type[BaseMachine]) -> str:
     """Return a checksum of the rules' names and arguments.  Saved choices select rules by position, so they need the same ones."""
-    setup = kind.setup_state()
-    rules = sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
-    return f"{crc32(repr(rules).encode()):08x}"
+    return f"{crc32(repr(list_rule_signatures(kind)).encode()):08x}"
 
 
 def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:
@@ -148,44 +134,24 @@ def _settings(config: Config, skipped: set[Phase], **more: object) -> settings:
     )
 
 
-def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings, **marks: object) -> StepsFailure | None:
-    """Run one batch.  `marks` are the attributes through which `@seed` and `@reproduce_failure` talk to Hypothesis."""
-    before = {name: getattr(kind, name, None) for name in marks}
-    for name, value in (*marks.items(), ("_machine_run", state)):
-        setattr(kind, name, value)
+def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings) -> StepsFailure | None:
+    """Run one batch."""
+    kind._machine_run = state
     try:
         run_state_machine_as_test(kind, settings=chosen)
     except BaseException as error:
         if state.failing is None or not is_failure(error):
             raise
-        return StepsFailure(error, state.failing, _take_steps(kind, error))
+        blob = take_blob(error)  # the Replay line replaces Hypothesis's advice
+        steps = "" if blob is None else f"{hypothesis.__version__} {_signature(kind)} {blob}"
+        return StepsFailure(error, state.failing, steps)
     finally:
-        for name, value in (*before.items(), ("_machine_run", None)):
-            setattr(kind, name, value)
+        kind._machine_run = None
     return None
 
 
-def _take_steps(kind: type[BaseMachine], error: BaseException) -> str:
-    """Remove Hypothesis's advice on `@reproduce_failure` from the notes, since the Replay line replaces it.  Return its encoded steps."""
-    notes = getattr(error, "__notes__", [])
-    for note in notes:
-        if found := _BLOB.search(note):
-            notes.remove(note)
-            return f"{found[1]} {_signature(kind)} {found[2]}"
-    return ""
-
-
-@contextmanager
-def _shrinking_limit() -> Iterator[None]:
+def _limit_shrinking() -> AbstractContextManager[None]:
     """Apply `KILLPOINT_SHRINKING` to Hypothesis's shrinker if it is set."""
     if not os.environ.get("KILLPOINT_SHRINKING"):
-        yield
-        return
-    usual, report = engine.MAX_SHRINKING_SECONDS, current_reporter()
-    engine.MAX_SHRINKING_SECONDS = limit()  # type: ignore[assignment, unused-ignore]
-    stopped = f"Shrinking stopped after {limit():g} s, the limit in KILLPOINT_SHRINKING."
-    try:
-        with with_reporter(lambda line: report(stopped if "more than five minutes" in str(line) else line)):
-            yield
-    finally:
-        engine.MAX_SHRINKING_SECONDS = usual
+        return nullcontext()
+    return limit_shrinking(limit(), f"Shrinking stopped after {limit():g} s, the limit in KILLPOINT_SHRINKING.")

@@ -12,7 +12,7 @@ LINKED = ("explore", "model", "properties", "real", "report", "sim")
 """The top-level folders that are imported as `killpoint.<folder>`."""
 
 _NOT_OURS = {"build", "dist", "__pycache__"}
-_HIDDEN_BUT_OURS = {".ci", ".gitignore"}
+_HIDDEN_BUT_OURS = {".ci", ".github", ".gitignore"}
 _BINARY = {".png", ".pyc"}
 
 

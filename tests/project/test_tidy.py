@@ -194,6 +194,17 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
     }
 
 
+def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> None:
+    private = re.compile(
+        r"\bhypothesis\.(?:internal|core|control|reporting|statistics|_(?!_version))|from hypothesis\S* import [^\n]*\b_\w"
+        r"|_hypothesis_internal|hypothesis_stateful_|\.hypothesis_statistics|_initialize_rules_to_run|\.setup_state\b|\bdo_draw\b"
+        r"|DidNotReproduce|more than five minutes|generate-phase"
+    )
+    using = {name for name in modules(*LINKED, "killpoint") if private.search((ROOT / name).read_text("utf-8"))}
+    # The other two must not import Hypothesis.  They only set or look for an attribute, so a renamed one cannot make them raise.
+    assert using == {"killpoint/testing/hypothesis_adapter.py", "killpoint/pytest_plugin/__init__.py", "sim/execution/validation.py"}
+
+
 def test_imports_are_named_from_the_top_folders() -> None:
     hidden = "def f():\n    import trio.lowlevel\n    from ...sim import faults, host as h\n    from ...sim.world import World"
     found = imports("model/civictrust/node.py", ast.parse(f"from ..raft import Raft\n{hidden}"))

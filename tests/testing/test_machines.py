@@ -92,6 +92,37 @@ def test_a_seed_gives_the_schedules_that_explore_gives(monkeypatch):
     assert digests == [Cluster.from_schedule(Correct, generate(Correct, 7, number))._finish().digest for number in range(12)]
 
 
+def test_a_helper_method_does_not_change_the_schedules_of_a_seed(monkeypatch):
+    class Helped(machine(Correct)):
+        def describe(self):
+            return "helped"
+
+        def __repr__(self):
+            return self.describe()
+
+    digests = []
+    monkeypatch.setattr("killpoint.testing.progress.Progress.add", spy(digests))
+    run_test(machine(Correct), examples=3, seed=7)
+    run_test(Helped, examples=3, seed=7)
+    assert digests[:3] == digests[3:]
+
+
+@pytest.mark.parametrize(
+    ("name", "decorate"),
+    [("mine", rule()), ("mine", initialize()), ("mine", invariant()), ("__init__", None), ("teardown", None), ("check_invariants", None)],
+)
+def test_every_method_that_hypothesis_would_call_is_called_also_from_a_mixin(name, decorate):
+    def method(self, *arguments):
+        raise KeyError("called")
+
+    def step(self):
+        method(self)
+
+    mixin = type("Mixin", (), {name: method if decorate is None else decorate(step)})
+    kind = own(phases=[Phase.generate])(type("Mixed", (mixin, machine(Correct)), {}))
+    assert "called" in str(failure(kind, KeyError, examples=5, seed=1))
+
+
 # -- own rules and invariants -----------------------------------------------------------------------
 
 

@@ -1,0 +1,276 @@
+"""Every use of Hypothesis's private names, data formats and message texts.
+
+Hypothesis has no upper bound in `pyproject.toml`, because it is released every few days.  Instead, importing this module checks that the
+installed version has the parts that are used here.  `tests/project/test_tidy.py` lists the two other modules that need one.
+"""
+
+from __future__ import annotations
+
+import dataclasses
+import re
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
+from pkgutil import resolve_name
+from typing import TYPE_CHECKING, Any, Generic, TypeVar
+
+import hypothesis
+from hypothesis import settings
+from hypothesis.errors import DidNotReproduce, InvalidArgument
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from hypothesis.strategies import SearchStrategy
+
+if TYPE_CHECKING:
+    from hypothesis.internal.conjecture.data import ConjectureData
+
+_T = TypeVar("_T")
+Function = Callable[..., Any]
+
+OLDEST = (6, 139)
+NEWEST_TESTED = (6, 178)
+
+_SEED = "_hypothesis_internal_use_seed"
+_REPRODUCE = "_hypothesis_internal_use_reproduce_failure"
+_MARKS = tuple(f"hypothesis_stateful_{name}" for name in ("rule", "initialize_rule", "invariant", "preconditions"))
+_ADVICE = re.compile(r"@reproduce_failure\('[^']+', b'([^']+)'\)")
+
+
+class UnsupportedHypothesisError(ImportError):
+    """The installed Hypothesis is too old, or has changed a private part that Killpoint uses."""
+
+
+class StaleStepsError(Exception):
+    """Saved steps cannot be repeated.  The message is the reason."""
+
+
+# -- the check of the installed version -------------------------------------------------------------
+
+
+def _make_error(problem: str) -> UnsupportedHypothesisError:
+    known = "hypothesis>={}.{},<{}.{}".format(*OLDEST, NEWEST_TESTED[0], NEWEST_TESTED[1] + 1)
+    return UnsupportedHypothesisError(f"Killpoint cannot use Hypothesis {hypothesis.__version__}: {problem}; run pip install '{known}'")
+
+
+def _find(name: str) -> Any:
+    """Return a private object, given as `module:attribute` below `hypothesis`."""
+    try:
+        return resolve_name(f"hypothesis.{name}")
+    except (ImportError, AttributeError):
+        raise _make_error(f"it has no hypothesis.{name.replace(':', '.')}") from None
+
+
+def _check_state_machines() -> None:
+    """Build a small machine, and look for the attributes that this module reads and writes."""
+    members: dict[str, Any] = {
+        "step": rule()(lambda _: None),
+        "start": initialize()(lambda _: None),
+        "check": invariant()(lambda _: None),
+    }
+    kind: Any = type("Probe", (RuleBasedStateMachine,), members)
+    hypothesis.seed(1)(kind)
+    hypothesis.reproduce_failure("", b"")(kind)
+    marked = [*members.values(), precondition(bool)(lambda _: None)]
+    expected = [(kind, _SEED), (kind, _REPRODUCE), *zip(marked, _MARKS, strict=True)]
+    try:
+        for owner, name in expected:
+            getattr(owner, name)
+        machine = kind()
+        list_rule_signatures(kind)
+        wrap_steps(machine, lambda function: function)
+        postpone_initializers(machine, "")
+        run_invariants(machine)
+    except (AttributeError, TypeError) as error:
+        raise _make_error(f"its state machines have changed ({error})") from error
+
+
+if hypothesis.__version_info__ < OLDEST:
+    raise _make_error("it is too old")
+
+_engine = _find("internal.conjecture.engine")
+_find("internal.conjecture.engine:MAX_SHRINKING_SECONDS")
+_find("internal.conjecture.data:ConjectureData.draw_boolean")
+_find("strategies:SearchStrategy.do_draw")
+_encode_failure = _find("core:encode_failure")
+_decode_failure = _find("core:decode_failure")
+_current_build_context = _find("control:current_build_context")
+_current_reporter = _find("reporting:current_reporter")
+_with_reporter = _find("reporting:with_reporter")
+_with_collector = _find("statistics:collector.with_value")
+_describe_statistics = _find("statistics:describe_statistics")
+
+
+# -- state machines ---------------------------------------------------------------------------------
+
+
+def is_step(member: object) -> bool:
+    """Return True if a member of a class has a decorator of `hypothesis.stateful`, such as `@rule` or `@invariant`."""
+    return any(hasattr(member, mark) for mark in _MARKS)
+
+
+def list_rule_signatures(kind: type[RuleBasedStateMachine]) -> list[tuple[str, list[str]]]:
+    """Return the name and the argument names of each rule and `@initialize` rule, sorted."""
+    setup = kind.setup_state()
+    return sorted((each.function.__name__, sorted(each.arguments)) for each in (*setup.rules, *setup.initializers))
+
+
+def wrap_steps(machine: RuleBasedStateMachine, wrap: Callable[[Function], Function]) -> list[Function]:
+    """Pass each rule and invariant through `wrap`, and return the results.  Machines share their rules, so `wrap` must be idempotent."""
+    for each in machine.rules:
+        each.function = wrap(each.function)
+    machine.invariants = [dataclasses.replace(each, function=wrap(each.function)) for each in machine.invariants]
+    return [each.function for each in machine.rules] + [each.function for each in machine.invariants]
+
+
+def postpone_initializers(machine: RuleBasedStateMachine, first: str) -> Callable[[], None]:
+    """Hold back every `@initialize` rule but the one named `first`.  Return the function that releases them."""
+    pending = machine._initialize_rules_to_run
+    later = [each for each in pending if each.function.__name__ != first]
+    pending[:] = [each for each in pending if each.function.__name__ == first]
+    return lambda: pending.extend(later)
+
+
+def run_invariants(machine: RuleBasedStateMachine) -> None:
+    """Run the invariants whose preconditions hold.  As in Hypothesis, they wait for the `@initialize` rules."""
+    if machine._initialize_rules_to_run:
+        return
+    for each in machine.invariants:
+        if all(holds(machine) for holds in each.preconditions):
+            each.function(machine)
+
+
+# -- seeds, saved steps and shrinking ---------------------------------------------------------------
+
+
+def get_seed(kind: type) -> Any:
+    """Return the argument of a machine's `@seed` decorator, or None."""
+    return getattr(kind, _SEED, None)
+
+
+def has_reproduce_failure(kind: type) -> bool:
+    """Return True if a machine has a `@reproduce_failure` decorator."""
+    return getattr(kind, _REPRODUCE, None) is not None
+
+
+def has_own_profile() -> bool:
+    """Return True if the active settings profile is not one of Hypothesis's own."""
+    name = settings.get_current_profile_name()
+    return name.partition("-with-")[0] not in ("default", "ci")  # options such as --hypothesis-verbosity add "-with-..."
+
+
+def is_final_example() -> bool:
+    """Return True if the running example is the one that Hypothesis reports."""
+    return bool(_current_build_context().is_final)
+
+
+@contextmanager
+def _override(owner: object, name: str, value: object) -> Iterator[None]:
+    before = getattr(owner, name, None)
+    setattr(owner, name, value)
+    try:
+        yield
+    finally:
+        setattr(owner, name, before)
+
+
+def use_seed(kind: type, seed: int) -> AbstractContextManager[None]:
+    """Apply `@seed` to a machine inside the block."""
+    return _override(kind, _SEED, seed)
+
+
+@contextmanager
+def repeat_steps(kind: type, blob: str, printed: list[str]) -> Iterator[None]:
+    """Make the machine that runs in the block repeat the steps from `take_blob`.  Hypothesis's description of them goes to `printed`.
+
+    Raises:
+        StaleStepsError: the steps do not fit the machine.
+    """
+    try:
+        # The saved choices end at the failing step.  If that passes now, one more choice tells Hypothesis to end the example.
+        choices = _encode_failure([*_decode_failure(blob.encode()), True])
+        with _override(kind, _REPRODUCE, (hypothesis.__version__, choices)), _with_reporter(lambda line: printed.append(str(line))):
+            yield
+    except DidNotReproduce as error:
+        if "shape of the test data" in str(error) or "an assumption" in str(error):
+            raise StaleStepsError("the rules now draw other arguments") from error
+        if "completed successfully" not in str(error):
+            raise _make_error(f"it ended a replay with the unknown message {str(error)!r}") from error
+    except InvalidArgument as error:
+        raise StaleStepsError(f"Hypothesis cannot read them: {error}") from error
+
+
+def take_blob(error: BaseException) -> str | None:
+    """Remove the advice on `@reproduce_failure` from an exception's notes.  Return its encoded steps."""
+    notes = getattr(error, "__notes__", [])
+    for note in notes:
+        if found := _ADVICE.search(note):
+            notes.remove(note)
+            return found[1]
+    return None
+
+
+@contextmanager
+def limit_shrinking(seconds: float, message: str) -> Iterator[None]:
+    """Stop Hypothesis's shrinker after `seconds`.  It then prints `message` instead of its warning about five minutes."""
+    report = _current_reporter()
+
+    def reword(line: object) -> None:
+        report(message if "more than five minutes" in str(line) else line)
+
+    with _override(_engine, "MAX_SHRINKING_SECONDS", seconds), _with_reporter(reword):
+        yield
+
+
+# -- statistics and strategies ----------------------------------------------------------------------
+
+
+class Statistics:
+    """The data behind `--hypothesis-show-statistics`, merged over all batches of a test."""
+
+    def __init__(self) -> None:
+        self._merged: dict[str, Any] = {}
+
+    @property
+    def has_targets(self) -> bool:
+        """True if the test has called `hypothesis.target`."""
+        return bool(self._merged.get("targets"))
+
+    @contextmanager
+    def collect(self) -> Iterator[None]:
+        """Add the statistics of the Hypothesis test that runs in the block."""
+        with _with_collector(self._merge):
+            yield
+
+    def add_example(self, seconds: float, events: Sequence[str], *, failed: bool) -> None:
+        """Add an example that ran without Hypothesis's engine."""
+        case = {"status": "interesting" if failed else "valid", "runtime": seconds, "drawtime": 0.0, "events": events}
+        self._merge({"generate-phase": {"test-cases": [case], "duration-seconds": seconds, "distinct-failures": int(failed)}})
+
+    def describe(self, test: str, stop_reason: str) -> str:
+        """Return the text that Hypothesis would print for the pytest node `test`."""
+        return str(_describe_statistics(self._merged | {"nodeid": test, "stopped-because": stop_reason}))
+
+    def _merge(self, more: dict[str, Any]) -> None:
+        for key, value in more.items():
+            known = self._merged.setdefault(key, value)
+            if known is value:
+                continue
+            if key.endswith("-phase"):
+                known["test-cases"] += value["test-cases"]
+                known["duration-seconds"] += value["duration-seconds"]
+                known["distinct-failures"] = value["distinct-failures"]
+            elif key == "targets":
+                known.update({label: max(score, known.get(label, score)) for label, score in value.items()})
+
+
+class WeightedStrategy(SearchStrategy[_T], Generic[_T]):
+    """The base of a strategy that needs booleans of a given probability, which `st.composite` cannot draw."""
+
+    def build(self, draw: Function, draw_boolean: Callable[[float], bool]) -> _T:
+        """Return one value.  `draw` takes a strategy, and `draw_boolean` the probability of True."""
+        raise NotImplementedError
+
+    def do_draw(self, data: ConjectureData) -> _T:
+        """Draw one value for Hypothesis's engine."""
+        return self.build(data.draw, data.draw_boolean)
+
+
+_check_state_machines()
