@@ -141,7 +141,7 @@ class Cluster:
             raise ScenarioError(f"noise is {noise!r}; pass a killpoint.Noise, such as Noise(latency=5.0, loss=0.01)")
         if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
-        reference, limit = _reference(scenario), budget or "unlimited"
+        reference, limit = _reference(scenario, Path.cwd()), budget or "unlimited"
         session = Session(
             scenario, seed=seed, mutant=mutant, settings=settings, noise=noise, budget=limit, reference=reference, persistence=persistence
         )
@@ -164,7 +164,7 @@ class Cluster:
             PropertyFailedError: a property was violated, and `check` is true.
         """
         cluster = cls.__new__(cls)
-        cluster._open(scenario, Session.under(schedule, scenario, reference=_reference(scenario)), check=check)
+        cluster._open(scenario, Session.under(schedule, scenario, reference=_reference(scenario, Path.cwd())), check=check)
         cluster._reserve_unique(*schedule.actions)
         try:
             cluster._apply(*schedule.actions)
@@ -187,9 +187,10 @@ class Cluster:
         """True if a step has raised a violation, which the script may have caught and ignored."""
         self._options = current()
         weakref.finalize(self, session.close)  # a notebook drops a cluster whenever its cell runs again
-        for _field, _index, problem in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings)):
+        problems = [message for _, _, message in find_unknown_names(session.schedule, scenario.fitted(session.schedule.settings))]
+        if problems:
             session.close()
-            raise ScenarioError(problem)
+            raise ScenarioError(problems[0])
         if self._options.clusters is not None:
             self._options.clusters.append(self)
 
@@ -504,8 +505,11 @@ class Cluster:
     def __repr__(self) -> str:
         links = [f"{sender}->{to}" for sender, to in self.cuts]
         parts = [f"{what} {' '.join(names)}" for what, names in (("down", self.down), ("paused", self.paused), ("cut", links)) if names]
-        roles = [f"{' '.join(found) or 'no host'} is {role}" for role in self._kind.roles[:1] for found in [self.find(role=role)]]
-        state = "finished" if self._closed else "; ".join([*(parts or ["all hosts up"]), *roles])
+        parts = parts or ["all hosts up"]
+        if self._kind.roles:
+            role = self._kind.roles[0]
+            parts.append(f"{' '.join(self.find(role=role)) or 'no host'} is {role}")
+        state = "finished" if self._closed else "; ".join(parts)
         return f"<Cluster of {self.scenario.label()} at {self.now:g} s: {state}>"
 
     # -- ending -----------------------------------------------------------------------------------
@@ -584,8 +588,8 @@ class Cluster:
                     safe = run(record.schedule.replace(budget="quorum-safe"), self.scenario)
                 record = record if any(strike.effect == "over-budget" for strike in safe.strikes) else safe
             self._record = record
-            if self._saves:
-                for verdict in record.verdicts if record.status is Status.UNKNOWN else ():
+            if self._saves and record.status is Status.UNKNOWN:
+                for verdict in record.verdicts:
                     if verdict.status is Status.UNKNOWN:
                         self._options.add_note("unknown", f"{verdict.name}: {verdict.reason.rstrip('.')}.")
         return self._record
@@ -632,13 +636,9 @@ class Cluster:
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 
-def _reference(scenario: Any) -> str:
-    """Return `reference_to(scenario)`, which takes milliseconds and depends on the working folder."""
-    return _cached_reference(scenario, Path.cwd())
-
-
 @lru_cache(maxsize=32)
-def _cached_reference(scenario: type[Scenario], _folder: Path) -> str:
+def _reference(scenario: Any, _folder: Path) -> str:
+    """Return `reference_to(scenario)`, which takes milliseconds and depends on the working folder."""
     return reference_to(scenario)
 
 

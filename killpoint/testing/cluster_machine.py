@@ -180,7 +180,8 @@ class ClusterMachine(BaseMachine):
             key: One of the names in the scenario's `keys`.
         """
         self.cluster.inject(faults.CompromiseKey(issuer=key))
-        self._stolen += [] if key in self._stolen else [key]
+        if key not in self._stolen:
+            self._stolen.append(key)
 
     def notice_theft(self, key: str) -> None:
         """Let the system discover that a key was stolen, so that the scenario can revoke it.

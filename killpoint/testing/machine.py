@@ -167,8 +167,9 @@ class BaseMachine(RuleBasedStateMachine):
         state = self._machine_run
         if isinstance(run, Record):
             run = msgspec.structs.replace(run, nemeses=self._nemeses)
-            for name in events_of(run) if currently_in_test_context() else ():
-                event(name)
+            if currently_in_test_context():
+                for name in events_of(run):
+                    event(name)
         if state is None or (error is not None and not is_failure(error)):
             return
         if state.progress is not None and state.failing is None and isinstance(run, Record):

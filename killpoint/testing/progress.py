@@ -67,8 +67,9 @@ class Progress:
             format_count(tally.schedules, "schedule") + (f" ({format_count(repeats, 'repeat')})" if repeats else ""),
             f"{tally.virtual_seconds:,.0f} virtual seconds",
             tally.faults_text,
-            *([f"{format_count(undecided, 'verdict')} unknown"] if undecided and not failed else []),
         ]
+        if undecided and not failed:
+            parts.append(f"{format_count(undecided, 'verdict')} unknown")
         idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         notes["errors"] = "\n".join(describe_errors(tally.errors))

@@ -65,10 +65,13 @@ class Regressions:
             ScheduleError: a file of the corpus is not a schedule.  Skipping it would silently lose a regression test.
         """
         config, corpus = self._config, self._options.corpus
-        for path in sorted(corpus.glob("*.json")) if corpus is not None and config.has_phase(Phase.explicit) else ():
-            if self._belongs(path) and (failed := self._replay(path, "A schedule of the regression corpus")) is not None:
-                return failed
-        owners = (config.name, self._kind.scenario.label()) if config.has_phase(Phase.reuse) else ()
+        if corpus is not None and config.has_phase(Phase.explicit):
+            for path in sorted(corpus.glob("*.json")):
+                if self._belongs(path) and (failed := self._replay(path, "A schedule of the regression corpus")) is not None:
+                    return failed
+        if not config.has_phase(Phase.reuse):
+            return None
+        owners = (config.name, self._kind.scenario.label())
         for path in sorted({path for owner in owners for path in self._options.folder.glob(f"{owner}-*.json")}):
             with suppress(codec.ScheduleError):  # it is of an earlier form of the scenario, or not a schedule at all
                 header = codec.header(path)

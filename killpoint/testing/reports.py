@@ -63,20 +63,18 @@ def report_steps(
     A user's own exception keeps its type and traceback.  The schedule and the commands become a note on it.
     """
     error, run = failure.error, failure.run
-    violated = isinstance(error, PropertyFailedError) and isinstance(run, Record)
     if path is None:
         name = file_name(config.name, run.digest if isinstance(run, Record) else f"{crc32(failure.steps.encode()):08x}")
         path = config.options.folder / name
         save_script(path, run, kind.scenario, {STEPS: failure.steps} if failure.steps else {})
     replay = config.options.replay_command(path)
+    schedule, ending = [], _commands(config, path, again, tried)
     if isinstance(run, Record):
         schedule = [f"Schedule ({conditions_text(run, seed=False)}):", *run_lines(add_contacted_hosts(run, kind.scenario))]
-    else:
-        schedule = ["Schedule:", *schedule_lines(run)] if run.actions else []
-    ending = _commands(config, path, again, tried)
-    if isinstance(run, Record):
         ending = [*output_lines(run), *ending]
-    if violated and isinstance(run, Record):
+    elif run.actions:
+        schedule = ["Schedule:", *schedule_lines(run)]
+    if isinstance(error, PropertyFailedError) and isinstance(run, Record):
         schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + _disk_lines(run, kind)
         lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *ending]
         return PropertyFailedError(lines, path, replay, kind.scenario, run)

@@ -80,8 +80,12 @@ def explore_stateful(kind: type[BaseMachine], progress: Progress) -> StepsFailur
         done = progress.tally.schedules
         size = min(TARGETED_BATCH if progress.statistics.has_targets else BATCH, config.most - done)
         progress.batch_end = done + size
-        skipped = {Phase.explain} | (set() if config.reuses_database and not state.batch else {Phase.reuse})
-        chosen = _settings(config, skipped | (set() if limit() else {Phase.shrink}), max_examples=size, database=config.database)
+        skipped = {Phase.explain}
+        if state.batch or not config.reuses_database:
+            skipped.add(Phase.reuse)
+        if not limit():
+            skipped.add(Phase.shrink)
+        chosen = _settings(config, skipped, max_examples=size, database=config.database)
         seed = keyed_integer(config.seed, "batch", state.batch)
         try:
             with progress.statistics.collect(), _limit_shrinking(), use_seed(kind, seed):
