@@ -1,6 +1,6 @@
 """Shrink a failing schedule to the few actions that matter.
 
-`shrinker.py` applies the passes.  The other modules propose candidates, and `runner.py` runs them.
+`shrinker.py` applies the passes in `passes/`.  The other modules propose candidates, and `runner.py` runs them.
 """
 
 from importlib import import_module

@@ -18,12 +18,15 @@ from ...sim.faults import Flap, Kill, Partition, PowerLoss, Swizzle
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, TcpNoise
 
-__all__ = ["DIGITS", "DRAWN", "READABLE", "Size", "has_noise", "load", "size"]
+__all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "load", "size"]
 
 Size: TypeAlias = tuple[float, ...]
 
 READABLE = 6
 """The number of actions up to which a counterexample counts as readable.  The shrinker tries harder above it."""
+
+SHORT, LONG = 10, 40
+"""The number of actions up to which detailed passes are worth their runs, and above which full delta debugging is too slow."""
 
 DRAWN = 8
 """The cost of random noise, in actions.  Each enabled kind of noise adds one."""

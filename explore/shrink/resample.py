@@ -47,6 +47,7 @@ __all__ = [
     "named_calls",
     "repeat_decisive_call",
     "resample_schedule",
+    "retarget",
     "torn_write_candidates",
 ]
 
@@ -118,10 +119,11 @@ class Clues(msgspec.Struct, frozen=True):
 def in_situation(blow: InjectedFault, crossing: InjectionPoint) -> Inject:
     """Return the fault aimed at the next hit of `crossing`.  The target is the point's role, or the original host if it had no role."""
     actor = crossing.role or blow.host
-    return Inject(blow.action.at, _retarget(blow.action.fault, actor), Boundary(actor, crossing.event, phase=crossing.phase))
+    return Inject(blow.action.at, retarget(blow.action.fault, actor), Boundary(actor, crossing.event, phase=crossing.phase))
 
 
-def _retarget(fault: Fault, target: str) -> Fault:
+def retarget(fault: Fault, target: str) -> Fault:
+    """Return the fault aimed at `target`, or unchanged if it has no target."""
     return msgspec.structs.replace(fault, target=target) if hasattr(fault, "target") else fault
 
 
@@ -295,7 +297,7 @@ class _Resampler:
                 fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
                 target = getattr(fault, "target", target)
             duration = random.choice(LASTING) if fault.duration else 0.0
-            timed.append(Inject(round(at, 3), msgspec.structs.replace(_retarget(fault, target), duration=duration)))
+            timed.append(Inject(round(at, 3), msgspec.structs.replace(retarget(fault, target), duration=duration)))
             at += random.uniform(0.1, FARTHEST)
         calls = self._related_calls()
         for place in range(int(at / EVERY) * bool(calls)):
@@ -391,7 +393,7 @@ class _Resampler:
             return self._draw_aimed_fault() if random.random() < 0.5 else self._redraw_duration(self._draw_injected_fault().action)
         fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
         if self._cast.roles and random.random() < 0.6:
-            fault = _retarget(fault, self._cast.roles[0])
+            fault = retarget(fault, self._cast.roles[0])
         return self._redraw_duration(Inject(0.0, fault), 1.0)
 
     def _redraw_duration(self, action: Inject, likely: float = 0.7) -> Inject:

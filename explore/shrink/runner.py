@@ -6,23 +6,28 @@ seconds.  Whether a candidate is kept never depends on the speed of the machine.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from hashlib import blake2b
-from typing import TypeVar
+from typing import TypeAlias, TypeVar
 
 from ...properties.history import Incident
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Status, verdict_of
 from ...sim.record import Record
+from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session, run
+from ..calibration import InjectionPoint, injection_point_hits
 from ..crashes.reasons import same_reason
+from .ordering import size
 
-__all__ = ["BudgetSpent", "CandidateRunner"]
+__all__ = ["BudgetSpent", "CandidateRunner", "Pass"]
 
 SLOW, SLOW_RUNS = ("crash:NeverYields", "crash:Flood"), 2
 """The kinds of evidence whose runs take ten seconds or more, and the number of such runs that ends shrinking."""
+
+Pass: TypeAlias = Callable[["CandidateRunner"], None]
 
 _Item = TypeVar("_Item")
 
@@ -32,7 +37,7 @@ class BudgetSpent(Exception):  # noqa: N818
 
 
 class CandidateRunner:
-    """The candidate runner of the shrinker.  `_kept` is the latest run that failed in the same way, initially the original."""
+    """The candidate runner of the shrinker.  `record` is the latest run that failed in the same way, initially the original."""
 
     def __init__(
         self,
@@ -46,14 +51,17 @@ class CandidateRunner:
         assert record.failure is not None, "only a failing run can be shrunk"
         self._each = each
         self._stop = stop
-        self._scenario = scenario
+        self.scenario = scenario
         self._failure = record.failure
         self._signature = record.failure.signature
         self._properties = scenario.mutant(record.schedule.mutant).properties
         self._budget = budget
         self._seen: set[bytes] = set()
         self._slow_left = SLOW_RUNS
-        self._kept = record
+        self._checkpoints: list[Record] = []
+        self._traced: Schedule | None = None
+        self._hits: list[tuple[TraceEvent, InjectionPoint]] = []
+        self.record = record
         self.runs = 0
         self.better: Callable[[], None] = lambda: None
         """Called after a candidate was kept."""
@@ -61,39 +69,84 @@ class CandidateRunner:
         """A further condition on the failing run of a candidate."""
 
     @property
-    def _now(self) -> Schedule:
-        return self._kept.schedule
+    def schedule(self) -> Schedule:
+        """The schedule that the passes work on."""
+        return self.record.schedule
 
-    def _try(self, candidate: Schedule) -> bool:
+    @property
+    def best(self) -> Record:
+        """The smallest failing record so far.  It differs from `record` only during `speculate`."""
+        return min((*self._checkpoints, self.record), key=lambda record: size(record.schedule, self.scenario))
+
+    def attempt(self, candidate: Schedule) -> bool:
+        """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
+        return size(candidate, self.scenario) < size(self.schedule, self.scenario) and self._attempt_any_size(candidate)
+
+    def attempt_each(self, candidates: Iterable[Schedule]) -> bool:
+        """Attempt the candidates until one is kept.  Return True if one was."""
+        return any(map(self.attempt, candidates))
+
+    def speculate(self, candidate: Schedule, *passes: Pass) -> bool:
+        """Run a candidate of any size, and apply `passes` if it fails.  Keep the result and return True only if it is smaller."""
+        before = self.record
+        if not self._attempt_any_size(candidate):
+            return False
+        self._checkpoints.append(before)
+        try:
+            for function in passes:
+                function(self)
+        finally:
+            if size(self.schedule, self.scenario) >= size(before.schedule, self.scenario):
+                self.record = before
+            self._checkpoints.pop()
+        return self.record is not before
+
+    def _attempt_any_size(self, candidate: Schedule) -> bool:
         """Run a candidate that has not been tried yet.  Keep it and return True if it fails in the same way."""
-        if candidate == self._now:
+        if candidate == self.schedule:
             return False
         name = blake2b(repr(candidate).encode("utf-8", "surrogatepass"), digest_size=16).digest()
         if name in self._seen:
             return False
         self._seen.add(name)
-        record = self._failing(candidate)
+        record = self.reproduce(candidate)
         if record is not None:
-            self._keep(record)
+            self.keep(record)
         return record is not None
 
-    def _keep(self, record: Record) -> None:
-        self._kept = record
+    def keep(self, record: Record) -> None:
+        """Continue from this failing run."""
+        self.record = record
         self.better()
 
-    def _failing(self, candidate: Schedule, *, like: Record | None = None) -> Record | None:
+    def observe(self, schedule: Schedule, *, trace: bool = False, judge: bool = True, keep_noise: bool = False) -> Record:
+        """Run a schedule that is not a candidate, to learn about it.  The run counts against the budget."""
+        self.count_run()
+        record = run(schedule, self.scenario, trace=trace, judge=judge, keep_noise=keep_noise)
+        self._each()
+        return record
+
+    def hits(self) -> list[tuple[TraceEvent, InjectionPoint]]:
+        """Return all hits on injection points in the current schedule's run.  Cost: one traced run per schedule."""
+        if self._traced != self.schedule:
+            trace = self.observe(self.schedule, trace=True).trace or ()
+            self._hits = list(injection_point_hits(trace, self.scenario))
+            self._traced = self.schedule
+        return self._hits
+
+    def reproduce(self, candidate: Schedule, *, like: Record | None = None) -> Record | None:
         """Run a candidate, and return its record if it fails in the same way.
 
         If the run `like` failed before its recovery phase, the candidate must too.  Passing candidates can then skip that phase.
         """
-        self._spend()
+        self.count_run()
         early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
-        record = (_run_until_recovery if early else run)(candidate, self._scenario)
+        record = (_run_until_recovery if early else run)(candidate, self.scenario)
         self._each()
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
-        wanted = same_reason(self._failure, record.failure, self._scenario) and self.accepts(record)
+        wanted = same_reason(self._failure, record.failure, self.scenario) and self.accepts(record)
         return record if wanted and self._has_same_failure(record) else None
 
     def _has_same_failure(self, record: Record) -> bool:
@@ -109,12 +162,10 @@ class CandidateRunner:
             return False
         if any(isinstance(prop, Linearizable) and verdict_of(prop, record.history).signature == self._signature for prop in alike):
             return True
-        self._spend()
-        history = run(record.schedule, self._scenario, judge=False).history
-        self._each()
+        history = self.observe(record.schedule, judge=False).history
         return any(verdict_of(prop, history).signature == self._signature for prop in alike)
 
-    def _spend(self) -> None:
+    def count_run(self) -> None:
         """Count one run against the budget.  Raise `BudgetSpent` if the budget is used up or a stop was requested."""
         if self._stop():
             raise BudgetSpent
@@ -122,19 +173,19 @@ class CandidateRunner:
             raise BudgetSpent
         self.runs += 1
 
-    def _delete(self, items: Sequence[_Item], apply: Callable[[tuple[_Item, ...]], Schedule], *, least: int = 1) -> None:
-        """Apply delta debugging: delete chunks of `items` while the failure remains, halving the chunk size down to `least`."""
+    def delete(self, items: Sequence[_Item], apply: Callable[[tuple[_Item, ...]], Schedule], smallest_chunk: int = 1) -> None:
+        """Apply delta debugging: delete chunks of `items` while the failure remains, halving the chunk size each time."""
         kept = tuple(items)
-        size = len(kept)
-        while size >= least:
+        chunk = len(kept)
+        while chunk >= smallest_chunk:
             start = 0
             while start < len(kept):
-                rest = kept[:start] + kept[start + size :]
-                if self._try(apply(rest)):
+                rest = kept[:start] + kept[start + chunk :]
+                if self.attempt(apply(rest)):
                     kept = rest
                 else:
-                    start += size
-            size = size // 2 if size > 1 or not kept else 0
+                    start += chunk
+            chunk //= 2
 
 
 def _run_until_recovery(schedule: Schedule, scenario: type[Scenario]) -> Record | None:

@@ -21,11 +21,14 @@ __all__ = [
     "gaps_between_events",
     "move_action",
     "renumber_unique",
+    "replace_action",
     "scale_duration",
     "simpler_actions",
     "simpler_faults",
     "time_of",
     "variant",
+    "with_action",
+    "without_action",
     "without_crash",
     "without_repeats",
 ]  # fmt: skip
@@ -143,6 +146,21 @@ def scale_duration(action: Action, factor: float) -> Action:
         return action
     duration = round(action.fault.duration * factor, 4)
     return Inject(action.at, msgspec.structs.replace(action.fault, duration=duration), action.boundary)
+
+
+def replace_action(schedule: Schedule, index: int, action: Action) -> Schedule:
+    """Return the schedule with `action` in place of the action at `index`."""
+    return schedule.replace(actions=(*schedule.actions[:index], action, *schedule.actions[index + 1 :]))
+
+
+def with_action(schedule: Schedule, action: Action) -> Schedule:
+    """Return the schedule with one more action, in order of time."""
+    return schedule.replace(actions=tuple(sorted((*schedule.actions, action), key=time_of)))
+
+
+def without_action(schedule: Schedule, index: int) -> Schedule:
+    """Return the schedule without the action at `index`."""
+    return schedule.replace(actions=schedule.actions[:index] + schedule.actions[index + 1 :])
 
 
 def move_action(action: Action, at: float) -> Action:

@@ -4,7 +4,8 @@ import pytest
 import trio
 
 from killpoint import Scenario, faults, operation, unique
-from killpoint.explore.shrink import shrinker as shrinking
+from killpoint.explore.shrink import shrink
+from killpoint.explore.shrink.passes import search
 from killpoint.properties import Linearizable, Register
 from killpoint.sim.faults import Kill
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -49,7 +50,7 @@ def test_brief_faults_that_cannot_be_deleted_become_one_long_fault(monkeypatch: 
     actions = (Call(0.1, "c1", "write", {"value": 1}), *kills, Call(2.0, "c1", "read"))
     record = run(Schedule("Cache", 0, budget="unlimited", actions=actions), Cache)
     assert record.failure is not None
-    monkeypatch.setattr(shrinking, "STAGNATION", (0,))  # no evolutionary search, which could lengthen one of so few faults by luck
-    assert shrinking.shrink(Cache, record, budget=100).actions == 3
-    monkeypatch.setattr(shrinking, "OUTAGES", 0)
-    assert shrinking.shrink(Cache, record, budget=60).actions == len(actions)
+    monkeypatch.setattr(search, "STAGNATION", (0,) * 5)  # no evolutionary search, which could lengthen one of so few faults by luck
+    assert shrink(Cache, record, budget=100).actions == 3
+    monkeypatch.setattr(search, "OUTAGES", 0)
+    assert shrink(Cache, record, budget=60).actions == len(actions)

@@ -170,7 +170,7 @@ class Counting(Scenario):
 @pytest.mark.slow
 def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.MonkeyPatch) -> None:
     tried = 0
-    failing = trials.CandidateRunner._failing
+    failing = trials.CandidateRunner.reproduce
 
     def watched(self, schedule, **named):
         nonlocal tried
@@ -179,7 +179,7 @@ def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.Mo
         assert len(values) == len(set(values))
         return failing(self, schedule, **named)
 
-    monkeypatch.setattr(trials.CandidateRunner, "_failing", watched)
+    monkeypatch.setattr(trials.CandidateRunner, "reproduce", watched)
     for seed in range(effort(1, 10)):
         records = (run(generate(Counting, seed, number), Counting) for number in range(100))
         found = next(record for record in records if record.failure is not None and len(record.schedule.actions) > 60)

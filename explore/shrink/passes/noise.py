@@ -1,0 +1,108 @@
+"""Passes that remove noise, or replace it with explicit faults, other timings or individual decisions."""
+
+from __future__ import annotations
+
+from itertools import chain, islice
+
+from msgspec.structs import replace
+
+from ....sim.schedule import Inject, Noise
+from ..denoise import faults_for, shift_all_actions, shift_one_action, slow_parts, without_noise
+from ..ordering import SHORT, has_noise
+from ..preemptions import preempt_one_line
+from ..resample import retarget
+from ..runner import CandidateRunner
+from ..simplify import gaps_between_events, variant, with_action, without_action, without_crash
+from .deletion import delete_actions
+from .injection import inject_earlier, injected_faults, strike_of
+
+VARIANTS = 16
+"""The number of variants without noise that are tried for a noisy schedule."""
+
+GAPS = 24
+"""The number of gaps between a host's events at which a fault is tried."""
+
+RETIMINGS = 60
+"""The number of randomly retimed candidates that are tried in place of noise."""
+
+
+def remove_noise(runner: CandidateRunner) -> None:
+    """Try to remove all noise, also under other seeds.  Otherwise remove one kind of noise at a time."""
+    if not has_noise(runner.schedule):
+        _delete_decisions(runner)  # only split or merged TCP writes can be left
+        return
+    quiet = without_noise(runner.schedule)
+    variants = (variant(quiet, number, runner.scenario) for number in range(VARIANTS))
+    if runner.attempt(quiet) or runner.attempt_each(variants):
+        return
+    for kind in Noise.__struct_fields__:
+        runner.attempt(runner.schedule.replace(noise=replace(runner.schedule.noise, **{kind: 0.0})))
+    if not runner.schedule.noise:
+        return
+    preemptions = list(preempt_one_line(runner.record))
+    if preemptions and not runner.attempt_each(preemptions):
+        list_decisions(runner)  # the failure needs several lines, or one particular hit
+    noise = runner.schedule.noise
+    if noise.tcp and noise == Noise(tcp=noise.tcp):
+        delete_actions(runner)  # first, because a decision belongs to a time, and deleting an action can shift later writes
+        list_decisions(runner)
+
+
+def slow_down_component(runner: CandidateRunner) -> None:
+    """Try to replace the noise with one fault, such as a slow disk or link.  This is cheap, although it adds an action."""
+    runner.attempt_each(slow_parts(runner.schedule, runner.scenario))
+
+
+def replace_noise(runner: CandidateRunner) -> None:
+    """Try to replace the noise with one fault or with other timings."""
+    schedule = runner.schedule
+    if not has_noise(schedule):
+        return
+    retimed = (shift_all_actions(schedule, number) for number in range(RETIMINGS))
+    if runner.attempt_each(chain(slow_parts(schedule, runner.scenario), shift_one_action(schedule), retimed)):
+        inject_earlier(runner)
+
+
+def inject_between_events(runner: CandidateRunner) -> None:
+    """Remove the noise, and try each fault in the gaps between its target's events, where no injection point exists."""
+    for index, action, strike in injected_faults(runner):
+        quiet = without_action(without_noise(runner.schedule), index)
+        trace = runner.observe(quiet, trace=True).trace or ()
+        since = max((earlier.at for earlier in quiet.actions[:index]), default=0.0)
+        fault = retarget(action.fault, strike.hosts[0])
+        for time in islice(gaps_between_events(trace, strike.hosts[0], since), GAPS):
+            if runner.attempt(with_action(quiet, Inject(time, fault))):
+                return
+
+
+def list_decisions(runner: CandidateRunner) -> None:
+    """Convert random noise to individual decisions, and then delete or replace as many of them as possible."""
+    schedule = runner.schedule
+    if schedule.noise:
+        decisions = runner.observe(schedule, keep_noise=True).noise
+        runner.speculate(schedule.replace(noise=Noise(), overrides=decisions), _delete_decisions, _delete_crashes, _replace_decisions)
+    elif has_noise(schedule):
+        _delete_decisions(runner)
+        _delete_crashes(runner)
+        _replace_decisions(runner)
+
+
+def _delete_decisions(runner: CandidateRunner) -> None:
+    runner.delete(runner.schedule.overrides, lambda kept: runner.schedule.replace(overrides=kept))
+
+
+def _delete_crashes(runner: CandidateRunner) -> None:
+    """Try to delete each crash, and renumber the incarnations in later noise decisions to match."""
+    for index in reversed(range(len(runner.schedule.actions))):
+        if runner.schedule.overrides and strike_of(runner.record, index) is not None:
+            runner.attempt(without_crash(runner.schedule, index, runner.record.strikes))
+
+
+def _replace_decisions(runner: CandidateRunner) -> None:
+    """Try to replace each noise decision with an explicit fault, if few decisions are left."""
+    if len(runner.schedule.overrides) > SHORT:
+        return
+    for decision in reversed(runner.schedule.overrides):
+        schedule = runner.schedule
+        rest = schedule.replace(overrides=tuple(other for other in schedule.overrides if other != decision))
+        runner.attempt_each(with_action(rest, fault) for fault in faults_for(decision, schedule, runner.scenario))
