@@ -1,6 +1,6 @@
 """Measure what each pass of the shrinker gains by switching it off, for docs/benchmarks/shrinking.md.
 
-    python benchmarks/shrinker.py [--schedules 100] [--runs 1000] [--enough 3] [--keep FOLDER] [NAME ...]
+    python benchmarks/shrinker.py [--schedules 100] [--runs 1000] [--enough 3] [--failures N] [--keep FOLDER] [NAME ...]
 
 NAME selects the failures whose name contains it.  There is one failure for each planted bug that seed 0 finds within `--schedules`, and
 one for each schedule in `shrinker_cases.py`.  Each is shrunk with all passes, and then again without each pass that made progress.  A pass
@@ -199,6 +199,7 @@ def main() -> None:
     parser.add_argument("--schedules", type=int, default=100, help="maximum schedules in the search for one planted bug")
     parser.add_argument("--runs", type=int, default=1000, help="maximum runs for shrinking one failure")
     parser.add_argument("--enough", type=int, default=3, help="worse results after which a pass is no longer switched off")
+    parser.add_argument("--failures", type=int, help="stop after this many failures (default: all)")
     parser.add_argument("--keep", type=Path, default=ROOT / ".killpoint" / "shrinker", help="the folder for failures and results")
     parser.add_argument("names", nargs="*", help="only the failures whose name contains one of these (default: all)")
     options = parser.parse_args()
@@ -206,6 +207,8 @@ def main() -> None:
     folder.mkdir(parents=True, exist_ok=True)
     results: list[Result] = []
     for name, load_failure in list_failures(options.keep, options.schedules).items():
+        if len(results) == options.failures:
+            break
         if options.names and not any(part in name for part in options.names):
             continue
         path = folder / f"{name}.json"

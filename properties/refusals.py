@@ -132,14 +132,12 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
     Raises:
         SpecificationError: several conventions fit, and they disagree about some swap.
     """
-    flags = all(type(one.result) is bool or equal_with_types(one.result, 0) or equal_with_types(one.result, 1) for one in swaps)
     conventions = [returns for returns in ("old", "new") if not _rejected_under(swaps, returns)]
-    if flags:
+    if all(type(one.result) in (bool, int) and one.result in (0, 1) for one in swaps):
         conventions.insert(0, "changed")
     if not conventions:
         # No convention fits every result.  The results may be register values, or version numbers that look like values.
-        held = [one.argument for one in operations if one.function == "write"] + [value for one in swaps for value in (one.old, one.new)]
-        known = {(type(value), value) for given in held for value in (given, given[-1] if isinstance(given, tuple) and given else given)}
+        known = _register_values(swaps, operations)
         if all((type(one.result), one.result) in known for one in swaps):
             conventions = ["old", "new", "nothing"]
         elif any(equal_with_types(one.result, 0) for one in swaps):
@@ -147,11 +145,24 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
         else:
             return {one.operation.id for one in swaps if one.result is False}
     found = [_rejected_under(swaps, returns) for returns in conventions]
-    if all(one == found[0] for one in found):
+    doubtful = set.union(*found) - set.intersection(*found)
+    if not doubtful:
         return found[0]
-    doubtful = set().union(*found) - set.intersection(*found)
     swap = next(one for one in swaps if one.operation.id in doubtful)
     what = f"{swap.operation.called()} of {swap.operation.who} may have been refused or not, because cas results are ambiguous"
     options = " or ".join(f"cas-returns={returns} ({RETURNS[returns].partition(':')[0]})" for returns in conventions)
     raise SpecificationError(f"{what}: set the option {options}").about(swap.operation)
+
+
+def _register_values(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> set[tuple[type, Value]]:
+    """Return each value that a write or a swap names, with its type.  The last item of a tuple counts too, because a key may precede it."""
+    values = [one.argument for one in operations if one.function == "write"]
+    for swap in swaps:
+        values += (swap.old, swap.new)
+    known: set[tuple[type, Value]] = set()
+    for value in values:
+        known.add((type(value), value))
+        if isinstance(value, tuple) and value:
+            known.add((type(value[-1]), value[-1]))
+    return known
 

@@ -19,7 +19,7 @@ from ..properties.linearizability.linearizations import Order, Part
 from ..properties.specification import State
 from ..properties.verdict import Status
 from .formatting import call_text, clean, result_text
-from .incidents import bands_of
+from .incidents import Band, bands_of
 from .lanes import MANY, lanes_of
 
 __all__ = ["Bars", "EncodedOrder", "bars"]
@@ -98,29 +98,63 @@ def bars(
     texts = _Texts()
     number = {operation.id: place for place, operation in enumerate(operations)}
     part_of = {operation.id: place for place, part in enumerate(parts) for operation in part.operations}
-    moments = [moment for one in operations for moment in (one.invoked_at, one.completed_at) if moment is not None]
-    moments += [moment for band in bands for moment in band[:2] if moment is not None]
-    begin = min(moments, default=0.0)
+    begin, end = _time_range(operations, bands)
     processes = {process: place for place, process in enumerate(dict.fromkeys(one.process for one in operations))}
-    stuck = [order.stuck.id for part in parts for order in part.orders[:1] if order.stuck is not None]
-    mentioned = {*evidence, *stuck, *(identity for anomaly in anomalies for identity in anomaly.operations)}
-    told = {one.process for one in operations if one.id in mentioned}
-    told = told if len(told) <= MANY else set()
+    lanes = lanes_of(operations, _mentioned_processes(operations, parts, anomalies, evidence))
     return Bars(
-        timed=max(moments, default=0.0) > begin and (has_timestamps(operations) or not operations),
+        timed=end > begin and (has_timestamps(operations) or not operations),
         processes=[clean(process, 40) for process in processes],
-        lanes=[[processes[process] for process in lane] for lane in lanes_of(operations, told)],
+        lanes=[[processes[process] for process in lane] for lane in lanes],
         columns=_columns(operations, processes, part_of, texts, begin),
-        parts=[(clean(render(part.name), 60) if part.name is not None else "", part.status.value, clean(part.note, 300)) for part in parts],
+        parts=[_encode_part(part) for part in parts],
         initial=texts.number(_state(initial)) if parts else -1,
         orders=[[_encode_order(order, number, texts, expired, part.status) for order in part.orders] for part in parts],
-        bands=[(_micro(left - begin), -1 if right is None else _micro(right - begin), what) for left, right, what in bands],
+        bands=[_encode_band(band, begin) for band in bands],
         cycles=[_cycle(anomaly, number) for anomaly in anomalies],
         origin=_micro(begin),
         evidence=[number[identity] for identity in evidence if identity in number],
-        ended=_micro(max(moments, default=begin) - begin),
+        ended=_micro(end - begin),
         texts=list(texts.known),
     )
+
+
+def _time_range(operations: Sequence[Operation], bands: Sequence[Band]) -> tuple[float, float]:
+    """Return the first and the last time of the operations and bands."""
+    times: list[float | None] = []
+    for operation in operations:
+        times += (operation.invoked_at, operation.completed_at)
+    for band in bands:
+        times += band[:2]
+    known = [time for time in times if time is not None]
+    return min(known, default=0.0), max(known, default=0.0)
+
+
+def _mentioned_processes(
+    operations: Sequence[Operation], parts: Sequence[Part], anomalies: Sequence[Anomaly], evidence: Sequence[int]
+) -> set[str]:
+    """Return the processes that the explanation mentions, or none if there are more than `MANY`."""
+    mentioned = set(evidence)
+    for part in parts:
+        if part.orders and part.orders[0].stuck is not None:
+            mentioned.add(part.orders[0].stuck.id)
+    for anomaly in anomalies:
+        mentioned.update(anomaly.operations)
+    processes = {one.process for one in operations if one.id in mentioned}
+    if len(processes) > MANY:
+        return set()
+    return processes
+
+
+def _encode_part(part: Part) -> tuple[str, str, str]:
+    name = "" if part.name is None else clean(render(part.name), 60)
+    return name, part.status.value, clean(part.note, 300)
+
+
+def _encode_band(band: Band, begin: float) -> tuple[int, int, str]:
+    left, right, label = band
+    if right is None:
+        return _micro(left - begin), -1, label
+    return _micro(left - begin), _micro(right - begin), label
 
 
 class _Texts:

@@ -221,13 +221,22 @@ def _cut(top: int, bottom: int, pairs: Sequence[tuple[str, str]], named: Value) 
 
     If none is named, the hosts with the same peers as the first sender form one side, and the smaller side is inside.
     """
-    hosts = list(dict.fromkeys(name for pair in pairs for name in pair))
-    inside = [name for name in hosts if isinstance(named, (tuple, list)) and name in named]
+    peers: dict[str, set[str]] = {}
+    for sender, receiver in pairs:
+        peers.setdefault(sender, set()).add(receiver)
+        peers.setdefault(receiver, set()).add(sender)
+    inside = []
+    if isinstance(named, (tuple, list)):
+        inside = [name for name in peers if name in named]
     if not inside:
-        peers = {name: {b if a == name else a for a, b in pairs if name in (a, b)} for name in hosts}
-        one = [name for name in hosts if peers[name] == peers[pairs[0][0]]]
-        other = [name for name in hosts if name not in one]
-        inside = min((one, other), key=len) if other else one
-    outside = [name for name in hosts if name not in inside]
-    outward, inward = any(a in inside for a, _ in pairs), any(b in inside for _, b in pairs)
-    return Cut(top, bottom, tuple(inside), tuple(outside), "both" if outward == inward else "out" if outward else "in")
+        first_sender = pairs[0][0]
+        inside = [name for name in peers if peers[name] == peers[first_sender]]
+        others = [name for name in peers if name not in inside]
+        if 0 < len(others) < len(inside):
+            inside = others
+    outside = [name for name in peers if name not in inside]
+    outward = any(sender in inside for sender, _ in pairs)
+    inward = any(receiver in inside for _, receiver in pairs)
+    if outward == inward:
+        return Cut(top, bottom, tuple(inside), tuple(outside), "both")
+    return Cut(top, bottom, tuple(inside), tuple(outside), "out" if outward else "in")

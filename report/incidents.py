@@ -29,15 +29,21 @@ _RESTORED = {"kill": "start", "pause": "resume"}
 
 def bands_of(history: Iterable[Event]) -> list[Band]:
     """Return the bands of a history's incidents, sorted by start time."""
-    incidents = [event for event in history if isinstance(event, Incident)]
-    events = [TraceEvent(one.index, one.time, one.kind, one.host, None, one.detail) for one in incidents]
-    hosts = dict.fromkeys(event.host for event in events if event.host is not None)
+    events = []
+    hosts: dict[str, None] = {}
+    for one in history:
+        if isinstance(one, Incident):
+            events.append(TraceEvent(one.index, one.time, one.kind, one.host, None, one.detail))
+            if one.host is not None:
+                hosts[one.host] = None
     ends = [*(event.time for event in events), None]
-    found: list[Band] = [(events[cut.top].time, ends[cut.bottom], clean(cut.describe(), 80)) for cut in cuts(events)]
-    halts = (span for span in spans(events, hosts) if span.kind != "role")
-    found += [(events[halt.top].time, ends[halt.bottom], clean(f"{halt.host} {halt.label}", 80)) for halt in halts]
-    found += _pair_by_name([event for event in events if event.host is None or event.kind not in _OF_HOSTS])
-    return sorted(found, key=lambda band: band[0])
+    bands: list[Band] = [(events[cut.top].time, ends[cut.bottom], clean(cut.describe(), 80)) for cut in cuts(events)]
+    for span in spans(events, hosts):
+        if span.kind != "role":
+            label = clean(f"{span.host} {span.label}", 80)
+            bands.append((events[span.top].time, ends[span.bottom], label))
+    bands += _pair_by_name([event for event in events if event.host is None or event.kind not in _OF_HOSTS])
+    return sorted(bands, key=lambda band: band[0])
 
 
 def _pair_by_name(events: Sequence[TraceEvent]) -> Iterable[Band]:

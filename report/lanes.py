@@ -12,6 +12,7 @@ Cost: one pass over the operations, then O(n log n) for n processes.
 from __future__ import annotations
 
 import re
+from bisect import bisect_left
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from heapq import heappop, heappush
@@ -60,23 +61,31 @@ def lanes_of(operations: Sequence[Operation], told: AbstractSet[str] = frozenset
 
 def _earlier_names(first: Mapping[str, Operation], last: Mapping[str, Operation]) -> dict[str, str]:
     """Map each renamed process to its earlier name: the name without the suffix, or the number minus the number of clients."""
-    found = {name: suffixed[1] for name in first if (suffixed := _SUFFIXED.fullmatch(name)) and suffixed[1] in first}
-    numbers = sorted(int(name) for name in first if name.isdecimal() and name == str(int(name)))
+    earlier = {}
+    numbers = []
+    for name in first:
+        suffixed = _SUFFIXED.fullmatch(name)
+        if suffixed and suffixed[1] in first:
+            earlier[name] = suffixed[1]
+        if name.isdecimal() and name == str(int(name)):
+            numbers.append(int(name))
+    if not any(last[str(number)].pending for number in numbers):
+        return earlier
+    numbers.sort()
+    after_gap = (number for place, number in enumerate(numbers) if number != place)
+    most_clients = next(after_gap, len(numbers))
+    for clients in range(1, most_clients + 1):
+        later = numbers[bisect_left(numbers, clients) :]
+        if all(_succeeds(first[str(number)], last.get(str(number - clients))) for number in later):
+            return earlier | {str(number): str(number - clients) for number in later}
+    return earlier
 
-    def succeeds(number: int, earlier: int) -> bool:
-        before, now = last.get(str(earlier)), first[str(number)]
-        if before is None or not before.pending or before.invoked >= now.invoked:
-            return False
-        # a process that is still waiting is another client
-        return before.completed_at is not None and before.completed_at <= now.invoked_at
 
-    retired = [number for number in numbers if last[str(number)].pending]
-    lowest = next((number for place, number in enumerate(numbers) if number != place), len(numbers))
-    for clients in range(1, lowest + 1) if retired else ():
-        later = [number for number in numbers if number >= clients]
-        if all(succeeds(number, number - clients) for number in later):
-            return found | {str(number): str(number - clients) for number in later}
-    return found
+def _succeeds(operation: Operation, before: Operation | None) -> bool:
+    """Return True if `operation` began after a client had given up on `before`.  A process that is still waiting is another client."""
+    if before is None or before.completed_at is None:
+        return False
+    return before.pending and before.invoked < operation.invoked and before.completed_at <= operation.invoked_at
 
 
 def _by_name(lane: Sequence[str]) -> tuple[bool, int, str]:

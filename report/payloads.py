@@ -104,13 +104,28 @@ def _is_name(value: object) -> bool:
 
 def _describe_object(value: dict[str, Any]) -> Payload:
     """Describe a mapping.  Its type may also be one level down, as in Maelstrom's `{"src": ..., "body": {"type": ...}}`."""
-    for inner in (value, *(item for item in value.values() if isinstance(item, dict))):
-        key = next((key for key in _TYPE_KEYS if _is_name(inner.get(key))), None)
+    key = _find_type_key(value)
+    if key is not None:
+        return _describe_call(value[key], _other_fields(value, key))
+    for inner in value.values():
+        if not isinstance(inner, dict):
+            continue
+        key = _find_type_key(inner)
         if key is not None:
-            own = [(str(name), item) for name, item in inner.items() if name != key]
-            outer = [(name, item) for name, item in value.items() if inner is not value and item is not inner]
-            return _describe_call(inner[key], own + outer)
+            outer = [(name, item) for name, item in value.items() if item is not inner]
+            return _describe_call(inner[key], _other_fields(inner, key) + outer)
     return _describe_call("", list(value.items()))
+
+
+def _find_type_key(mapping: dict[str, Any]) -> str | None:
+    for key in _TYPE_KEYS:
+        if _is_name(mapping.get(key)):
+            return key
+    return None
+
+
+def _other_fields(mapping: dict[str, Any], key: str) -> list[tuple[str, Any]]:
+    return [(str(name), item) for name, item in mapping.items() if name != key]
 
 
 def _describe_call(name: str, fields: list[tuple[str, Any]]) -> Payload:

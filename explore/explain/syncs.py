@@ -61,35 +61,51 @@ def _candidates(crash: ObservedCrash) -> list[_Sync]:
     """Return the syncs that may be missing, oldest first.  Repeated executions of the same source lines count once."""
     if crash.pending is None:
         return []
+    units = crash.pending.units
+    owners = [_owners(unit) for unit in units]
+    lost = set()
+    changes = {}
+    for place, unit in enumerate(units):
+        if place not in crash.kept:
+            lost.add(unit.source.boundary)
+            if owners[place]:
+                changes[unit.source.boundary, owners[place][0]] = unit
+    gone = lost - {units[place].source.boundary for place in crash.kept}
+    survivors = [each for each in crash.operations if each.boundary not in gone and "sync" not in each.name]
     operations = {operation.boundary: operation for operation in crash.operations}
-    lost = {unit.source.boundary for place, unit in enumerate(crash.pending.units) if place not in crash.kept}
-    gone = lost - {crash.pending.units[place].source.boundary for place in crash.kept}
-    survivors = [operation for operation in crash.operations if operation.boundary not in gone and "sync" not in operation.name]
-    owners = [_owners(unit) for unit in crash.pending.units]
-    changes = {(unit.source.boundary, nodes[0]): unit for place, (unit, nodes) in enumerate(zip(crash.pending.units, owners, strict=True))
-               if place not in crash.kept and nodes}  # fmt: skip
     found: dict[object, _Sync] = {}
     for (boundary, node), unit in reversed(changes.items()):
         operation = operations.get(boundary)
-        if (
-            operation is None
-            or operation.node is not unit.node
-            or (operation.name not in WRITES and not isinstance(unit.source, JournalEntry))
-        ):
+        if operation is None or not _lacks_sync(crash, operation, unit, node):
             continue
-        later = [each for each in crash.operations if each.boundary > boundary]
-        if any(_syncs(each, node) for each in later):
-            continue  # the program did sync, and the disk failed or lied
-        kept = [each for each in survivors if each.boundary > boundary]
-        rename = next((each for each in kept if each.name in ("rename", "link") and each.node is node), None)
-        outputs = [each for each in crash.outputs if each.position > operation.index]
-        output = next((each for each in outputs if each.external), outputs[0] if outputs else None)
-        survivor = next((each for each in kept if each.node is not operation.node or isinstance(node, Directory)), None)
-        key = node, operation.call.source, operation.name, rename is None, output is None
-        if (rename or output or survivor) and key not in found:
-            places = {place for place, each in enumerate(crash.pending.units) if node in owners[place] and each.source.boundary <= boundary}
-            found[key] = _Sync(crash, node, operation, _with_needs(crash.pending, places), rename, output, survivor)
+        sync = _find_dependents(crash, node, operation, survivors)
+        key = node, operation.call.source, operation.name, sync.rename is None, sync.output is None
+        if key in found or not any((sync.rename, sync.output, sync.survivor)):
+            continue
+        places = {place for place, each in enumerate(units) if node in owners[place] and each.source.boundary <= boundary}
+        sync.places = _with_needs(crash.pending, places)
+        found[key] = sync
     return sorted(found.values(), key=lambda sync: sync.operation.boundary)
+
+
+def _lacks_sync(crash: ObservedCrash, operation: ObservedDiskOperation, unit: Unit, node: Node) -> bool:
+    """Return True if `operation` made the lost change `unit`, and the program did not sync `node` after it."""
+    if operation.node is not unit.node:
+        return False
+    if operation.name not in WRITES and not isinstance(unit.source, JournalEntry):
+        return False
+    # If the program did sync, the disk failed or lied.
+    return not any(_syncs(each, node) for each in crash.operations if each.boundary > operation.boundary)
+
+
+def _find_dependents(crash: ObservedCrash, node: Node, lost: ObservedDiskOperation, survivors: Sequence[ObservedDiskOperation]) -> _Sync:
+    """Return a sync of `node` after `lost`, with the first rename, output and surviving operation that may depend on it."""
+    later = [each for each in survivors if each.boundary > lost.boundary]
+    renames = (each for each in later if each.name in ("rename", "link") and each.node is node)
+    outputs = [each for each in crash.outputs if each.position > lost.index]
+    output = min(outputs, key=lambda each: not each.external, default=None)  # prefer an external one
+    others = (each for each in later if each.node is not lost.node or isinstance(node, Directory))
+    return _Sync(crash, node, lost, set(), next(renames, None), output, next(others, None))
 
 
 def _owners(unit: Unit) -> list[Node]:

@@ -155,13 +155,16 @@ class CandidateRunner:
         Another property may have ended the run first.  In that case, repeat the run to its end and check the original property.  A
         linearizability violation in the partial history needs no second run, because later events cannot repair it.
         """
-        if any(verdict.signature == self._signature for verdict in record.verdicts if verdict.status is Status.INVALID):
-            return True
+        for verdict in record.verdicts:
+            if verdict.status is Status.INVALID and verdict.signature == self._signature:
+                return True
+        assert record.failure is not None
         alike = [prop for prop in self._properties if prop.name == self._signature[0]]
-        if not alike or record.failure is None or record.failure.signature[1] in SLOW:
+        if not alike or record.failure.signature[1] in SLOW:
             return False
-        if any(isinstance(prop, Linearizable) and verdict_of(prop, record.history).signature == self._signature for prop in alike):
-            return True
+        for prop in alike:
+            if isinstance(prop, Linearizable) and verdict_of(prop, record.history).signature == self._signature:
+                return True
         history = self.observe(record.schedule, judge=False).history
         return any(verdict_of(prop, history).signature == self._signature for prop in alike)
 

@@ -71,14 +71,20 @@ def answer_of(call: Call | Operation) -> bool | None:
     element) may return (key, answer).
     """
     result, argument = call.result, call.argument
-    if isinstance(result, tuple) and isinstance(argument, tuple) and len(result) == len(argument) == 2 and type(result[1]) is bool:
-        return result[1] if result[0] == argument[0] and not equal_with_types(result, argument) else None
-    if call.function == "contains":
-        if isinstance(result, tuple) and len(result) == 2:
-            result = result[1]
-    elif type(result) is type(argument) and result == argument:
+    if isinstance(result, tuple) and len(result) == 2:
+        keyed = isinstance(argument, tuple) and len(argument) == 2
+        if keyed and type(result[1]) is bool:
+            if result[0] != argument[0] or equal_with_types(result, argument):  # type: ignore[index]  # a pair
+                return None
+            return result[1]
+        if call.function != "contains":
+            return None
+        result = result[1]
+    elif call.function != "contains" and equal_with_types(result, argument):
         return None
-    return bool(result) if isinstance(result, int) and result in (0, 1) else None
+    if isinstance(result, int) and result in (0, 1):
+        return bool(result)
+    return None
 
 
 def _refusal(state: State, call: Call) -> Refusal:

@@ -61,13 +61,24 @@ class CsvHeader(NamedTuple):
 
 def find_header(head: bytes) -> CsvHeader | None:
     """Return the header in the first lines of a file, or None if the file is not a table of operations."""
-    for number, line in enumerate(head.decode(errors="replace").splitlines()[:MOST_ABOVE]):
+    lines = head.decode(errors="replace").splitlines()
+    for number, line in enumerate(lines[:MOST_ABOVE]):
         for separator in SEPARATORS:
-            names = tuple(name.strip() for name in next(csv.reader([line], delimiter=separator, skipinitialspace=True), []))
-            roles = {role_of(name)[0] for name in names if name}
-            if len(names) > 2 and "f" in roles and ({"call", "return"} <= roles or ("type" in names and "process" in roles)):
+            cells = next(csv.reader([line], delimiter=separator, skipinitialspace=True), [])
+            names = tuple(map(str.strip, cells))
+            if _names_operations(names):
                 return CsvHeader(number, separator, names)
     return None
+
+
+def _names_operations(names: tuple[str, ...]) -> bool:
+    """Return True if these are the columns of a table of operations, or of their invocations and completions."""
+    roles = {role_of(name)[0] for name in names if name}
+    if len(names) <= 2 or "f" not in roles:
+        return False
+    if {"call", "return"} <= roles:
+        return True
+    return "type" in names and "process" in roles
 
 
 class CsvTable:

@@ -49,17 +49,24 @@ class TranslationPlan(NamedTuple):
 
 @lru_cache(1024)
 def _plan(fields: tuple[str, ...]) -> TranslationPlan:
-    layout = layout_of({name: None for name in fields if name not in ("exception", "index") and not name.startswith(OWN)})
-    # With an index, time fields other than `time` are not needed.
-    roles = [role for role in RENAMED if role not in fields and not (role == "time" and "index" in fields)]
-    names = {role: name for role in roles if (name := _field_for(layout, role)) is not None}
-    value = None if "value" in fields else layout["value"]
-    if value is not None:
+    foreign = [name for name in fields if not name.startswith(OWN)]
+    layout = layout_of({name: None for name in foreign if name not in ("exception", "index")})
+    present = set(fields)
+    if "index" in fields:
+        present.add("time")  # with an index, time fields other than `time` are not needed
+    names = {}
+    for role in RENAMED:
+        if role in present:
+            continue
+        field = _field_for(layout, role)
+        if field is not None:
+            names[role] = field
+    if "value" not in fields and (value := layout["value"]) is not None:
         names["value"] = value
     result = _field_for(layout, "result")
-    parts = {name for role in PARTS if (name := layout[role]) is not None}
-    known = {*names.values(), result, *parts}
-    return TranslationPlan(layout, names, result, tuple(name for name in fields if name not in USUAL | known and not name.startswith(OWN)))
+    known = {*USUAL, *names.values(), result}
+    known.update(layout[role] for role in PARTS)
+    return TranslationPlan(layout, names, result, tuple(name for name in foreign if name not in known))
 
 
 def _field_for(layout: FieldLayout, role: str) -> str | None:

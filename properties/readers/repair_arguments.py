@@ -67,30 +67,45 @@ def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -
 def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
     """Fill in the missing arguments of one function's operations."""
     arguments, results = columns.arguments, columns.results
-    missing = [slot for slot in slots if is_missing(function, arguments[slot])]
+    missing, given = [], []
+    for slot in slots:
+        if is_missing(function, arguments[slot]):
+            missing.append(slot)
+        else:
+            given.append(slot)
     late = [slot for slot in missing if results[slot] is not None]
+    tuples = [slot for slot in late if isinstance(results[slot], tuple)]
     if function.lower() == "cas":
-        late = [slot for slot in late if isinstance(results[slot], tuple)]
-    if function.lower() == "add" and any(isinstance(results[slot], tuple) for slot in late):
+        late = tuples
+    if function.lower() == "add" and tuples:
         return  # the `monotonic` workload returns the inserted row
-    given = [slot for slot in slots if not is_missing(function, arguments[slot])]
-    # If other calls return something different from their argument, these results are real results too.
-    if not late or any(results[slot] is not None and not _echoes(results[slot], arguments[slot]) for slot in given):
+    if not late:
         return
-    first = results[late[0]]
-    if not given and len(late) > 1 and any(all(equal_with_types(results[slot], done) for slot in late) for done in DONE):
-        what = f"no {word(function)} has an argument, and each returned {render(first)}"
-        raise ValueError(f"{what}: record the argument in the invocation")
-    if function.lower() == "write" and all(arguments[slot] is None and _is_pair(results[slot]) for slot in late):
-        what = f"{render(first)} of {a(function)} may be a value, or a key and its value, as the call names none"
-        raise ValueError(f"{what}: put the key into the field key, or record both when it is called")
+    for slot in given:
+        if results[slot] is not None and not _echoes(results[slot], arguments[slot]):
+            return  # other calls return something different from their argument, so these results are real results too
+    _refuse_ambiguous(columns, function, late, any_given=bool(given))
     if len(late) < len(missing):
         _refuse_unknown(columns, function, {*missing} - {*late})
     for slot in late:
-        key, told = arguments[slot], results[slot]
-        if function == TRANSACTION and isinstance(told, tuple):
-            told = tuple(map(_as_invoked, told))
-        arguments[slot] = (key[0], told) if isinstance(key, tuple) else told
+        key, result = arguments[slot], results[slot]
+        if function == TRANSACTION and isinstance(result, tuple):
+            result = tuple(map(_as_invoked, result))
+        arguments[slot] = (key[0], result) if isinstance(key, tuple) else result
+
+
+def _refuse_ambiguous(columns: Columns, function: str, late: Sequence[int], *, any_given: bool) -> None:
+    """Raise `ValueError` if the results of the operations `late` may be something other than their arguments."""
+    arguments, results = columns.arguments, columns.results
+    first = results[late[0]]
+    if not any_given and len(late) > 1:
+        for done in DONE:
+            if all(equal_with_types(results[slot], done) for slot in late):
+                what = f"no {word(function)} has an argument, and each returned {render(first)}"
+                raise ValueError(f"{what}: record the argument in the invocation")
+    if function.lower() == "write" and all(arguments[slot] is None and _is_pair(results[slot]) for slot in late):
+        what = f"{render(first)} of {a(function)} may be a value, or a key and its value, as the call names none"
+        raise ValueError(f"{what}: put the key into the field key, or record both when it is called")
 
 
 def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) -> None:

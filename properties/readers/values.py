@@ -32,11 +32,19 @@ def argument_of(function: str, key: Value, value: Value) -> Value:
 def result_of(function: str, key: Value, value: Value, argument: Value) -> Value:
     """Return the result of an `ok` record, given the operation's `argument`."""
     if function not in KEYED:
-        return value if key is None else (key, value)
+        if key is None:
+            return value
+        return key, value
     if function != "get":
-        echoes = value in (argument, key) or (isinstance(argument, tuple) and len(argument) == 2 and value == argument[1])
-        return None if echoes else value  # an echo of the argument is not a result
-    if key is None and isinstance(value, tuple) and len(value) == 2 and value[0] == argument:
+        # An echo of the argument is not a result.
+        if value in (argument, key):
+            return None
+        if isinstance(argument, tuple) and len(argument) == 2 and value == argument[1]:
+            return None
+        return value
+    if key is not None or not isinstance(value, tuple):
+        return value
+    if len(value) == 2 and value[0] == argument:
         return value[1]
     return value
 

@@ -10,7 +10,7 @@ concurrent transfer that explains a wrong sum.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
@@ -64,11 +64,11 @@ class Bank(Workload):
         findings = Findings(self.name, *KINDS)
         for read in reads:
             balances = self._balances(read)
-            unexpected = [] if self.accounts is None else [account for account in balances if account not in self.accounts]
+            unexpected = self._unknown_accounts(balances)
             amounts = [balance for balance in balances.values() if balance is not None]
-            nil = [] if len(amounts) == len(balances) else [account for account, balance in balances.items() if balance is None]
+            has_nil = len(amounts) < len(balances)
             seen = sum(amounts)
-            if total is None and not nil and not unexpected:
+            if total is None and not has_nil and not unexpected:
                 total, assumed = seen, f" (as the first read, {describe_completion(read)}, shows)"
             if rows and 0 < _positional_count(read) != rows:
                 kind = "missing-account" if len(balances) < rows else "unexpected-account"
@@ -76,16 +76,31 @@ class Bank(Workload):
             elif unexpected:
                 self._note(findings, "unexpected-account", read, f"shows an unknown account: {_format_accounts(unexpected)}")
             elif isinstance(read.result, tuple) and len(balances) < len(read.result):
-                twice = [account for account, times in Counter(account for account, _balance in read.result).items() if times > 1]
+                counts = Counter(account for account, _balance in read.result)
+                twice = [account for account, times in counts.items() if times > 1]
                 self._note(findings, "repeated-account", read, f"shows more than one balance of {_format_accounts(twice)}")
-            elif nil:
+            elif has_nil:
+                nil = [account for account, balance in balances.items() if balance is None]
                 self._note(findings, "nil-balance", read, f"shows no balance of {_format_accounts(nil)}")
             elif total is not None and seen != total:
                 self._note_total(findings, read, total, assumed, operations)
             elif not self.negative and amounts and min(amounts) < 0:
-                below = [f"{render(account)}: {balance}" for account, balance in balances.items() if balance is not None and balance < 0]
-                self._note(findings, "negative-balance", read, f"shows a negative balance: {join_with_and(below[:MAX_DESCRIBED])}")
-        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
+                self._note_negative(findings, read)
+        if findings:
+            return findings.verdict()
+        return self._valid(f"{count_noun(len(reads), 'read')}, each with a total of {total}{assumed}")
+
+    def _unknown_accounts(self, accounts: Iterable[Value]) -> list[Value]:
+        if self.accounts is None:
+            return []
+        return [account for account in accounts if account not in self.accounts]
+
+    def _note_negative(self, findings: Findings, read: Operation) -> None:
+        below = []
+        for account, balance in self._balances(read).items():
+            if balance is not None and balance < 0:
+                below.append(f"{render(account)}: {balance}")
+        self._note(findings, "negative-balance", read, f"shows a negative balance: {join_with_and(below[:MAX_DESCRIBED])}")
 
     def _balances(self, read: Operation) -> dict[Value, int | None]:
         result = read.result

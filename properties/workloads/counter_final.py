@@ -48,31 +48,45 @@ class CounterFinal(Workload):
     def _judged(self, operations: Sequence[Operation]) -> Verdict:
         happened = [one for one in operations if one.outcome is not FAIL]
         changes = [one for one in happened if one.function != "read"]
-        settled = max((one.completed for one in changes if one.completed is not None and not one.pending), default=-1)
-        last = {one.process: one for one in happened}
-        reads = [one for one in last.values() if one.function == "read" and one.outcome is OK and one.invoked > settled]
+        reads = _final_reads(happened, changes)
         if not reads:
             return self._unknown("no process ended with a read that began after the last change")
         total = self.initial + sum(self._amount(one) for one in changes if one.outcome is OK)
         uncertain = [self._amount(one) for one in changes if one.pending]
-        low, high = total + sum(one for one in uncertain if one < 0), total + sum(one for one in uncertain if one > 0)
-        possible = 1
-        for amount in uncertain if high - low <= WIDEST else ():
-            possible |= possible << abs(amount)
+        low = total + sum(min(amount, 0) for amount in uncertain)
+        high = total + sum(max(amount, 0) for amount in uncertain)
+        possible = -1  # bit n is set if `low + n` is a possible sum; in a range that is too wide, all bits are
+        if high - low <= WIDEST:
+            possible = 1
+            for amount in uncertain:
+                possible |= possible << abs(amount)
         findings = Findings(self.name, "wrong-sum")
         for read in reads:
             value = as_integer(read.result)
             if value is None:
                 raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
-            if not low <= value <= high or (high - low <= WIDEST and not possible >> (value - low) & 1):
+            if not low <= value <= high or not possible >> (value - low) & 1:
                 findings.note("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
-        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')} of the correct sum")
+        if findings:
+            return findings.verdict()
+        return self._valid(f"{count_noun(len(reads), 'read')} of the correct sum")
 
     def _amount(self, operation: Operation) -> int:
         amount = as_integer(Counter().amount(operation.function, operation.argument))
         if amount is None:
             raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")
         return amount
+
+
+def _final_reads(operations: Sequence[Operation], changes: Sequence[Operation]) -> list[Operation]:
+    """Return each process's last operation if it is a successful read that began after all certain changes."""
+    settled = -1
+    for change in changes:
+        if change.completed is not None and not change.pending:
+            settled = max(settled, change.completed)
+    last = {one.process: one for one in operations}
+    reads = [one for one in last.values() if one.function == "read"]
+    return [read for read in reads if read.outcome is OK and read.invoked > settled]
 
 
 def _describe_wrong_sum(read: Operation, low: int, high: int) -> str:

@@ -150,16 +150,22 @@ class KeyConflictBuilder:
 
     def _conflict(self, operations: Sequence[Operation], texts: Iterable[Value], why: str) -> Conflict:
         """Build a conflict from these operations, projected onto `texts`."""
+        unique = {operation.id: operation for operation in operations}
+        gets = [get for get in unique.values() if get.function == "get"]
         if not self.texts:
-            last = (put for one in operations if one.function == "get" for put in self._writers_of(*self._last_put_before(one)))
-            return Conflict(tuple({one.id: one for one in (*last, *operations)}.values()), why)
+            puts = {}
+            for get in gets:
+                for put in self._writers_of(*self._last_put_before(get)):
+                    puts[put.id] = put
+            return Conflict(tuple((puts | unique).values()), why)
         within = dict.fromkeys(text for text in texts if text in self.writers)
         missing = self.specification.missing
         if missing != "":
             within[missing] = None
-        unique = {operation.id: operation for operation in operations}
-        gets = [get for get in unique.values() if get.function == "get"]
-        shown = {get.result: tuple(text for text in self._split(self._observed_value(get))[0] if text in within) for get in gets}
+        shown = {}
+        for get in gets:
+            observed = self._split(self._observed_value(get))[0]
+            shown[get.result] = tuple(text for text in observed if text in within)
         ignored = frozenset(writer.function for text, writer in self.writers.items() if text not in within)
         return Conflict(tuple(unique.values()), why, ProjectedKey(self.specification, tuple(within), shown, ignored))
 

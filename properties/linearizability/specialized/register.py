@@ -171,13 +171,19 @@ def overlap(zones: Zones) -> tuple[Zone, Zone, str] | None:
 
 def add_context_writes(found: Conflict, writes: Mapping[Value, Operation]) -> Conflict:
     """Add to a conflict the last write that returned before each of its reads began."""
-    done = {write.completed: write for write in writes.values() if write.outcome is Outcome.OK}
-    reads = [operation for operation in found.operations if operation.function == "read"]
-    latest = (max((end for end in done if end is not None and end < read.invoked), default=None) for read in reads)
-    together = {operation.id: operation for operation in found.operations}
-    for write in (done[end] for end in latest if end is not None):
-        together.setdefault(write.id, write)
-    return found._replace(operations=tuple(together.values()))
+    writes_by_end = {}
+    for write in writes.values():
+        if write.outcome is Outcome.OK and write.completed is not None:
+            writes_by_end[write.completed] = write
+    operations = {operation.id: operation for operation in found.operations}
+    for read in found.operations:
+        if read.function != "read":
+            continue
+        earlier = [end for end in writes_by_end if end < read.invoked]
+        if earlier:
+            write = writes_by_end[max(earlier)]
+            operations.setdefault(write.id, write)
+    return found._replace(operations=tuple(operations.values()))
 
 
 def _writes(operations: Sequence[Operation]) -> dict[Value, Operation]:

@@ -112,12 +112,15 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
         puts += into
         if len(places) < len(puts):
             return None
-        put_called += array("q", [one.invoked for one in into])
-        put_returned += array("q", [NEVER if one.completed is None else one.completed for one in into])
+        put_called += _call_times(into)
+        put_returned += _return_times(into)
         removals = [one for one in out if one.result is not None and one.completed is not None]
         if len(removals) < len(out):
-            pending += [one for one in out if one.completed is None]
-            empties += [one for one in out if one.result is None and one.completed is not None]
+            for one in out:
+                if one.completed is None:
+                    pending.append(one)
+                elif one.result is None:
+                    empties.append(one)
         values = [one.result for one in removals]
         try:
             order += array("q", [*map(places.__getitem__, values)])
@@ -126,13 +129,13 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
             early += [len(takes) + at for at, value in enumerate(values) if value not in places]
             order += array("q", [places.get(value, UNKNOWN) for value in values])
         takes += removals
-        take_called += array("q", [one.invoked for one in removals])
+        take_called += _call_times(removals)
         take_returned += array("q", [one.completed for one in removals])  # type: ignore[misc]  # these operations completed
     if None in places:
         return None
-    pending_called.extend([one.invoked for one in pending])
-    empty_called.extend([one.invoked for one in empties])
-    empty_returned.extend([one.completed for one in empties])  # type: ignore[misc]  # these operations completed
+    pending_called += _call_times(pending)
+    empty_called += _call_times(empties)
+    empty_returned += _return_times(empties)
     if any(map(gt, take_called, islice(take_called, 1, None))):
         return lifetimes(specification, sorted(operations, key=lambda one: one.invoked))
     for at in early:
@@ -149,11 +152,20 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
     times[1] = array("q", [put_returned[place] for place in order])
     last = _renumber(times, len(operations))
     intervals = Lifetimes(last, puts, order, takes, empties, pending, *times)
-    if any(map(lt, intervals.take_returned, intervals.put_called)):
-        place = next(place for place, end in enumerate(intervals.take_returned) if end < intervals.put_called[place])
-        one, take = intervals.put(place), intervals.takes[place]
-        return Conflict((one, take), f"{render(take.result)} was taken before it was put in")
-    return intervals
+    taken_early = map(lt, intervals.take_returned, intervals.put_called)
+    first = next(compress(count(), taken_early), None)
+    if first is None:
+        return intervals
+    take = intervals.takes[first]
+    return Conflict((intervals.put(first), take), f"{render(take.result)} was taken before it was put in")
+
+
+def _call_times(operations: Sequence[Operation]) -> array[int]:
+    return array("q", [one.invoked for one in operations])
+
+
+def _return_times(operations: Sequence[Operation]) -> array[int]:
+    return array("q", [NEVER if one.completed is None else one.completed for one in operations])
 
 
 def _duplicate_conflict(puts: Sequence[Operation], order: Sequence[int], takes: Sequence[Operation]) -> Conflict:
