@@ -14,14 +14,14 @@ import argparse
 import statistics
 import time
 from collections.abc import Callable
-from concurrent.futures import Executor, wait
+from concurrent.futures import Executor, ProcessPoolExecutor, wait
+from multiprocessing import get_context
 
 from rich.console import Console
 from rich.table import Table
 
 from killpoint import Call, Client, Host, Scenario, Schedule, operation, unique
 from killpoint.explore.campaign.batch import Campaign, run_for_parent
-from killpoint.explore.campaign.executors import processes
 from killpoint.properties import Complete, Linearizable, Register
 from killpoint.properties._support.gc_control import gc_frozen
 from killpoint.sim.session import run
@@ -120,9 +120,9 @@ def main() -> None:
     options = parser.parse_args()
     rates = small(options.rounds)
     rate = statistics.median(rates)
-    with processes(2) as pool:
-        wait([pool.executor.submit(explore_batch, number) for number in (0, BATCH)])  # warm up imports and calibration
-        two, machine = (speedup(pool.executor, work, options.rounds) for work in (explore_batch, spin))
+    with ProcessPoolExecutor(2, get_context("spawn")) as pool:
+        wait([pool.submit(explore_batch, number) for number in (0, BATCH)])  # warm up imports and calibration
+        two, machine = (speedup(pool, work, options.rounds) for work in (explore_batch, spin))
     table = Table("measure", "result")
     table.add_row("one server, 100 operations", f"{rate:.0f} schedules per CPU second (fastest round: {max(rates):.0f})")
     table.add_row("speedup of two workers", f"{two:.2f} (empty loop: {machine:.2f})")

@@ -2,12 +2,19 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
-from typing import TypeAlias
+from types import SimpleNamespace
+from typing import Any, TextIO, TypeAlias
 
+import msgspec
 import outcome
 
+from .explore.campaign.batch import Campaign, run_for_parent
+from .explore.campaign.executors import enter_folder
+from .explore.crashes.jobs import CrashFinished, SweepRequest, SweepStarted, run_sweep
+from .explore.determinism.job import Request, run_schedules
 from .explore.nemeses.double_crash import DoubleCrash
 from .explore.nemeses.fault_pairs import FaultPairs
 from .explore.nemeses.leader_churn import LeaderChurn
@@ -78,3 +85,44 @@ def refuse_other_order(records: Iterable[object], path: str) -> None:
             recording.history(path)
         except ReadError as error:
             raise ReadError(f"{error.what} (the times are from the field {field}; remove it if it means something else)", path) from None
+
+
+class SweepFinished(msgspec.Struct, frozen=True, tag="ended"):
+    """The last message of `serve_sweep` after a complete sweep."""
+
+
+class SweepFailed(msgspec.Struct, frozen=True, tag="broken"):
+    """The last message of `serve_sweep` after an error."""
+
+    why: str
+
+
+Message: TypeAlias = SweepStarted | CrashFinished | SweepFinished | SweepFailed
+decode = msgspec.msgpack.Decoder(Message).decode
+
+
+def serve_sweep(connection: Any, asked: SweepRequest) -> None:
+    """Run a sweep, and send each message over `connection` as MessagePack."""
+    parent: Any = SimpleNamespace(send=lambda message: connection.send_bytes(msgspec.msgpack.encode(message)))
+    try:
+        run_sweep(asked, parent)
+        parent.send(SweepFinished())
+    except Exception as error:  # noqa: BLE001  # the receiver reports it
+        parent.send(SweepFailed(str(error)))
+
+
+def answer_digests(source: TextIO, answers: TextIO) -> None:
+    """Read a request of the determinism check, and write one line of JSON for each schedule."""
+    parent: Any = SimpleNamespace(send=lambda result: print(msgspec.json.encode(result).decode(), file=answers, flush=True))
+    run_schedules(msgspec.json.decode(source.read(), type=Request), parent)
+
+
+def answer_batches(folder: str) -> None:
+    """Run a batch in `folder` for each line of JSON on standard input, and print its error and its result."""
+    enter_folder(folder)
+    for line in sys.stdin:
+        try:
+            answer: object = "", run_for_parent(*msgspec.json.decode(line, type=tuple[Campaign, int, int]))
+        except Exception as error:  # noqa: BLE001  # the receiver reports it
+            answer = str(error), None
+        print(msgspec.json.encode(answer).decode(), flush=True)  # noqa: T201

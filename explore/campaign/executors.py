@@ -9,27 +9,21 @@ from __future__ import annotations
 import os
 import sys
 import threading
-from collections.abc import Iterator
-from concurrent.futures import Executor, ProcessPoolExecutor
-from contextlib import contextmanager
+from collections.abc import Callable, Iterator
+from concurrent.futures import Executor
+from contextlib import closing, contextmanager, suppress
 from functools import partial
 from importlib import import_module
-from multiprocessing import get_context, parent_process
 from pathlib import Path
-from subprocess import PIPE, Popen
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import Any, NamedTuple
 
 import msgspec
 
-from ...properties._support.interruption import check_watcher
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ..catalog import find_scenario
+from ..workers import Worker, WorkerDiedError, WorkerPool, answer_calls
 from .batch import Batch, Campaign, run_for_parent
 from .sources import LocalSources, killpoint_digest
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from multiprocessing.connection import Connection
 
 __all__ = ["Pool", "PoolError", "cluster", "processes"]
 
@@ -62,30 +56,8 @@ def processes(number: int) -> Iterator[Pool]:
 
     When the block ends, each process exits after its current run.
     """
-    context = get_context("spawn")
-    ended, end = context.Pipe(duplex=False)
-    executor = ProcessPoolExecutor(number, context, _watch_parent, (ended,))
-    try:
-        yield Pool(executor, number, run_for_parent, end.close)
-    finally:
-        end.close()
-        executor.shutdown(wait=True, cancel_futures=True)
-        ended.close()
-
-
-def _watch_parent(ended: Connection) -> None:
-    """Start a thread that requests a stop when the parent closes the pipe, and that exits this process if the parent dies."""
-    parent, stopped = parent_process(), threading.Event()
-    check_watcher.stop = stopped.is_set
-
-    def follow() -> None:
-        ended.poll(None)
-        stopped.set()
-        if parent is not None:
-            parent.join()
-            os._exit(0)
-
-    threading.Thread(target=follow, daemon=True).start()
+    with closing(WorkerPool(number)) as executor:
+        yield Pool(executor, number, run_for_parent, executor.request_stop)
 
 
 # -- a cluster --------------------------------------------------------------------------------------
@@ -183,32 +155,34 @@ def _run_on_worker(job: _Job, campaign: Campaign, first: int, examples: int) -> 
     """Run a batch in this thread's child process for the job."""
     if killpoint_digest() != job.killpoint:  # a worker that joined during the campaign
         raise RuntimeError(_OTHER_KILLPOINT)
-    child = _child_for(job)
-    assert child.stdin is not None
-    assert child.stdout is not None
-    child.stdin.write(msgspec.json.encode((campaign, first, examples)) + b"\n")
-    child.stdin.flush()
-    answer = child.stdout.readline()
-    if not answer:
-        raise RuntimeError(f"the process that ran schedules {first} to {examples - 1} ended with code {child.wait()}")
-    problem, batch = msgspec.json.decode(answer, type=tuple[str, Batch | None])
-    if batch is None:
-        raise RuntimeError(problem)
+    try:
+        batch = _child_for(job).call(partial(run_for_parent, campaign, first, examples))
+    except WorkerDiedError as error:
+        raise RuntimeError(f"the process that ran schedules {first} to {examples - 1} {error}") from None
     batch.worker = import_module("distributed").get_worker().address
     return batch
 
 
-def _child_for(job: _Job) -> Popen[bytes]:
+def _child_for(job: _Job) -> Worker:
     """Return this thread's child process for the job.  Start one if needed, and end the least recently used beyond `CHILDREN`."""
-    children: dict[str, Popen[bytes]] = vars(_thread_state).setdefault("children", {})
+    children: dict[str, Worker] = vars(_thread_state).setdefault("children", {})
     child = children.pop(job.token, None)
-    if child is None or child.poll() is not None:
-        command = [sys.executable, "-m", f"{__package__}.worker", job.folder]
+    if child is None or child.has_died():
         environment = {name: value for name, value in os.environ.items() if name != ESCAPES}
-        environment |= {ESCAPES: job.escapes} if job.escapes else {}
-        child = Popen(command, stdin=PIPE, stdout=PIPE, env=environment)  # noqa: S603  # a fixed command
+        if job.escapes:
+            environment[ESCAPES] = job.escapes
+        child = Worker.spawn(answer_calls, env=environment)
+        child.call(partial(enter_folder, job.folder))
     children[job.token] = child
     while len(children) > CHILDREN:
-        with children.pop(next(iter(children))) as oldest:
-            oldest.kill()
+        children.pop(next(iter(children))).kill()
     return child
+
+
+def enter_folder(folder: str) -> None:
+    """Work in the caller's folder, and import from it.  If this machine lacks it, the scenario is looked for in the worker's folder."""
+    with suppress(OSError):
+        os.chdir(folder)
+        if not sys.path[0]:  # the working folder comes last, as in the caller, so that its files hide no library
+            del sys.path[0]
+    sys.path.append(folder)

@@ -1,23 +1,19 @@
 """Fork the process at the point where runs diverge, so that their common prefix runs only once.
 
 A simulation has one thread and no outside connections.  So `fork` can copy it in the middle of a host's step, in a few milliseconds.  Each
-child writes its result to a pipe and exits without cleanup.  If the platform cannot fork or a host has started threads, `fork_is_safe`
-returns
-False, and the caller must replay from the start.
-
-`run_in_child` uses a child process for another purpose: the modules that a run imports or changes never reach the parent.
+child sends its result and exits without cleanup.  Unlike other workers it has no job function, because it continues the run.  If
+`fork_is_safe` returns False, the caller must replay from the start.
 """
 
 from __future__ import annotations
 
 import ctypes
 import os
-import select
 import signal
 import sys
 from collections.abc import Callable
 from contextlib import suppress
-from multiprocessing import Pipe
+from multiprocessing.connection import Connection, Pipe
 from types import FrameType
 from typing import NoReturn
 
@@ -25,23 +21,14 @@ from ...sim import sqlite
 from ...sim.base.user_errors import describe_user_error
 from ...sim.control.teardown import open_worlds
 from ...sim.threaded.engine import ThreadEngine
+from ..workers import ForkError, Worker, WorkerDiedError, wait_for_any
 
-__all__ = ["ChildError", "ForkError", "ForkPool", "fork_is_safe", "run_in_child", "within_sqlite"]
+__all__ = ["ForkPool", "fork_is_safe", "within_sqlite"]
 
 _SQLITE = os.path.dirname(sqlite.__file__)  # noqa: PTH120  # compared as text at every boundary
 
 PATIENCE = 30
 """The time limit of a child, in seconds of real time.  An alarm enforces it, because the watchdog thread cannot be forked."""
-
-_PR_SET_PDEATHSIG = 1
-
-
-class ForkError(Exception):
-    """The process could not be forked: the system is out of processes, or an audit hook of the tested code forbids it."""
-
-
-class ChildError(Exception):
-    """A child process raised an exception or died."""
 
 
 def _has_simulated_threads() -> bool:
@@ -65,41 +52,6 @@ def _fork() -> int:
         return _fork_without_handlers() if _has_simulated_threads() else os.fork()
     except Exception as error:
         raise ForkError(describe_user_error(error)) from error
-
-
-def run_in_child(work: Callable[[Callable[[bytes], None]], None], receive: Callable[[bytes], None]) -> None:
-    """Call `work(send)` in a child process, and pass each message that it sends to `receive`.  The child dies with this process.
-
-    Raises:
-        ForkError: no child can be made, and `work` was not called.
-        ChildError: `work` raised an exception, or the child died.
-    """
-    if not fork_is_safe():
-        raise ForkError("the process has threads, or the system has no fork")
-    reader, writer = Pipe(duplex=False)
-    with reader, writer:
-        process = _fork()
-        if not process:
-            try:
-                reader.close()
-                ctypes.CDLL(None).prctl(_PR_SET_PDEATHSIG, signal.SIGKILL)
-                work(lambda message: writer.send_bytes(b"m" + message))
-                writer.send_bytes(b".")
-            except Exception as error:  # noqa: BLE001  # the parent raises it
-                writer.send_bytes(b"!" + describe_user_error(error).encode(errors="replace"))
-            finally:
-                os._exit(0)
-        writer.close()
-        try:
-            while (message := reader.recv_bytes()).startswith(b"m"):
-                receive(message[1:])
-        except EOFError:
-            message = b"!its process died"
-        finally:
-            os.kill(process, signal.SIGKILL)
-            os.waitpid(process, 0)
-    if message.startswith(b"!"):
-        raise ChildError(message[1:].decode())
 
 
 def fork_is_safe() -> bool:
@@ -127,14 +79,13 @@ class ForkPool:
     def __init__(self, limit: int, ended: Callable[[int, bytes], None]) -> None:
         self.limit = max(limit, 1)
         self.heard = ended
-        self._children: dict[int, tuple[int, int, bytearray]] = {}
-        self._poll = select.poll()
-        self._parent_fd: int | None = None
+        self._children: dict[Worker, int] = {}
+        self._parent: Connection | None = None
 
     @property
     def here(self) -> bool:
         """True in a forked child."""
-        return self._parent_fd is not None
+        return self._parent is not None
 
     def split(self, number: int) -> bool:
         """Fork the process.  Return True in the child and False in the parent.  Wait first if `limit` children are running.
@@ -144,37 +95,28 @@ class ForkPool:
         """
         while len(self._children) >= self.limit:
             self._wait_for_one()
-        read_fd, write_fd = os.pipe()
-        try:
-            process = _fork()
-        except ForkError:
-            os.close(read_fd)
-            os.close(write_fd)
-            raise
-        if process:
-            os.close(write_fd)
-            self._children[read_fd] = number, process, bytearray()
-            self._poll.register(read_fd, select.POLLIN | select.POLLHUP)
+        reader, writer = Pipe(duplex=False)
+        pid = _fork()
+        if pid:
+            writer.close()
+            self._children[Worker(pid, reader)] = number
             return False
-        os.close(read_fd)
-        for other in self._children:
-            os.close(other)
+        reader.close()
+        for sibling in self._children:
+            sibling.connection.close()
         self._children.clear()
-        self._poll = select.poll()
-        if self._parent_fd is not None:
-            os.close(self._parent_fd)
-        self._parent_fd = write_fd
+        if self._parent is not None:
+            self._parent.close()
+        self._parent = writer
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
         signal.alarm(PATIENCE)
         return True
 
     def say(self, data: bytes) -> NoReturn:
         """In a child: send `data` to the parent, and exit."""
-        assert self._parent_fd is not None, "only a child has a parent to send to"
+        assert self._parent is not None, "only a child has a parent to send to"
         with suppress(OSError):  # the parent is gone
-            rest = memoryview(data)
-            while rest:
-                rest = rest[os.write(self._parent_fd, rest) :]
+            self._parent.send(data)
         os._exit(0)
 
     def run(self, work: Callable[[], bytes]) -> NoReturn:
@@ -191,27 +133,18 @@ class ForkPool:
 
     def close(self) -> None:
         """Kill all children."""
-        for read_fd, (_, process, _) in self._children.items():
-            with suppress(ProcessLookupError):
-                os.kill(process, signal.SIGKILL)
-            os.waitpid(process, 0)
-            os.close(read_fd)
+        for child in self._children:
+            child.kill()
         self._children.clear()
 
     def _wait_for_one(self) -> None:
-        """Read the children's output until one of them exits."""
+        """Wait until one child has sent its result or died."""
         if self.here:
             signal.alarm(PATIENCE)  # restart this child's time limit for each of its own children
-        while True:
-            for read_fd, _ in self._poll.poll():
-                number, process, heard = self._children[read_fd]
-                data = os.read(read_fd, 1 << 16)
-                if data:
-                    heard += data
-                    continue
-                self._poll.unregister(read_fd)
-                os.close(read_fd)
-                del self._children[read_fd]
-                _, status = os.waitpid(process, 0)
-                self.heard(number, bytes(heard) if status == 0 else b"")
-                return
+        with wait_for_any(self._children)[0] as child:
+            number = self._children.pop(child)
+            try:
+                data = child.receive()
+            except WorkerDiedError:
+                data = b""
+        self.heard(number, data)

@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import partial
+from multiprocessing.connection import Connection
 from typing import TYPE_CHECKING, NoReturn
 
 import msgspec
@@ -28,8 +29,9 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.session import run
 from ..campaign.sources import LoadedSources
+from ..workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
-from .fork import ChildError, ForkError, ForkPool, fork_is_safe, run_in_child
+from .fork import ForkPool, fork_is_safe
 from .plan import BoundaryCount, BoundaryStep, CrashChooser, LazyPlan, SweepPlan
 from .points import KINDS, Crash, CrashOutcome, Point, crash_action
 from .reasons import place_of
@@ -122,13 +124,15 @@ class CrashSweep:
         """
         if self._plan is None:
             rebind_imported_names()
-            received: list[bytes] = []
             try:
-                run_in_child(lambda send: send(_encode(self._count(sources))), received.append)
-                plan = msgspec.msgpack.decode(received[0], type=SweepPlan)
+                with _fork_worker(lambda parent: parent.send(_encode(self._count(sources)))) as worker:
+                    [(_, data)] = messages([worker])
+                plan = msgspec.msgpack.decode(data, type=SweepPlan)
             except ForkError:
                 plan = self._count(sources)
-            except ChildError as error:
+            except WorkerDiedError:
+                raise AuthorError("the run without a crash failed: its process died") from None
+            except WorkerError as error:
                 raise AuthorError(f"the run without a crash failed: {error}") from None
             self._plan = LazyPlan(**msgspec.structs.asdict(plan), rerun=partial(run, self.workload, self._scenario))
         return self._plan
@@ -170,16 +174,18 @@ class CrashSweep:
         order = _ReorderBuffer(plan, numbers, tell)
         gc.collect()
         with gc_frozen():
-            with suppress(ForkError, ChildError):  # the replays make up for the missing outcomes, and meet the same error
-                run_in_child(partial(self._fork_crashes, plan, numbers, jobs), lambda data: order.add(_decode(data)))
+            # After an error, the replays make up for the missing outcomes, and meet the same error.
+            with suppress(ForkError, WorkerError), _fork_worker(partial(self._fork_crashes, plan, numbers, jobs)) as worker:
+                for _, data in messages([worker]):
+                    order.add(_decode(data))
             self._replay_missing(plan, order, jobs)
 
-    def _fork_crashes(self, plan: SweepPlan, numbers: Sequence[int], jobs: int, send: Callable[[bytes], None]) -> None:
+    def _fork_crashes(self, plan: SweepPlan, numbers: Sequence[int], jobs: int, parent: Connection) -> None:
         """Run the workload, and fork a child for each crash.  Send the outcomes of each child when it ends."""
         wanted: dict[Point, list[int]] = {}
         for number in numbers:
             wanted.setdefault(plan.crashes[number].point, []).append(number)
-        branches = ForkPool(jobs, lambda number, data: send(data or _encode([_died(number, (plan.crashes[number],))])))
+        branches = ForkPool(jobs, lambda number, data: parent.send(data or _encode([_died(number, (plan.crashes[number],))])))
         recovery = _Recovery(branches, self._choice())
         route = _PlanMatcher(plan)
 
@@ -379,6 +385,13 @@ class _ReorderBuffer:
 
 _decode = msgspec.msgpack.Decoder(list[CrashOutcome]).decode
 _encode = msgspec.msgpack.Encoder().encode
+
+
+def _fork_worker(job: Job) -> Worker:
+    """Run `job` in a child process, so that the modules that it imports or changes never reach this one."""
+    if not fork_is_safe():
+        raise ForkError("the process has threads, or the system has no fork")
+    return Worker.fork(job)
 
 
 def _try_fork(branches: ForkPool, number: int) -> bool | None:

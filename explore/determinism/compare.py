@@ -14,17 +14,14 @@ event that differs.  Cost: two runs per schedule, in parallel.
 
 from __future__ import annotations
 
-import os
-import queue
-import subprocess
 import sys
 import tempfile
-import threading
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
-from types import TracebackType
-from typing import IO, Self
+from subprocess import DEVNULL
 
 import msgspec
 
@@ -32,8 +29,9 @@ from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..finding import expected
 from ..generate import crossings
+from ..workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
-from .worker import Event, Request, ScheduleResult
+from .job import Event, Request, ScheduleResult, run_schedules
 
 __all__ = ["DeterminismReport", "DeterminismWorkerError", "Divergence", "check_determinism"]
 
@@ -48,7 +46,7 @@ CONTEXT = 3
 
 
 class DeterminismWorkerError(RuntimeError):
-    """A worker process failed.  The message is the last line of its standard error, if it wrote any."""
+    """A worker process failed.  The message is its exception, or else the last line of its standard error."""
 
 
 class Divergence(msgspec.Struct, frozen=True):
@@ -99,62 +97,27 @@ class DeterminismReport(msgspec.Struct, frozen=True):
     hash_seed: int | None = None
 
 
-class _Worker:
-    """A fresh process that handles one request.  Leaving the `with` block kills it."""
-
-    def __init__(self, request: Request, hash_seed: int, python: Path | None = None) -> None:
-        self.hash_seed = hash_seed
-        self._request = request
-        self._python = python
-
-    def __enter__(self) -> Self:
-        self._stderr: IO[str] = tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace")  # closed on leaving
+@contextmanager
+def _start_worker(request: Request, hash_seed: int, python: Path | None = None) -> Iterator[Worker]:
+    """Handle a request in a fresh process, whose output is hidden.  Convert its errors to `DeterminismWorkerError`."""
+    environment = fresh_environment(hash_seed) if python is None else foreign_environment(hash_seed)
+    interpreter = str(python or sys.executable)
+    with tempfile.TemporaryFile("w+", encoding="utf-8", errors="replace") as stderr:
         try:
-            self._process = self._spawn()
+            worker = Worker.spawn(partial(run_schedules, request), python=interpreter, env=environment, stdout=DEVNULL, stderr=stderr)
         except OSError as error:
-            raise DeterminismWorkerError(f"{self._python or sys.executable} cannot be started: {error.strerror}") from None
-        assert self._process.stdin is not None
-        try:
-            self._process.stdin.write(msgspec.json.encode(self._request).decode())
-            self._process.stdin.close()
-        except BrokenPipeError:
-            pass  # the process has already exited, and `answer` will report why
-        return self
-
-    def _spawn(self) -> subprocess.Popen[str]:
-        return subprocess.Popen(  # noqa: S603  # our own command
-            [str(self._python or sys.executable), "-m", "killpoint.explore.determinism.worker"],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=self._stderr,
-            env=fresh_environment(self.hash_seed) if self._python is None else foreign_environment(self.hash_seed),
-            text=True,
-            # Keep Ctrl-C away from the workers.  This process handles it and kills them.
-            start_new_session=os.name == "posix",
-        )
-
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
-        self._process.kill()
-        self._process.wait()
-        assert self._process.stdout is not None
-        self._process.stdout.close()
-        self._stderr.close()
-
-    def answer(self) -> ScheduleResult | None:
-        """Read the next result, or return None if the worker has finished.
-
-        Raises:
-            DeterminismWorkerError: The process exited with an error.
-        """
-        assert self._process.stdout is not None
-        line = self._process.stdout.readline()
-        if line:
-            return msgspec.json.decode(line, type=ScheduleResult)
-        if self._process.wait() == 0:
-            return None
-        self._stderr.seek(0)
-        lines = [text for text in self._stderr.read().splitlines() if text.strip()]
-        raise DeterminismWorkerError(lines[-1] if lines else f"a process ended with code {self._process.returncode} and no error message")
+            raise DeterminismWorkerError(f"{interpreter} cannot be started: {error.strerror}") from None
+        with worker:
+            try:
+                yield worker
+            except WorkerDiedError as error:
+                if error.worker is not worker:
+                    raise
+                stderr.seek(0)
+                last_line = stderr.read().strip().rpartition("\n")[2]
+                raise DeterminismWorkerError(last_line or f"a process {error} and no error message") from None
+            except WorkerError as error:
+                raise DeterminismWorkerError(str(error)) from None
 
 
 class _Conditions(msgspec.Struct, frozen=True):
@@ -188,12 +151,9 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> ScheduleResult:
         """Run schedules in a fresh process, and return the traced result of the last one."""
         request = self.request(how.numbers, unlike=how.unlike, traced=how.numbers[-1], stack_at=stack_at)
-        with _Worker(request, how.hash_seed, self.python if how.foreign else None) as worker:
-            last = None
-            while (answer := worker.answer()) is not None:
-                last = answer
-        assert last is not None
-        return last
+        with _start_worker(request, how.hash_seed, self.python if how.foreign else None) as worker:
+            results: list[ScheduleResult] = [result for _, result in messages([worker])]
+        return results[-1]
 
 
 def check_determinism(
@@ -234,10 +194,11 @@ def check_determinism(
     differing: list[int] = []
     backwards = parameters.numbers[::-1]
     with (
-        _Worker(parameters.request(parameters.numbers), seeds[0]) as one,
-        _Worker(parameters.request(backwards, unlike=True), seeds[1], python) as other,
+        _start_worker(parameters.request(parameters.numbers), seeds[0]) as one,
+        _start_worker(parameters.request(backwards, unlike=True), seeds[1], python) as other,
     ):
-        for side, answer in _merge_results((one, other), stop):
+        for worker, answer in messages((one, other), stop):
+            side = (one, other).index(worker)
             answers[side][answer.number] = answer
             each(len(answers[0]) + len(answers[1]))
             there = answers[1 - side].get(answer.number)
@@ -253,34 +214,6 @@ def check_determinism(
     covered = dict(sorted(struck.items())), dict(sorted(crossed.items()))
     never = (*(name for name in expected(kind).struck if name not in struck), *(name for name in kind.killpoints if name not in crossed))
     return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never, pinned)
-
-
-def _merge_results(workers: Sequence[_Worker], stop: Callable[[], bool]) -> Iterator[tuple[int, ScheduleResult]]:
-    """Yield the results of several workers as they arrive, each with the index of its worker."""
-    came: queue.SimpleQueue[tuple[int, ScheduleResult | Exception | None]] = queue.SimpleQueue()
-
-    def listen(side: int) -> None:
-        try:
-            while (answer := workers[side].answer()) is not None:
-                came.put((side, answer))
-            came.put((side, None))
-        except Exception as error:  # noqa: BLE001  # handed to the main thread, which raises it
-            came.put((side, error))
-
-    for side in range(len(workers)):
-        threading.Thread(target=listen, args=(side,), daemon=True).start()
-    listening = len(workers)
-    while listening and not stop():
-        try:
-            side, answer = came.get(timeout=0.2)
-        except queue.Empty:
-            continue
-        if isinstance(answer, Exception):
-            raise answer
-        if answer is None:
-            listening -= 1
-        else:
-            yield side, answer
 
 
 # -- diagnosing a difference ---------------------------------------------------------------------------

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from .compare import DeterminismReport, Divergence
-from .worker import Event
+from .job import Event
 
 __all__ = ["divergence_lines"]
 

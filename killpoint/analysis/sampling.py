@@ -12,12 +12,12 @@ from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
 from ..sim.execution.validation import first_scenario_problem
 from ..sim.scenario import Scenario, ScenarioError
+from .execution import can_fork, execute, interruptible
 from .frames import require
 from .load import Load
 from .plan import Plan, Rows
 from .progress import Progress
 from .result import Sample
-from .workers import can_fork, execute, interruptible
 
 __all__ = ["sample"]
 

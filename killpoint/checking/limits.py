@@ -7,7 +7,7 @@ is raised again at the next tick and nothing is printed.  A handler sets `heard`
 limits are only checked between steps.
 
 A C call that never checks for signals cannot be interrupted.  The command line therefore runs user specifications in a child process
-(`killpoint/cli/child.py`), which it kills `GRACE` seconds after the limit.
+(`killpoint/cli/check.py`), which it kills `GRACE` seconds after the limit.
 
 Memory means resident memory.  By default the command line allows half of what is available at the start, so that a check ends before the
 machine swaps.

@@ -6,23 +6,31 @@ guarantees.  Several models can be given at once.  `--html OUT` draws the histor
 
 from __future__ import annotations
 
+import os
+import threading
+import time
+import traceback
 from argparse import Namespace
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING
 
 from ..checking import Question, examine, fitting, models, none_fits
 from ..checking.limits import GRACE, Limits, available_megabytes
 from ..checking.user_models import is_user_model
+from ..errors import is_bad_input
 from ..properties._support.interruption import Interrupted
 from ..properties.readers import ReadError, read_history
 from ..properties.registry import INSTALLED
 from ..properties.verdict import Status, Verdict
 from ..report.verdicts import verdict_lines
 from .arguments import VALID, UsageError
-from .child import run_in_child
 from .console import exit_code_for, print_json, refuse_unwritable, report_slow_checks, show, verdict_to_dict
 from .plugins import load_and_warn
 from .read_progress import ReadProgress
 from .stdin import spool_stdin
+
+if TYPE_CHECKING:
+    from multiprocessing.connection import Connection
 
 __all__ = ["run"]
 
@@ -86,6 +94,38 @@ def _check_file(model: str, options: Namespace) -> Verdict:
         why = f"not decided within {options.timeout:g} s, before the deadline, and the specification had to be killed"
         verdict = Verdict(model, Status.UNKNOWN, why)
     return verdict
+
+
+def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
+    """Return the verdict of `work` from a forked process.  Kill the process and return None after `seconds`.
+
+    No signal interrupts a C call such as `sum(range(10**12))`.  Without `fork`, or beside other threads, `work` runs in this process.
+
+    Raises:
+        UsageError: `work` rejected the input, or the process ended without a verdict.
+    """
+    if not hasattr(os, "fork") or threading.active_count() > 1:
+        return work()
+    from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages  # noqa: PLC0415  # slow to import
+
+    def send_verdict(parent: Connection) -> None:
+        try:
+            parent.send(work())
+        except Exception as error:
+            if not is_bad_input(error):
+                traceback.print_exc()
+                raise
+            parent.send(UsageError(str(error)))
+
+    deadline = time.monotonic() + seconds
+    try:
+        with Worker.fork(send_verdict) as worker:
+            verdicts = [verdict for _, verdict in messages([worker], lambda: time.monotonic() >= deadline)]
+    except WorkerDiedError as error:
+        raise UsageError(f"the process that ran the specification {error}, without an answer") from None
+    except WorkerError as error:
+        raise UsageError(f"the process that ran the specification failed: {error}") from None
+    return verdicts[0] if verdicts else None
 
 
 def _within_limits(model: str, options: Namespace) -> Verdict:

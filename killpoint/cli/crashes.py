@@ -4,28 +4,25 @@ from __future__ import annotations
 
 import re
 import shlex
-import signal
 import time
 from argparse import Namespace
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Iterator
 from functools import partial
-from multiprocessing import get_context
-from multiprocessing.connection import Connection
 from pathlib import Path
 
 import msgspec
 from rich.progress import Progress
 
+from ..explore.crashes.jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.reasons import pattern_of
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
 from ..explore.crashes.script import ENDED, Script
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
-from ..explore.crashes.worker import CrashFinished, Message, SweepFailed, SweepFinished, SweepRequest, SweepStarted, decode, rerun, serve
 from ..explore.crashes.workload import workload
 from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
+from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
 from ..report.crashes import DiskStateCoverage, coverage_text, crash_table
@@ -54,9 +51,6 @@ LISTED = 20
 
 SAVE_EVERY = 2.0
 """Wall-clock seconds between saves of the partial results."""
-
-LOOK_EVERY = 0.2
-"""Seconds between checks for Ctrl-C."""
 
 
 def run(options: Namespace) -> int:
@@ -166,20 +160,18 @@ class _Sweep:
         else:
             self.path.unlink(missing_ok=True)
 
-    def _messages(self, interrupt: Interruptible) -> Iterator[Message]:
+    def _messages(self, interrupt: Interruptible) -> Iterator[SweepStarted | CrashFinished]:
         """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
         options = self.options
         asked = SweepRequest(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
         try:
-            with _spawned(serve, asked) as reader:
-                while not interrupt:
-                    if reader.poll(LOOK_EVERY):
-                        message = _receive(reader)
-                        if isinstance(message, SweepFinished):
-                            return
-                        yield message
-        except EOFError:
+            with Worker.spawn(partial(run_sweep, asked)) as worker:
+                for _, message in messages([worker], interrupt):
+                    yield message
+        except WorkerDiedError:
             raise AuthorError(f"the worker process for {options.scenario} exited unexpectedly; add --resume to continue") from None
+        except WorkerError as error:
+            raise AuthorError(str(error)) from None
 
     def _ensure_verdict(self, outcome: CrashOutcome) -> CrashOutcome:
         """Return an outcome with a verdict.  A run that ended with an error, or whose host never yielded, is repeated with a watchdog.
@@ -198,12 +190,13 @@ class _Sweep:
     def _run_afresh(self, number: int, crashes: tuple[Crash, ...], calls: int) -> CrashFinished:
         """Run the workload with these crashes in a new process, where no earlier run has left state in imported modules."""
         try:
-            with _spawned(rerun, self._workload, number, crashes, calls) as reader:
-                message = _receive(reader)
-        except EOFError:
-            return CrashFinished(
-                (CrashOutcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died"),)
-            )
+            with Worker.spawn(partial(rerun, self._workload, number, crashes, calls)) as worker:
+                [(_, message)] = messages([worker])
+        except WorkerDiedError:
+            outcome = CrashOutcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died")
+            return CrashFinished((outcome,))
+        except WorkerError as error:
+            raise AuthorError(str(error)) from None
         assert isinstance(message, CrashFinished)
         return message
 
@@ -407,43 +400,3 @@ class _Sweep:
                 "failures": failures,
             }
         )
-
-
-@contextmanager
-def _spawned(target: Callable[..., None], *arguments: object) -> Iterator[Connection]:
-    """Call `target(connection, *arguments)` in a new process, and yield the reading end.  The process is ended afterwards."""
-    context = get_context("spawn")
-    reader, writer = context.Pipe(duplex=False)
-    process = context.Process(target=target, args=(writer, *arguments), daemon=True)
-    with _ignore_sigint():
-        process.start()
-    writer.close()
-    try:
-        yield reader
-    finally:
-        reader.close()
-        process.terminate()
-        process.join()
-
-
-def _receive(reader: Connection) -> Message:
-    """Return the next message of a worker process.
-
-    Raises:
-        AuthorError: the scenario raised an error there.
-        EOFError: the process has died.
-    """
-    message = decode(reader.recv_bytes())
-    if isinstance(message, SweepFailed):
-        raise AuthorError(message.why)
-    return message
-
-
-@contextmanager
-def _ignore_sigint() -> Iterator[None]:
-    """Ignore SIGINT inside the block, so that child processes started there leave Ctrl-C to this process."""
-    before = signal.signal(signal.SIGINT, signal.SIG_IGN)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGINT, before)

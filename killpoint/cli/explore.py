@@ -35,12 +35,12 @@ from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
+from .batches import tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .explore_results import campaign_of, pool_for, run_into_results
 from .interrupt import Interruptible
 from .scenarios import load_valid_scenario
 from .shrink import shrinker_with_progress
-from .workers import tallies_of
 
 __all__ = ["refuse_unwritable_folder", "run"]
 

@@ -18,11 +18,11 @@ from ..properties.verdict import Status
 from ..report.formatting import format_count
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
+from .batches import BATCH_SIZE, batches
 from .campaign import show_report
 from .console import ProgressLog, exit_code_for, progress_bar, show
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
-from .workers import BATCH_SIZE, batches
 
 __all__ = ["campaign_of", "pool_for", "run_into_results"]
 

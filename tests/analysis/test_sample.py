@@ -1,6 +1,5 @@
 """`killpoint.sample`: its tables, the way back to a run, workers, load and interrupts."""
 
-import multiprocessing
 import os
 import signal
 from itertools import count
@@ -15,8 +14,8 @@ import killpoint
 from killpoint import Client, Sample, operation, sample
 from killpoint.analysis import sampling, statistics
 from killpoint.analysis.progress import Progress
-from killpoint.analysis.workers import WorkerError
 from killpoint.explore.generate import generate, generate_named
+from killpoint.explore.workers import WorkerError
 from killpoint.properties import graph_property
 from killpoint.sim.recording.monitoring import PropertyError
 from killpoint.sim.session import run
@@ -42,12 +41,32 @@ def test_a_sample_runs_the_numbered_schedules_and_continues_after_failures(sampl
     assert not sampled.interrupted
 
 
-def test_workers_give_the_same_tables_for_a_scenario_that_cannot_be_imported(sampled: Sample) -> None:
+@pytest.fixture
+def forked(monkeypatch: pytest.MonkeyPatch) -> list[int]:
+    """Return a list that receives the id of each forked process."""
+    fork, pids = os.fork, []
+
+    def record() -> int:
+        pids.append(fork())
+        return pids[-1]
+
+    monkeypatch.setattr(os, "fork", record)
+    return pids
+
+
+def assert_all_ended(pids: list[int], count: int) -> None:
+    assert len(pids) == count
+    for pid in pids:
+        with pytest.raises(ProcessLookupError):
+            os.kill(pid, 0)
+
+
+def test_workers_give_the_same_tables_for_a_scenario_that_cannot_be_imported(sampled: Sample, forked: list[int]) -> None:
     local = type("Volatile", (Volatile,), {"__module__": "a notebook cell"})
     parallel = sample(local, runs=20, seed=3, jobs=2, progress=False)
     for name in TABLES:
         pd.testing.assert_frame_equal(getattr(parallel, name), getattr(sampled, name))
-    assert not multiprocessing.active_children()
+    assert_all_ended(forked, 2)
 
 
 def test_any_row_leads_back_to_its_run(sampled: Sample) -> None:
@@ -102,7 +121,9 @@ def test_a_load_is_steady_and_keeps_the_faults() -> None:
 @pytest.mark.slow
 @pytest.mark.parametrize("jobs", [1, 2])
 @pytest.mark.parametrize("presses", [1, 2])
-def test_an_interrupt_returns_the_finished_runs(jobs: int, presses: int, monkeypatch: pytest.MonkeyPatch, capsys) -> None:
+def test_an_interrupt_returns_the_finished_runs(
+    jobs: int, forked: list[int], presses: int, monkeypatch: pytest.MonkeyPatch, capsys
+) -> None:
     advance, calls = Progress.advance, count(1)
 
     def interrupting(self: Progress, *, failed: bool) -> None:
@@ -121,7 +142,7 @@ def test_an_interrupt_returns_the_finished_runs(jobs: int, presses: int, monkeyp
     assert 3 <= len(partial.runs) <= 2 + jobs
     assert f"{len(partial.runs)}/100,000 runs" in capsys.readouterr().err
     assert "of 100,000 (interrupted)" in str(partial)
-    assert not multiprocessing.active_children()
+    assert_all_ended(forked, jobs if jobs > 1 else 0)
 
 
 @pytest.mark.parametrize("jobs", [1, 2])

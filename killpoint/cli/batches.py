@@ -9,13 +9,10 @@ its own process.  The same failure is therefore found with any number of workers
 
 from __future__ import annotations
 
-import signal
-import threading
 import time
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
-from contextlib import contextmanager
 from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
@@ -98,9 +95,8 @@ def batches(
     watch = _Watch(pool.size)
     try:
         while not stop():
-            with _ignore_sigint():
-                while len(submitted) < AHEAD * pool.size and (row := next(waiting, None)) is not None:
-                    submitted.append((*row, pool.executor.submit(pool.run, campaign, *row)))
+            while len(submitted) < AHEAD * pool.size and (row := next(waiting, None)) is not None:
+                submitted.append((*row, pool.executor.submit(pool.run, campaign, *row)))
             if not submitted:
                 return
             if not watch.wait_for(submitted[:1] if in_order else submitted, submitted, stop):
@@ -166,16 +162,3 @@ class _Watch:
         ready = sum(end - start for start, end, future in submitted if future.done())
         if ready:
             yield f"{ready} later ones are done"
-
-
-@contextmanager
-def _ignore_sigint() -> Iterator[None]:
-    """Ignore SIGINT inside the block, so that child processes started there leave Ctrl-C to this process."""
-    if threading.current_thread() is not threading.main_thread():
-        yield
-        return
-    before = signal.signal(signal.SIGINT, signal.SIG_IGN)
-    try:
-        yield
-    finally:
-        signal.signal(signal.SIGINT, before)

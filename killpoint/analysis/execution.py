@@ -7,20 +7,22 @@ a main guard.  The parent sends run numbers through a pipe and receives table ro
 from __future__ import annotations
 
 import gc
-import multiprocessing
+import io
+import os
 import pickle
 import signal
+import sys
 import threading
 import traceback
-import warnings
 from collections.abc import Callable, Generator, Iterator
-from contextlib import contextmanager, suppress
-from multiprocessing.connection import Connection, wait
-from multiprocessing.process import BaseProcess
+from contextlib import ExitStack, contextmanager
+from functools import partial
+from multiprocessing.connection import Connection
 from types import FrameType
 
 from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ..explore.campaign.sampling_timer import sample_main_thread
+from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.gc_control import gc_frozen
 from ..properties._support.interruption import check_watcher
 from ..sim.base.user_errors import AuthorError
@@ -28,19 +30,12 @@ from ..sim.control.patching import rebind_imported_names
 from ..sim.scenario import ScenarioError
 from .plan import Plan, Rows
 
-__all__ = ["WorkerError", "can_fork", "execute", "interruptible"]
-
-POLL = 0.1
-"""Seconds between two checks for an interrupt while the parent waits for workers."""
-
-
-class WorkerError(RuntimeError):
-    """A worker process died or could not return a result.  The message names the run."""
+__all__ = ["can_fork", "execute", "interruptible"]
 
 
 def can_fork() -> bool:
     """Return True if this platform can fork."""
-    return "fork" in multiprocessing.get_all_start_methods()
+    return hasattr(os, "fork")
 
 
 @contextmanager
@@ -99,80 +94,38 @@ def _in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterato
 
 def _in_workers(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Iterator[Rows]:
     numbers = iter(range(runs))
-    workers: dict[Connection, BaseProcess] = {}
-    busy: dict[Connection, int] = {}
+    current: dict[Worker, int | None] = {}
 
-    def assign(pipe: Connection) -> None:
-        if (number := next(numbers, None)) is not None:
-            busy[pipe] = number
-            with suppress(OSError):  # the worker has died, which the next read reports
-                pipe.send(number)
+    def assign(worker: Worker) -> None:
+        current[worker] = next(numbers, None)
+        worker.send(current[worker])
 
-    try:
+    with ExitStack() as workers:
         for _ in range(jobs):
-            pipe, process = _start(plan, [*workers])
-            workers[pipe] = process
-            assign(pipe)
-        while busy and not stop():
-            ready = wait([*busy], POLL)
-            for pipe in [pipe for pipe in busy if pipe in ready]:
-                rows = _receive(pipe, workers[pipe], busy.pop(pipe))
-                assign(pipe)
+            assign(workers.enter_context(Worker.fork(partial(_answer_runs, plan))))
+        try:
+            for worker, rows in messages(current, stop):
+                assign(worker)
                 yield rows
-    finally:
-        for pipe, process in workers.items():
-            pipe.close()
-            if pipe in busy:
-                process.kill()
-        for process in workers.values():
-            # An idle worker exits when its pipe closes, and flushes its output first.
-            process.join(1.0)
-            process.kill()
-            process.join()
+        except WorkerDiedError as error:
+            raise WorkerError(f"the worker process for run {current[error.worker]} {error}. Sample with jobs=1 to see why") from None
 
 
-def _start(plan: Plan, others: list[Connection]) -> tuple[Connection, BaseProcess]:
-    context = multiprocessing.get_context("fork")
-    ours, theirs = context.Pipe()
-    process = context.Process(target=_serve, args=(plan, theirs, [ours, *others]), daemon=True)
-    with warnings.catch_warnings():
-        # Python 3.12 warns about forking with threads.  The watchdog and Jupyter both have threads, and both handle a fork.
-        warnings.filterwarnings("ignore", message=".*fork.*", category=DeprecationWarning)
-        process.start()
-    theirs.close()
-    return ours, process
-
-
-def _receive(pipe: Connection, process: BaseProcess, number: int) -> Rows:
-    try:
-        answer: Rows | Exception = pipe.recv()
-    except (EOFError, ConnectionError):
-        process.join(1.0)
-        problem = f"the worker process for run {number} ended with exit code {process.exitcode}"
-        raise WorkerError(f"{problem}. Sample with jobs=1 to see why") from None
-    if isinstance(answer, Exception):
-        raise answer
-    return answer
-
-
-def _serve(plan: Plan, pipe: Connection, inherited: list[Connection]) -> None:
-    """Answer run numbers until the parent closes the pipe or dies."""
-    signal.signal(signal.SIGINT, signal.SIG_IGN)  # Ctrl-C reaches the whole process group, and the parent handles it
+def _answer_runs(plan: Plan, parent: Connection) -> None:
+    """Send the rows of each run whose number the parent sends, until it sends None."""
     check_watcher.stop = lambda: False
-    for other in inherited:
-        other.close()
-    with suppress(EOFError, ConnectionError), _time_limit():
-        while True:
-            number = pipe.recv()
+    sys.stdin = io.StringIO()  # a breakpoint must not read from the parent's terminal
+    with _time_limit():
+        for number in iter(parent.recv, None):
             try:
                 answer: Rows | Exception = plan.rows(number)
             except Exception as error:  # noqa: BLE001  # the parent raises it
                 answer = _portable(error, number)
             try:
-                pipe.send(answer)
+                parent.send(answer)
             except (pickle.PicklingError, AttributeError, TypeError) as error:
                 advice = "Define the classes of arguments and results at the top level, or sample with jobs=1"
-                pipe.send(WorkerError(f"the operations of run {number} cannot be sent between processes: {error}. {advice}"))
+                parent.send(WorkerError(f"the operations of run {number} cannot be sent between processes: {error}. {advice}"))
 
 
 def _portable(error: Exception, number: int) -> Exception:

@@ -1,7 +1,4 @@
-"""The worker process of the determinism check.  It runs schedules and reports their digests.
-
-Run it as `python -m killpoint.explore.determinism.worker`.  It reads one JSON request from standard input and writes JSON lines to standard
-output.  Anything that the scenario's modules print goes to standard error.
+"""The job of a worker process in the determinism check: run schedules and report their digests.
 
 If the request sets `unlike`, the worker shuffles its heap first and collects garbage after every run.  This exposes runs that depend on
 addresses or on the timing of collections, which two identical processes could hide.
@@ -10,13 +7,12 @@ addresses or on the timing of collections, which two identical processes could h
 from __future__ import annotations
 
 import gc
-import sys
 import traceback
 from binascii import crc32
 from collections.abc import Iterator
+from multiprocessing.connection import Connection
 from pathlib import Path
 from random import Random
-from typing import TextIO
 
 import msgspec
 
@@ -30,7 +26,7 @@ from ..catalog import find_scenario, with_faults
 from ..generate import generate
 from .leaks import Leaks
 
-__all__ = ["Event", "Request", "ScheduleResult"]
+__all__ = ["Event", "Request", "ScheduleResult", "run_schedules"]
 
 COLLECT_EVERY = 64
 """The number of runs between two garbage collections, unless the request sets `unlike`."""
@@ -83,9 +79,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     crossed: tuple[str, ...] = ()
 
 
-def main(source: TextIO, answers: TextIO) -> None:
-    """Read one request from `source`, and write one line of JSON per schedule to `answers`."""
-    request = msgspec.json.decode(source.read(), type=Request)
+def run_schedules(request: Request, parent: Connection) -> None:
+    """Run the requested schedules, and send a `ScheduleResult` for each."""
     scenario = with_faults(find_scenario(request.scenario), request.faults)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
@@ -103,8 +98,7 @@ def main(source: TextIO, answers: TextIO) -> None:
         answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
         if traced and leaks is not None:
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.found()))
-        answers.write(msgspec.json.encode(answer).decode() + "\n")
-        answers.flush()
+        parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()
         if done % COLLECT_EVERY == COLLECT_EVERY - 1:
@@ -137,15 +131,10 @@ class _StackCapturingTrace(list[TraceEvent]):
 
 
 def _is_harness_file(filename: str) -> bool:
-    """Return True for a file of `explore` or of `runpy`, which run the schedule and are not part of a host."""
-    return Path(filename).resolve().is_relative_to(Path(__file__).resolve().parents[1]) or filename.startswith("<frozen runpy>")
+    """Return True for a file of `explore`, which runs the schedule and is not part of a host."""
+    return Path(filename).resolve().is_relative_to(Path(__file__).resolve().parents[1])
 
 
 def _events(record: Record) -> Iterator[Event]:
     for event in record.trace or ():
         yield Event(event.index, event.time, event.kind, event.host or "", repr(event.detail))
-
-
-if __name__ == "__main__":
-    answers, sys.stdout = sys.stdout, sys.stderr
-    main(sys.stdin, answers)
