@@ -48,6 +48,10 @@ from .noise import keyed_integer
 from .runtime.host_errors import NETWORK_ERRORS
 
 if TYPE_CHECKING:
+    from collections.abc import Iterable
+
+    from ..properties.verdict import Verdict
+    from .schedule import Schedule
     from .world import World
 
 __all__ = [
@@ -371,6 +375,44 @@ class Scenario:
         for path in sorted(files):
             digest.update(path.name.encode() + b"\0" + path.read_bytes())
         return digest.hexdigest()[:16]
+
+    # -- hooks that a plain script overrides (see `explore/crashes/script.py`) ----------------------
+
+    _source: ClassVar[str] = ""
+    """The source whose f-strings show which words of a failure's reason are values."""
+    _serves_clients: ClassVar[bool] = True
+    """Whether hosts are meant to keep running and answer calls."""
+    _sweep_states: ClassVar[int] = 8
+    """A crash sweep's default limit of disk states at one injection point."""
+
+    @classmethod
+    def _definition(cls) -> tuple[str | None, str]:
+        """Return the file that defines the scenario, and its name there."""
+        return getattr(sys.modules.get(cls.__module__), "__file__", None), cls.__qualname__
+
+    @classmethod
+    def _own_reference(cls) -> str | None:
+        """Return the reference by which commands find the scenario, or None if it follows from the class."""
+        return None
+
+    @classmethod
+    def _check_nemesis(cls, nemesis: object) -> None:
+        """Raise `ScenarioError` if the user may not choose a nemesis, and has chosen one."""
+
+    @classmethod
+    def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule | None:  # noqa: ARG003  # for subclasses
+        """Return schedule `number` of a seed, or None to let the nemeses draw it."""
+        return None
+
+    @classmethod
+    def _is_unfinished(cls, reached: Iterable[str] | None = None) -> bool:  # noqa: ARG003  # for subclasses
+        """Return True if a program that should return does not.  `reached` are the events of a run without faults, if they are known."""
+        return False
+
+    @classmethod
+    def _reason_key(cls, verdict: Verdict) -> str:  # noqa: ARG003  # for subclasses
+        """Return the text that distinguishes failures with the same property and kind of evidence."""
+        return ""
 
     def _prolong_phase(self, world: World) -> None:
         """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""
