@@ -11,7 +11,6 @@ A reference has one of these forms:
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,7 +19,7 @@ from ..sim.base.frames import innermost_user_frame
 from ..sim.faults import chosen
 from ..sim.mix import FaultMix
 from ..sim.scenario import Scenario
-from .crashes.script import FUNCTIONS, Script, is_script, load_script
+from .crashes.script import FUNCTIONS, is_script, load_script
 from .states import StateSpace
 from .user_modules import module_of
 
@@ -135,12 +134,12 @@ def _variant(scenario: type[Scenario], changed: dict[str, object]) -> type[Scena
 
 def reference_to(scenario: type[Scenario]) -> str:
     """Return a reference that `find_scenario` resolves to this scenario from the current folder."""
-    if issubclass(scenario, Script):
-        return scenario.file if scenario.functions == FUNCTIONS else f"{scenario.file}:{','.join(scenario.functions)}"
+    if (own := scenario._own_reference()) is not None:
+        return own
     for name, point in scenario_names().items():
         if point.value == f"{scenario.__module__}:{scenario.__qualname__}":
             return name
-    source = getattr(sys.modules.get(scenario.__module__), "__file__", None)
+    source, _ = scenario._definition()
     if source is None or "." in scenario.__module__:
         return f"{scenario.__module__}:{scenario.__qualname__}"
     path = Path(source)
@@ -155,13 +154,12 @@ def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:
     """
     if reference == reference_to(scenario):
         return True
-    source, _, name = reference.rpartition(":")
-    own = getattr(sys.modules.get(scenario.__module__), "__file__", None)
-    same_name = name == scenario.__qualname__
-    if issubclass(scenario, Script):
-        source, functions = _split_script(reference)
-        own, same_name = scenario.file, functions == scenario.functions
-    if own is None or not source.endswith(".py") or not same_name:
+    source, functions = _split_script(reference)
+    name = ",".join(functions)
+    if not source.endswith(".py"):
+        source, _, name = reference.rpartition(":")
+    own, own_name = scenario._definition()
+    if own is None or not source.endswith(".py") or name != own_name:
         return False
     places = (folder / source for folder in (Path.cwd(), *near.resolve().parents))
     return next((place.resolve() for place in places if place.is_file()), None) == Path(own).resolve()

@@ -34,7 +34,6 @@ from ..sim.scenario import Scenario
 from .annotated_run import add_contacted_hosts
 from .campaign.check_timeout import seconds_in
 from .conditions import declared_conditions
-from .crashes.script import Script
 from .determinism.confirm import Confirmation, confirm
 from .explain.crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
@@ -113,10 +112,10 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
-    hosts = () if issubclass(scenario, Script) else scenario.hosts  # a script is meant to return
+    hosts = scenario.hosts if scenario._serves_clients else ()
     tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
     tally.liveness = [prop.name for prop in scenario.mutant(mutant).liveness]
-    tally.needs_calls = not issubclass(scenario, Script)
+    tally.needs_calls = scenario._serves_clients
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     return tally

@@ -16,12 +16,11 @@ import msgspec
 
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
-from ..sim.scenario import Scenario, ScenarioError
+from ..sim.scenario import Scenario
 from ..sim.schedule import Action, Inject, Schedule
 from .arguments import argument_drawer, draw_argument
 from .calibration import RUNS, FailoverMeasurement, InjectionPoint, collect_injection_points, measure_failover
-from .crashes.script import Script
-from .crashes.script_schedules import draw_schedule, refuse_nemesis
+from .errors import NemesisRefusedError
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
@@ -93,9 +92,9 @@ def generate_named(
     arguments: Arguments | None = None,
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.  `arguments` replaces the pools of argument values."""
-    if issubclass(scenario, Script):
-        refuse_nemesis(scenario, nemesis)
-        return Generated(draw_schedule(scenario, seed, number, budget), ())
+    scenario._check_nemesis(nemesis)
+    if (own := scenario._own_schedule(seed, number, budget)) is not None:
+        return Generated(own, ())
     ctx = _make_context(scenario, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = _complete(ctx, DEFAULT if where is not None else select(scenario.mutant(mutant), nemesis))
@@ -110,7 +109,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     """
     if nemesis is None:
         return
-    refuse_nemesis(scenario, nemesis)
+    scenario._check_nemesis(nemesis)
     owner = scenario.mutant(mutant)
     for each in requested(owner, nemesis):
         for number in range(50):
@@ -120,7 +119,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
                 break
         else:
             why = ctx.refusals.get(each.name) or (f"it needs {each.needs}" if each.needs else "it yields no action")
-            raise ScenarioError(f"the nemesis {each.name} does not apply to {scenario.label()}: {why}")
+            raise NemesisRefusedError(f"the nemesis {each.name} does not apply to {scenario.label()}", why)
 
 
 def _make_context(

@@ -13,7 +13,6 @@ from itertools import groupby
 
 from ...properties.verdict import Verdict
 from ...sim.scenario import Scenario
-from .script import Script
 
 __all__ = ["pattern_of", "place_of", "reason_pattern", "same_reason"]
 
@@ -76,12 +75,9 @@ def place_of(verdict: Verdict) -> str:
 
 def pattern_of(verdict: Verdict, scenario: type[Scenario]) -> str:
     """Return the `reason_pattern` of a verdict of this scenario."""
-    return reason_pattern(verdict.reason, place_of(verdict), scenario.source if issubclass(scenario, Script) else "")
+    return reason_pattern(verdict.reason, place_of(verdict), scenario._source)
 
 
 def same_reason(one: Verdict, other: Verdict, scenario: type[Scenario]) -> bool:
-    """Return False if two failures of a plain script have different reasons.
-
-    All reasons that `check` returns share one kind of evidence, so the kind does not identify the bug as it does in a scenario.
-    """
-    return not issubclass(scenario, Script) or pattern_of(one, scenario) == pattern_of(other, scenario)
+    """Return False if two failures with the same property and kind of evidence have different reasons."""
+    return scenario._reason_key(one) == scenario._reason_key(other)

@@ -11,7 +11,7 @@ import asyncio
 import inspect
 import re
 import sys
-from collections.abc import Awaitable, Mapping
+from collections.abc import Awaitable, Iterable, Mapping
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -26,18 +26,19 @@ from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario
+from ...sim.schedule import Schedule
 from ...sim.threaded.waiter import calling_thread
+from ..errors import NemesisRefusedError
 from .imports import script_imports
+from .reasons import pattern_of
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
+from .script_schedules import ENDED, draw_schedule, find_points
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
     from ...sim.world import World
 
 __all__ = ["ENDED", "FUNCTIONS", "Script", "is_script", "load_script"]
-
-ENDED = "ended"
-"""The kill point that the host reaches after `main` returns."""
 
 FUNCTIONS = ("main", "check")
 """The names of a script's two functions, unless its reference gives others."""
@@ -92,12 +93,42 @@ class Script(Scenario):
     killpoints = (ENDED,)
     faults = faults.kills() | faults.power_losses()
     properties: tuple[Property, ...] = (ScriptCheck(),)
+    _serves_clients = False
+    _sweep_states = 256  # a crash of a script costs much less than one of a cluster
 
     def __init__(self) -> None:
         self.printed: tuple[str, ...] | None = None
         """The lines that `main` printed before the first restart."""
         self.working = False
         """True from the start of a threaded `main` or `check` until one of them returns."""
+
+    @classmethod
+    def _definition(cls) -> tuple[str, str]:
+        return cls.file, ",".join(cls.functions)
+
+    @classmethod
+    def _own_reference(cls) -> str:
+        return cls.file if cls.functions == FUNCTIONS else ":".join(cls._definition())
+
+    @classmethod
+    def _check_nemesis(cls, nemesis: object) -> None:
+        if nemesis is not None:
+            advice = "leave out --nemesis, or write a Scenario"
+            raise NemesisRefusedError(f"{cls.label()} is a plain script, and nemeses need clients", advice)
+
+    @classmethod
+    def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule:
+        return draw_schedule(cls, seed, number, budget)
+
+    @classmethod
+    def _is_unfinished(cls, reached: Iterable[str] | None = None) -> bool:
+        if reached is None:
+            reached = (point.event for point in find_points(cls))
+        return ENDED not in reached
+
+    @classmethod
+    def _reason_key(cls, verdict: Verdict) -> str:
+        return pattern_of(verdict, cls)  # all reasons that `check` returns share one kind of evidence
 
     def _prolong_phase(self, world: World) -> None:
         advance_while(world, lambda: self.working)
@@ -204,7 +235,7 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
 
     host = trio_host if functions[0] in on_trio else threaded_host
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
-    members |= {"name": name, "__module__": __name__}
+    members |= {"name": name, "_source": source, "__module__": __name__}
     if functions != FUNCTIONS:
         members |= {"functions": functions, "name": f"{name}-{functions[0]}"}
     return type("Script", (Script,), members)

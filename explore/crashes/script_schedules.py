@@ -17,17 +17,19 @@ from ...sim.fault import Fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.noise import keyed_integer
-from ...sim.scenario import Scenario, ScenarioError
+from ...sim.scenario import Scenario
 from ...sim.schedule import Boundary, Inject, Schedule
 from .baseline import BaselineRun
 from .points import Point
-from .script import ENDED, Script
 from .script_engine import MAX_EVENTS
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
-__all__ = ["UNFINISHED", "draw_schedule", "is_unfinished", "refuse_nemesis"]
+__all__ = ["ENDED", "UNFINISHED", "draw_schedule", "find_points"]
+
+ENDED = "ended"
+"""The kill point that the host reaches after `main` returns."""
 
 UNFINISHED = (
     "main() had not returned, so the rest of it was not tested.  "
@@ -40,7 +42,7 @@ SECOND_FAULT = 0.25
 _points: WeakKeyDictionary[type[Scenario], list[Point]] = WeakKeyDictionary()
 
 
-def _boundaries(script: type[Scenario]) -> list[Point]:
+def find_points(script: type[Scenario]) -> list[Point]:
     """Return the boundaries of a run without faults, in order.  Cost: one run for each script."""
     if script not in _points:
         points: list[Point] = []
@@ -58,23 +60,12 @@ def _boundaries(script: type[Scenario]) -> list[Point]:
     return _points[script]
 
 
-def is_unfinished(scenario: type[Scenario]) -> bool:
-    """Return True for a plain script whose `main` has not returned when faults end."""
-    return issubclass(scenario, Script) and not any(point.event == ENDED for point in _boundaries(scenario))
-
-
-def refuse_nemesis(scenario: type[Scenario], nemesis: object) -> None:
-    """Raise `ScenarioError` if a nemesis was chosen for a plain script."""
-    if nemesis is not None and issubclass(scenario, Script):
-        raise ScenarioError(f"{scenario.label()} is a plain script, and nemeses need clients: leave out --nemesis, or write a Scenario")
-
-
 def draw_schedule(script: type[Scenario], seed: int, number: int, budget: str | None = None) -> Schedule:
     """Return schedule `number` of a seed.  It has one or two of the script's `faults`."""
     random = Random(keyed_integer(seed, "schedule", script.label(), number))
     noise_seed = keyed_integer(seed, "noise", number) >> 1
     header = Schedule(script.label(), noise_seed, budget=budget or "quorum-safe", uptime=UPTIME, persistence=script.persistence)
-    points = _boundaries(script)
+    points = find_points(script)
     if not points or not script.faults:
         return header
     place = random.randrange(len(points))

@@ -35,15 +35,11 @@ from .fork import ForkPool, fork_is_safe
 from .plan import BoundaryCount, BoundaryStep, CrashChooser, LazyPlan, SweepPlan
 from .points import KINDS, Crash, CrashOutcome, Point, crash_action
 from .reasons import place_of
-from .script import Script
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
 __all__ = ["BoundaryCount", "CrashSweep", "SweepPlan", "make_crash_outcome", "sample_crashes", "schedule_with", "state_limit"]
-
-STATES, SCRIPT_STATES = 8, 256
-"""The default limit of disk states at one boundary, for scenarios and for plain scripts.  A crash of a script costs much less."""
 
 _REPLAY = "to be replayed from the start"
 """The `error` of a placeholder outcome, whose run must still be replayed from the start."""
@@ -51,7 +47,7 @@ _REPLAY = "to be replayed from the start"
 
 def state_limit(scenario: type[Scenario], given: int | None) -> int:
     """Return the limit of disk states at one boundary: `given`, or the default for the scenario."""
-    return given if given is not None else SCRIPT_STATES if issubclass(scenario, Script) else STATES
+    return scenario._sweep_states if given is None else given
 
 
 def sample_crashes(crashes: Sequence[Crash], most: int | None) -> tuple[int, ...]:
@@ -106,7 +102,7 @@ class CrashSweep:
         self._scenario = scenario
         self.workload = workload
         self._again = again
-        script = issubclass(scenario, Script)
+        script = not scenario._serves_clients
         limit = state_limit(scenario, states)
         self._choice = partial(CrashChooser, limit, samples, together=together, exhaustive=exhaustive, script=script, kinds=kinds)
         self._calls: Sequence[Action] = workload.actions

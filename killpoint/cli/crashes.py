@@ -17,7 +17,6 @@ from ..explore.crashes.jobs import CrashFinished, SweepRequest, SweepStarted, re
 from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.reasons import pattern_of
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
-from ..explore.crashes.script import ENDED, Script
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
@@ -99,7 +98,6 @@ class _Sweep:
         self.coverage = DiskStateCoverage()
         self._begun: SweepStarted | None = None
         self._untried = [kind for kind in KINDS if kind not in options.kinds.split(",")]
-        self._source = self.scenario.source if issubclass(self.scenario, Script) else ""
         self._drafts: dict[tuple[Crash, ...], Path] = {}
         self._findings: dict[tuple[Crash, ...], Finding] = {}
         self._unshrunk: dict[tuple[Crash, ...], Path] = {}
@@ -143,7 +141,8 @@ class _Sweep:
                         first = message.outcome
                         self.tally.violations.append(SweepViolation(first.property, first.kind, first.reason, (), first.calls, 1))
                 elif isinstance(message, CrashFinished):
-                    for violation in self.tally.add([self._ensure_verdict(outcome) for outcome in message.outcomes], self._source):
+                    outcomes = [self._ensure_verdict(outcome) for outcome in message.outcomes]
+                    for violation in self.tally.add(outcomes, self.scenario._source):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
                     told = f"{format_count(sum(found.count for found in self.tally.violations), 'failure')}"
@@ -221,7 +220,7 @@ class _Sweep:
             gaps.append(f"The verdict is undecided after {undecided:,} of the crashes: {tally.undecided or 'see the table'}.")
         if begun.verdict is Status.UNKNOWN:
             gaps.append(f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}.")
-        if issubclass(self.scenario, Script) and not any(boundary.event == ENDED for boundary in begun.boundaries):
+        if self.scenario._is_unfinished(boundary.event for boundary in begun.boundaries):
             gaps.append(UNFINISHED)
         if not tally.total:
             gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host reached an injection point'}.")

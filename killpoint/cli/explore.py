@@ -23,7 +23,7 @@ from ..explore.campaign.preflight import preflight_warnings
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.regressions import SavedFailure, saved_failures
 from ..explore.catalog import with_faults, with_persistence
-from ..explore.crashes.script_schedules import UNFINISHED, is_unfinished
+from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.finding import Finding, being_shrunk, expected, found
 from ..explore.generate import check_nemesis, crossings
 from ..properties._support.interruption import check_watcher
@@ -177,7 +177,7 @@ class _Campaign:
     @property
     def status(self) -> Status:
         """The verdict of the campaign.  A pass becomes unknown if a plain script's `main` was still running when the faults ended."""
-        return Status.UNKNOWN if self.tally.status is Status.VALID and is_unfinished(self.scenario) else self.tally.status
+        return Status.UNKNOWN if self.tally.status is Status.VALID and self.scenario._is_unfinished() else self.tally.status
 
     def slowness(self) -> str:
         """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
@@ -246,7 +246,7 @@ def run(options: Namespace) -> int:
     scenario = with_persistence(with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults), options.persistence)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
-        if is_unfinished(scenario):
+        if scenario._is_unfinished():
             raise UsageError(f"--results cannot be used with this script, because {UNFINISHED}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from argparse import Namespace
 
+from ..explore.errors import NemesisRefusedError
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.installed import INSTALLED
 from ..explore.nemeses.selection import available
@@ -35,6 +36,8 @@ def run(options: Namespace) -> int:
 def _refusal(scenario: type[Scenario], name: str) -> str:
     try:
         check_nemesis(scenario, name)
+    except NemesisRefusedError as error:
+        return f"(does not apply: {error.detail})"
     except ScenarioError as error:
-        return f"(does not apply: {str(error).partition(': ')[2]})"
+        return f"(does not apply: {error})"
     return ""
