@@ -10,7 +10,11 @@ class ShardexError(Exception):
 
 
 class InputError(ShardexError, ValueError):
-    """A vector, a posting or an argument is invalid."""
+    """A vector, a posting or an argument is invalid.  `problem` is the message without the number of the vector or posting."""
+
+    def __init__(self, message: str, problem: str = "") -> None:
+        super().__init__(message)
+        self.problem = problem or message
 
 
 class DirectoryError(ShardexError):
@@ -22,7 +26,11 @@ class BusyError(DirectoryError):
 
 
 class DamageError(ShardexError):
-    """A file of the index is damaged, so postings may be missing."""
+    """A file of the index is damaged, so postings may be missing.  `problem` is the message without the path and the advice."""
+
+    def __init__(self, message: str, problem: str = "") -> None:
+        super().__init__(message)
+        self.problem = problem or message
 
 
 class StorageError(ShardexError):

@@ -156,8 +156,7 @@ def _check_postings(path: Path, placed: Sequence[tuple[str, Posting]], size: int
             try:
                 Rows.of([posting], size)
             except InputError as error:
-                what = str(error).removeprefix("vector 0: ").removeprefix("posting 0: ").replace("vector 0 ", "the vector ")
-                raise InputError(f"{path}, {where}: {what}") from None
+                raise InputError(f"{path}, {where}: {error.problem}") from None
         raise
 
 

@@ -103,9 +103,9 @@ class Rows:
         for number, posting in enumerate(listed, first):
             for what, value in (("start", posting.start), ("length", posting.length)):
                 if not isinstance(value, int | np.integer) or not 0 <= value <= _SPAN:
-                    raise InputError(f"posting {number}: its {what} is {value!r}, and must be a whole number from 0 to {_SPAN}")
+                    raise _part_error("posting", number, f"its {what} is {value!r}, and must be a whole number from 0 to {_SPAN}")
             if not isinstance(posting.name, str):
-                raise InputError(f"posting {number}: its name is {posting.name!r}, and must be a string")
+                raise _part_error("posting", number, f"its name is {posting.name!r}, and must be a string")
         documents = as_documents([posting.document for posting in listed])
         vectors = as_vectors([posting.vector for posting in listed], size, first=first)
         spans = np.array([(posting.start, posting.length) for posting in listed], np.uint32).reshape(-1, 2)
@@ -208,9 +208,9 @@ def as_vectors(vectors: Any, size: int, *, first: int = 0) -> Vectors:
     try:
         given = np.asarray(vectors)
     except ValueError:  # rows of different lengths
-        raise InputError(_describe_bad_shape(vectors, size, first)) from None
+        raise _shape_error(vectors, size, first) from None
     if given.dtype.kind not in "fiub" or (given.shape[:1] != (0,) and (given.ndim != 2 or given.shape[1] != size)):
-        raise InputError(_describe_bad_shape(vectors, size, first))
+        raise _shape_error(vectors, size, first)
     given = given.reshape(len(given), size)
     units, step = np.empty(given.shape, np.float32), rows_per_portion(size)
     for start in range(0, len(given), step):
@@ -223,27 +223,37 @@ def _normalize(numbers: NDArray[np.float64], first: int) -> NDArray[np.float64]:
     for wrong, what in ((np.isnan(numbers), "is not a number"), (np.isinf(numbers), "is infinite")):
         if wrong.any():
             row, column = map(int, np.argwhere(wrong)[0])
-            raise InputError(f"vector {first + row}: its number {column} {what}")
+            raise _part_error("vector", first + row, f"its number {column} {what}")
     largest = np.abs(numbers).max(axis=1, initial=0)
     if not largest.all():
-        raise InputError(f"vector {first + int(np.argmin(largest))} is all zeros: it has no direction, so nothing is near to it")
+        raise _vector_error(first + int(np.argmin(largest)), "is all zeros: it has no direction, so nothing is near to it")
     numbers /= largest[:, None]  # avoid overflow and underflow in the squares
     numbers /= np.sqrt(np.einsum("ij,ij->i", numbers, numbers))[:, None]
     return numbers
 
 
-def _describe_bad_shape(vectors: Any, size: int, first: int) -> str:
-    """Return an error message for the first vector that is not a list of `size` numbers."""
+def _part_error(noun: str, number: int, problem: str) -> InputError:
+    """Return the error for an invalid part of a vector or posting."""
+    return InputError(f"{noun} {number}: {problem}", problem)
+
+
+def _vector_error(number: int, predicate: str) -> InputError:
+    """Return the error for a vector that is invalid as a whole."""
+    return InputError(f"vector {number} {predicate}", f"the vector {predicate}")
+
+
+def _shape_error(vectors: Any, size: int, first: int) -> InputError:
+    """Return the error for the first vector that is not a list of `size` numbers."""
     for row, vector in enumerate(vectors, first):
         try:
             one = np.asarray(vector)
         except ValueError:
-            return f"vector {row} is not a list of numbers"
+            return _vector_error(row, "is not a list of numbers")
         if one.dtype.kind not in "fiub" or one.ndim != 1:
-            return f"vector {row} is not a list of numbers"
+            return _vector_error(row, "is not a list of numbers")
         if len(one) != size:
-            return f"vector {row} has {len(one)} numbers, and the index has vectors of {size}"
-    return "the vectors are not a table of numbers"
+            return _vector_error(row, f"has {len(one)} numbers, and the index has vectors of {size}")
+    return InputError("the vectors are not a table of numbers")
 
 
 class Transaction(msgspec.Struct, frozen=True, array_like=True):

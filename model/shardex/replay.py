@@ -80,8 +80,8 @@ class Replay:
                 kept.append(number)
                 parts.append(part._replace(shard=read) if read.small else part)
             except (DamageError, FileNotFoundError) as error:
-                why = "it is missing" if isinstance(error, FileNotFoundError) else str(error).partition(";")[0]
-                self.lost.append(Lost(0, 0, part.alive, str(path), why.removeprefix(f"{path} is damaged: ")))
+                why = "it is missing" if isinstance(error, FileNotFoundError) else error.problem
+                self.lost.append(Lost(0, 0, part.alive, str(path), why))
                 self.given_up.append(self.lost[-1])
                 self._copy_damaged(path)
             self._progress("check shards", number + 1, len(self.view.parts))

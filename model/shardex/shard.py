@@ -273,7 +273,8 @@ class Shard:
         return StorageError(f"{self.path} cannot be read: {error.strerror or error}; {advice}")
 
     def _build_damage_error(self, why: str) -> DamageError:
-        return DamageError(f"{self.path} is damaged: {why}; restore it from a copy, or give up its postings with `shardex recover`")
+        advice = "restore it from a copy, or give up its postings with `shardex recover`"
+        return DamageError(f"{self.path} is damaged: {why}; {advice}", why)
 
 
 def _read(descriptor: int, start: int, length: int) -> NDArray[np.uint8]:
