@@ -199,8 +199,7 @@ def examine(
     _reject_typos(history, question, path)
     with gc_frozen():
         examined = [_check_with_location(question, name, history, timeout, path) for name in question.names]
-    named = zip(question.names, examined, strict=True)
-    verdicts = [reject_vacuous(one.verdict, name, one.specification, history.operations) for name, one in named]
+    verdicts = [one.verdict for one in examined]
     verdict = add_type_mismatch_hint(verdicts[0] if len(verdicts) == 1 else composed(verdicts), history.operations)
     return examined[0]._replace(verdict=verdict if history.invoked else append_hint(verdict, UNINVOKED))
 
@@ -270,13 +269,18 @@ def _check_model(question: Question, name: str, history: History, timeout: float
     # A single model gets all operations, because an unknown function suggests that the user chose the wrong model.
     given = operations if alone else judged
     if name not in question.specifications:
-        return _check_transactions(question, name, history, given, timeout, path)
+        examined = _check_transactions(question, name, history, given, timeout, path)
+        return examined._replace(verdict=reject_vacuous(examined.verdict, name, None, history.operations))
     if name in MODELS and known is not None:
         _refuse_unknown(question.specifications[name], known, given)
     returns = getattr(question.specifications[name], "cas_returns", "")
     spoken = given if is_user_model(name) else refused(given, returns=returns)
     meant = as_meant(question.specifications[name], spoken, operations, keys=history.keyed, name=name)
-    return _check_specification(question.consistency, history, spoken, *meant, timeout, path)
+    examined = _check_specification(question.consistency, history, spoken, *meant, timeout, path)
+    verdict = reject_vacuous(examined.verdict, name, examined.specification, history.operations)
+    if not question.consistency:
+        verdict = add_ignored_data_hint(verdict, *meant)
+    return examined._replace(verdict=verdict)
 
 
 def _normalize(name: str, operations: Sequence[Operation]) -> Sequence[Operation]:
@@ -304,6 +308,7 @@ def _check_workload(
     if split:
         checker.refuse_unfit(operations)
     verdict, parts = ByKey(checker).decided(judged) if split else (checker.judge(operations), ())
+    verdict = reject_vacuous(verdict, name, None, history.operations)
     if name.startswith("counter"):
         verdict = add_counter_result_hint(verdict, judged, keyed=split)
     return Examined(_with_lines(verdict, history, path), history, judged, parts=parts)
@@ -355,7 +360,6 @@ def _check_specification(
                 )
             if isinstance(specification, OWNED):
                 verdict = add_shared_client_hint(verdict, spoken)
-            verdict = add_ignored_data_hint(verdict, specification, given)
         except Interrupted as stop:  # keep the verdict reached so far
             stop.heard = True
     return Examined(verdict, history, given, specification)

@@ -29,7 +29,10 @@ DENSEST = 1e-5
 
 
 def reject_vacuous(verdict: Verdict, name: str, specification: Specification | None, operations: Sequence[Operation]) -> Verdict:
-    """Turn a valid verdict into `unknown` if no operation could have revealed a violation of the model called `name`."""
+    """Turn a valid verdict into `unknown` if no operation could have revealed a violation of the model called `name`.
+
+    This replaces the reason, so add hints afterwards.
+    """
     if verdict.status is not Status.VALID or name in OUTCOMES:
         return verdict
     each = getattr(specification, "each", specification)
@@ -38,8 +41,7 @@ def reject_vacuous(verdict: Verdict, name: str, specification: Specification | N
     what = "operation" if not known else _missing_operation(name, each, operations, known)
     if not what:
         return verdict
-    remark = "".join(verdict.reason.partition(". But ")[1:])
-    return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"no {what} ended ok, so nothing was tested{remark}")
+    return msgspec.structs.replace(verdict, status=Status.UNKNOWN, reason=f"no {what} ended ok, so nothing was tested")
 
 
 def _missing_operation(name: str, each: Specification | None, operations: Sequence[Operation], known: Sequence[Operation]) -> str:
