@@ -378,7 +378,7 @@ class Scenario:
 
     # -- hooks that a plain script overrides (see `explore/crashes/script.py`) ----------------------
 
-    _source: ClassVar[str] = ""
+    _script_source: ClassVar[str] = ""
     """The source whose f-strings show which words of a failure's reason are values."""
     _serves_clients: ClassVar[bool] = True
     """Whether hosts are meant to keep running and answer calls."""

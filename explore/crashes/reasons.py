@@ -75,7 +75,7 @@ def place_of(verdict: Verdict) -> str:
 
 def pattern_of(verdict: Verdict, scenario: type[Scenario]) -> str:
     """Return the `reason_pattern` of a verdict of this scenario."""
-    return reason_pattern(verdict.reason, place_of(verdict), scenario._source)
+    return reason_pattern(verdict.reason, place_of(verdict), scenario._script_source)
 
 
 def same_reason(one: Verdict, other: Verdict, scenario: type[Scenario]) -> bool:

@@ -235,7 +235,7 @@ def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script
 
     host = trio_host if functions[0] in on_trio else threaded_host
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
-    members |= {"name": name, "_source": source, "__module__": __name__}
+    members |= {"name": name, "_script_source": source, "__module__": __name__}
     if functions != FUNCTIONS:
         members |= {"functions": functions, "name": f"{name}-{functions[0]}"}
     return type("Script", (Script,), members)

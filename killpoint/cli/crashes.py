@@ -142,7 +142,7 @@ class _Sweep:
                         self.tally.violations.append(SweepViolation(first.property, first.kind, first.reason, (), first.calls, 1))
                 elif isinstance(message, CrashFinished):
                     outcomes = [self._ensure_verdict(outcome) for outcome in message.outcomes]
-                    for violation in self.tally.add(outcomes, self.scenario._source):
+                    for violation in self.tally.add(outcomes, self.scenario._script_source):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
                     told = f"{format_count(sum(found.count for found in self.tally.violations), 'failure')}"
