@@ -70,10 +70,10 @@ def check_on_graph(verdict: Verdict, properties: Iterable[Property], history: Hi
     checks = [_check(prop, verdict, history) for prop in properties if prop.name == verdict.name]
     # Properties can share a name.  It is a disagreement only if none of them explains the verdict.
     ranks = ("confirmed", "not-covered", "unsupported", "disagreement")
-    return min(checks, key=lambda check: ranks.index(check.status), default=_unsupported(verdict))
+    return min(checks, key=lambda check: ranks.index(check.status), default=_report_unsupported(verdict))
 
 
-def _unsupported(verdict: Verdict) -> GraphCheck:
+def _report_unsupported(verdict: Verdict) -> GraphCheck:
     return GraphCheck("unsupported", f"not checked: there is no graph check for {verdict.name}")
 
 
@@ -89,7 +89,7 @@ def _check(prop: Property, verdict: Verdict, history: History) -> GraphCheck:
             decisive = history.operation(evidence.operations[-1]) if evidence.operations else None
             found, missing = find_cycle(graph_of(history), prop.specification, functions=prop.functions, about=decisive), "no cycle"
         else:
-            return _unsupported(verdict)
+            return _report_unsupported(verdict)
     except NotCoveredError as error:
         return GraphCheck("not-covered", f"not checked: {error}")
     if found is None:
@@ -109,7 +109,10 @@ def find_duplicate(graph: HistoryGraph, prop: NoDuplicates) -> Counterexample | 
     The counterexample has one `duplicate` edge.  It joins the two operations that hold the item, or is a loop if one operation or
     observation holds it twice.  For `NoDuplicates(observed=...)` the graph must contain events.
     """
-    found = next(_observed_twice(graph, prop.observed) if prop.observed is not None else _selected_twice(graph, prop), None)
+    if prop.observed is None:
+        found = next(_find_duplicate_results(graph, prop), None)
+    else:
+        found = next(_find_duplicate_observations(graph, prop.observed), None)
     if found is None:
         return None
     item, first, second = found
@@ -129,7 +132,7 @@ def find_duplicate(graph: HistoryGraph, prop: NoDuplicates) -> Counterexample | 
     return Counterexample("duplicate", f"the duplicate {render(item)} in {' and '.join(places)}", tuple(lines), part)
 
 
-def _selected_twice(graph: HistoryGraph, prop: NoDuplicates) -> Iterator[tuple[Value, Node, Node]]:
+def _find_duplicate_results(graph: HistoryGraph, prop: NoDuplicates) -> Iterator[tuple[Value, Node, Node]]:
     select = results_of(prop.select) if isinstance(prop.select, str) else prop.select
     assert select is not None
     ended = {operation.id for operation in operations_of(graph) if operation.completed_at is not None}
@@ -139,7 +142,7 @@ def _selected_twice(graph: HistoryGraph, prop: NoDuplicates) -> Iterator[tuple[V
                 yield item, ("operation", first), ("operation", second)
 
 
-def _observed_twice(graph: HistoryGraph, key: str) -> Iterator[tuple[Value, Node, Node]]:
+def _find_duplicate_observations(graph: HistoryGraph, key: str) -> Iterator[tuple[Value, Node, Node]]:
     for event in events_of(graph):
         items = event.detail.get(key) if event.kind == "observe" else None
         seen = set()

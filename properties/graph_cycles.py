@@ -117,7 +117,7 @@ def find_cycle(
             gaps.append(f"{other.describe()} is neither a plain read nor a plain write")
             continue
         versions, unwritten = _versions(accesses, specification.initial, gaps)
-        found = _unwritten(graph, unwritten[0], accesses) if unwritten else _cycle(graph, real_time, versions)
+        found = _explain_unwritten_read(graph, unwritten[0], accesses) if unwritten else _cycle(graph, real_time, versions)
         if found is not None:
             return found
     if gaps:
@@ -304,7 +304,7 @@ def _build(graph: HistoryGraph, steps: Sequence[_Step]) -> Counterexample:
     return Counterexample("cycle", summary, tuple(map(_explain, steps)), part)
 
 
-def _unwritten(graph: HistoryGraph, read: _Access, accesses: Sequence[_Access]) -> Counterexample:
+def _explain_unwritten_read(graph: HistoryGraph, read: _Access, accesses: Sequence[_Access]) -> Counterexample:
     part = _only_nodes(graph, [read.operation])
     part.nodes[_node(read.operation)]["violation"] = True
     writes = sum(access.kind == "write" for access in accesses)

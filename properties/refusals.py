@@ -86,7 +86,7 @@ def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], r
         elif one.function != "cas" and _answer(one) is False:
             found.add(one.id)
     if swaps:
-        found |= _rejected_under(swaps, returns) if returns else _infer_rejected(swaps, operations)
+        found |= _find_rejected(swaps, returns) if returns else _infer_rejected(swaps, operations)
     return found
 
 
@@ -117,7 +117,7 @@ def _answer(one: Operation) -> Value:
     return result[1] if isinstance(result, tuple) and len(result) == 2 else result
 
 
-def _rejected_under(swaps: Sequence[_Swap], returns: str) -> set[int]:
+def _find_rejected(swaps: Sequence[_Swap], returns: str) -> set[int]:
     """Return the ids of the rejected swaps under the convention `returns`."""
     if returns == "nothing":
         return set()
@@ -132,7 +132,7 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
     Raises:
         SpecificationError: several conventions fit, and they disagree about some swap.
     """
-    conventions = [returns for returns in ("old", "new") if not _rejected_under(swaps, returns)]
+    conventions = [returns for returns in ("old", "new") if not _find_rejected(swaps, returns)]
     if all(type(one.result) in (bool, int) and one.result in (0, 1) for one in swaps):
         conventions.insert(0, "changed")
     if not conventions:
@@ -144,7 +144,7 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
             conventions = ["changed", "nothing"]
         else:
             return {one.operation.id for one in swaps if one.result is False}
-    found = [_rejected_under(swaps, returns) for returns in conventions]
+    found = [_find_rejected(swaps, returns) for returns in conventions]
     doubtful = set.union(*found) - set.intersection(*found)
     if not doubtful:
         return found[0]

@@ -197,22 +197,22 @@ class _LineBuilder:
         irregular = arrow.irregular if arrow is not None and event.kind == "deliver" else ""
         if irregular:
             weight = _OWN if event.index in self._own else _NOTABLE
-            line = _Line(event, weight, f"{_words(event)}   ({irregular})", irregular=True, arrow=arrow)
+            line = _Line(event, weight, f"{_describe_event(event)}   ({irregular})", irregular=True, arrow=arrow)
             # A merged line is placed at its first message, so later repeats would seem to precede this delivery.
             self._open = {key: shared for key, shared in self._open.items() if key[:2] != (event.detail.get("sender"), event.host)}
         elif event.index in self._own:
-            line = _Line(event, _OWN, _words(event))
+            line = _Line(event, _OWN, _describe_event(event))
         elif arrow is not None:
             self._message(event, arrow)
             return
         else:
-            line = _Line(event, self._weight(event), _words(event))
+            line = _Line(event, self._weight(event), _describe_event(event))
         if line.weight <= _OPERATION:
             self._open.clear()
         self.lines.append(line)
 
     def _message(self, event: TraceEvent, arrow: Arrow) -> None:
-        words = _words(event) + (f": {arrow.why}" if arrow.why and event.kind == "send" else "")
+        words = _describe_event(event) + (f": {arrow.why}" if arrow.why and event.kind == "send" else "")
         link = (arrow.sender, arrow.to, event.kind)
         if not arrow.routine:  # later routine messages repeat this one
             self._open.pop((*link, arrow.type, True), None)
@@ -264,7 +264,7 @@ def _unsynced_at_power_loss(trace: Sequence[TraceEvent]) -> set[int]:
     return found
 
 
-def _words(event: TraceEvent) -> str:
+def _describe_event(event: TraceEvent) -> str:
     words = event_text(event)
     if event.kind == "strike":
         words = f"{value_text(event.detail.get('fault'))} {value_text(event.detail.get('target') or '')}"

@@ -91,11 +91,11 @@ def crash_table(rows: Iterable[Row]) -> list[str]:
         hosts = " ".join(clean(row.host, 40) for row in same)
         numbers = (f"{sums[event][name]:,}" for name in shown)
         table.append(
-            (clean(event, 60), hosts, *numbers, "; ".join(_failed(row, alone=len(same) == 1) for row in same if row.failed) or "-")
+            (clean(event, 60), hosts, *numbers, "; ".join(_format_failures(row, alone=len(same) == 1) for row in same if row.failed) or "-")
         )
     return columns(table)
 
 
-def _failed(row: Row, *, alone: bool) -> str:
+def _format_failures(row: Row, *, alone: bool) -> str:
     what = ", ".join(f"{clean(name, 60)} {format_count(number, 'time')}" for name, number in row.failed.items())
     return what if alone else f"{clean(row.host, 40)}: {what}"

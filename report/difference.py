@@ -122,7 +122,8 @@ def schedule_changes(a: Schedule, b: Schedule) -> list[str]:
         if field not in ("actions", "overrides") and getattr(a, field) != getattr(b, field)
     ]
     for side, own, other in (("A", a, b), ("B", b, a)):
-        lines += [f"only in {side}: {text}" for text in _surplus([*own.actions, *own.overrides], [*other.actions, *other.overrides])]
+        extra = _describe_extra_items([*own.actions, *own.overrides], [*other.actions, *other.overrides])
+        lines += [f"only in {side}: {text}" for text in extra]
     if not lines and a.actions != b.actions:
         lines.append("the same actions in another order")
     return lines
@@ -132,7 +133,7 @@ def _field_text(value: object) -> str:
     return "none" if value is None else value_text(msgspec.to_builtins(value), 120)
 
 
-def _surplus(own: Iterable[Action | Override], other: Iterable[Action | Override]) -> Iterator[str]:
+def _describe_extra_items(own: Iterable[Action | Override], other: Iterable[Action | Override]) -> Iterator[str]:
     left = Counter(map(repr, other))
     for item in own:
         left[repr(item)] -= 1

@@ -85,7 +85,7 @@ def drill_lines(report: DrillReport) -> list[str]:
     lines += indent_lines([*([f"Date: {report.date}"] if report.date else []), *([report.about] if report.about else [])])
     lines += ["", f"Timeline ({_clock(report)}):"]
     injected = report.at("injected")
-    rows = [(f"{moment.time:.3f} s", _since(moment.time, injected), KINDS[moment.kind], moment.text) for moment in report.timeline]
+    rows = [(f"{moment.time:.3f} s", _format_offset(moment.time, injected), KINDS[moment.kind], moment.text) for moment in report.timeline]
     lines += indent_lines(columns(rows))
     failover = "" if report.to_failover is None else f", to failover {format_drill_seconds(report.to_failover)}"
     lines += [
@@ -100,7 +100,7 @@ def drill_lines(report: DrillReport) -> list[str]:
     return [*lines, "", f"Again:    {report.command}", *([f"Replay:   {report.replay}"] if report.replay else [])]
 
 
-def _since(time: float, injected: float | None) -> str:
+def _format_offset(time: float, injected: float | None) -> str:
     return "" if injected is None else f"{time - injected:+.3f} s"
 
 
@@ -174,7 +174,7 @@ def drill_markdown(report: DrillReport) -> str:
     lines += [f"Meanwhile: {_escape(report.expected)}.", "", "## Injected", "", _code(report.fault), ""]
     lines += [f"Affected hosts: {_escape(' '.join(report.struck))}.", ""] if report.struck else []
     lines += ["## Timeline", "", f"Seconds of {_clock(report)}.", ""]
-    rows = [(f"{one.time:.3f}", _since(one.time, injected), KINDS[one.kind], _escape(one.text)) for one in report.timeline]
+    rows = [(f"{one.time:.3f}", _format_offset(one.time, injected), KINDS[one.kind], _escape(one.text)) for one in report.timeline]
     lines += _table(("time", "since the failure", "", ""), rows)
     failover = "" if report.to_failover is None else f" Time to failover: {format_drill_seconds(report.to_failover)}."
     lines += [

@@ -172,7 +172,7 @@ def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, i
     # Noise stops in the recovery phase, so its flights would make ordinary jitter look late.
     calm = next((place for place, event in enumerate(events) if event.kind == "calm"), len(events))
     remote = [place for place, start in sends.items() if events[place].host != events[start].host]
-    late_after = _late_after([flights[place] for place in [place for place in remote if place < calm] or remote])
+    late_after = _compute_late_threshold([flights[place] for place in [place for place in remote if place < calm] or remote])
     paused: set[str | None] = set()
     resumed: dict[str | None, int] = {}
     newest: dict[tuple[str | None, str | None], float] = {}
@@ -203,7 +203,7 @@ def _irregular_deliveries(events: Sequence[TraceEvent], position: Mapping[int, i
     return found
 
 
-def _late_after(flights: Sequence[float]) -> float:
+def _compute_late_threshold(flights: Sequence[float]) -> float:
     """Return the seconds of flight after which a message of this run is late."""
     if not flights:
         return _SLOW

@@ -49,11 +49,11 @@ def summary_table(tally: Tally) -> RenderableType:
     """Return the full summary with tables, for a terminal of at least 80 columns."""
     parts: list[RenderableType] = [_headline(tally)]
     if tally.struck:
-        parts += [Padding(_faults(tally), ABOVE), *_meanings([*tally.idle.values(), {"ineffective": len(tally.ineffective)}])]
+        parts += [Padding(_faults(tally), ABOVE), *_explain_columns([*tally.idle.values(), {"ineffective": len(tally.ineffective)}])]
     tables = [table for table in (_operations(tally), _properties(tally)) if table.row_count]
     if tables:
         # Each table includes its blank line, so the gap remains when a narrow terminal stacks the tables.
-        parts += [Columns([Padding(table, (1, 4, 0, 0)) for table in tables], padding=0), *_meanings(tally.operations.values())]
+        parts += [Columns([Padding(table, (1, 4, 0, 0)) for table in tables], padding=0), *_explain_columns(tally.operations.values())]
         if any(sum(counts.values()) < tally.schedules for counts in tally.properties.values()):
             parts.append(Padding(Text(FEWER, style="dim"), (0, 0, 0, 2)))
     if tally.judged:
@@ -72,7 +72,7 @@ def summary_table(tally: Tally) -> RenderableType:
 ABOVE = (1, 0, 0, 0)
 
 
-def _meanings(counts: Iterable[Mapping[str, int]]) -> list[RenderableType]:
+def _explain_columns(counts: Iterable[Mapping[str, int]]) -> list[RenderableType]:
     """Return the explanations of the columns that have a nonzero count."""
     counted = {name for row in counts for name, number in row.items() if number}
     return [Padding(Text(meaning, style="dim"), (0, 0, 0, 2)) for name, meaning in _MEANINGS.items() if name in counted]

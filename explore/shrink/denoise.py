@@ -92,9 +92,9 @@ def slow_faults(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Fault]
     for factor in FACTORS:
         for host in hosts:
             if late:
-                yield Delay(target=host, seconds=_rounded(late * factor))
+                yield Delay(target=host, seconds=_round_seconds(late * factor))
             if slow:
-                yield SlowDisk(target=host, seconds=_rounded(slow * factor))
+                yield SlowDisk(target=host, seconds=_round_seconds(slow * factor))
     for host in hosts:
         if noise.loss or dropped:
             yield Loss(target=host, rate=1.0, duration=0.1)
@@ -110,7 +110,7 @@ def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario])
         yield from faults_for_preemption(decision)
     if isinstance(decision, DiskNoise):
         for start in dict.fromkeys([0.0, *(action.at for action in reversed(schedule.actions))]):
-            yield Inject(start, SlowDisk(target=decision.host, seconds=_rounded(decision.latency)))
+            yield Inject(start, SlowDisk(target=decision.host, seconds=_round_seconds(decision.latency)))
     if not isinstance(decision, MessageNoise):
         return
     kinds = set(scenario.faults.names())
@@ -122,15 +122,15 @@ def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario])
         elif decision.duplicate is not None:
             faults = [Duplicate(target=host, rate=1.0, duration=seconds) for seconds in BRIEF]
         elif decision.delay:
-            faults = [Delay(target=host, seconds=_rounded(decision.delay), duration=seconds) for seconds in BRIEF]
+            faults = [Delay(target=host, seconds=_round_seconds(decision.delay), duration=seconds) for seconds in BRIEF]
         if "pause" in kinds and decision.delay:
-            faults.append(Pause(target=host, duration=_rounded(decision.delay)))
+            faults.append(Pause(target=host, duration=_round_seconds(decision.delay)))
         if "kill" in kinds:
             faults += [Kill(target=host, duration=seconds) for seconds in (AT_ONCE, *BRIEF)]
         yield from (Inject(round(at, 4), fault) for fault in faults)
 
 
-def _rounded(seconds: float) -> float:
+def _round_seconds(seconds: float) -> float:
     """Round to one significant digit, and to at least a millisecond."""
     return max(float(f"{seconds:.0e}"), 0.001)
 
@@ -164,7 +164,7 @@ def disturb_calls(schedule: Schedule, scenario: type[Scenario], crossings: Seque
             actions += _disturb_hosts(at, alike, gap, scenario, random)
         actions.append(move_action(action, round(at, 3)))
         if disturbed and crashes:
-            actions.append(_crash(round(at, 3), random.choice(crossings), random))
+            actions.append(_draw_crash(round(at, 3), random.choice(crossings), random))
         at += gap * random.choice([0.5, 1.0, 1.0])
     if not any(isinstance(action, Call) for action in actions):
         for _ in range(random.choice([1, 2, 3])):
@@ -193,7 +193,7 @@ def _disturb_hosts(at: float, alike: Fault | None, gap: float, scenario: type[Sc
         yield Inject(begins, msgspec.structs.replace(alike or _draw_disturbance(gap, kinds, random), target=host))
 
 
-def _crash(at: float, crossing: InjectionPoint, random: Random) -> Inject:
+def _draw_crash(at: float, crossing: InjectionPoint, random: Random) -> Inject:
     """Return a kill of the host that makes one of the next three hits on this injection point."""
     actor = crossing.role or ANY
     boundary = Boundary(actor, crossing.event, random.choice([1, 1, 1, 2, 3]), crossing.phase)

@@ -82,20 +82,20 @@ class Population:
         """Choose a parent, and return its record and the next candidate derived from it."""
         parent = min(self._members, key=_Member.rank)
         record = parent.record
-        source = min(self._sources(record), key=lambda source: self._work.get(source, 0.0))
+        source = min(self._list_sources(record), key=lambda source: self._work.get(source, 0.0))
         candidate = source(record, self._scenario, self._crossings, self._random)
         # A source that has just become applicable starts level with the others, so that it does not crowd them out.
         self._level = max(self._level, self._work.get(source, 0.0))
-        self._work[source] = self._level + _effort(candidate) / (2 if source in (mutate_schedule, other_calls) else 1)
+        self._work[source] = self._level + _estimate_work(candidate) / (2 if source in (mutate_schedule, other_calls) else 1)
         parent.children += 1
         return record, candidate
 
-    def _sources(self, record: Record) -> list[_Source]:
+    def _list_sources(self, record: Record) -> list[_Source]:
         """Return the candidate generators that apply to this parent."""
         parent = record.schedule
         sources: list[_Source] = [mutate_schedule, tail, generate_prefix]
         if has_noise(parent) and len(parent.actions) <= READABLE:
-            sources += [mutate_without_noise, _troubled]
+            sources += [mutate_without_noise, _disturb_calls]
         faults = sum(isinstance(action, Inject) for action in parent.actions)
         if faults > 2:
             sources.append(leader_crashes)
@@ -110,11 +110,11 @@ class Population:
         return sources
 
 
-def _troubled(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def _disturb_calls(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     return disturb_calls(record.schedule, scenario, crossings, random.getrandbits(32))
 
 
-def _effort(candidate: Schedule) -> float:
+def _estimate_work(candidate: Schedule) -> float:
     """Estimate the work of running a candidate, in virtual seconds of an idle system.  Five actions count as one second."""
     return LINGER + max((action.at for action in candidate.actions), default=0.0) + len(candidate.actions) / 5
 

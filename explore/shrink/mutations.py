@@ -108,11 +108,11 @@ class _Editor:
 
     def delete(self) -> None:
         """Remove adjacent actions; the others keep their times."""
-        del self._actions[self._span()]
+        del self._actions[self._draw_span()]
 
     def cut(self) -> None:
         """Remove adjacent actions and the time that they took."""
-        span = self._span()
+        span = self._draw_span()
         if span.stop < len(self._actions):
             self._move_from(span.stop, self._actions[span.start].at)
         del self._actions[span]
@@ -221,7 +221,7 @@ class _Editor:
 
         def change(action: Inject) -> Inject:
             target = getattr(action.fault, "target", None)
-            if not self._movable(action) or not self._crossings:
+            if not self._is_movable(action) or not self._crossings:
                 return action
             crossing = choose(self._random, [one for one in self._crossings if one.role == target] or self._crossings)
             actor = crossing.role or ANY
@@ -268,7 +268,7 @@ class _Editor:
 
     # -- helpers ----------------------------------------------------------------------------------
 
-    def _span(self) -> slice:
+    def _draw_span(self) -> slice:
         """Draw a slice of adjacent actions.  Short slices are likelier, and the longest covers about half of the actions."""
         count = len(self._actions)
         length = int(log_uniform(self._random, 1, count / 2 + 1))
@@ -286,12 +286,12 @@ class _Editor:
             place, action = self._random.choice(faults)
             self._actions[place] = change(action)
 
-    def _movable(self, action: Inject) -> bool:
+    def _is_movable(self, action: Inject) -> bool:
         """Return True if the fault targets a single host of the system, so that its target can be changed."""
         return getattr(action.fault, "target", None) in (ANY, *self._scenario.hosts, *self._scenario.roles)
 
     def _retarget(self, action: Inject, target: str) -> Inject:
-        if not self._movable(action):
+        if not self._is_movable(action):
             return action
         boundary = None if action.boundary is None else replace(action.boundary, host=target)
         return Inject(action.at, replace(action.fault, target=target), boundary)

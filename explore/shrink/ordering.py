@@ -61,10 +61,10 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     return (
         load(schedule),
         sum(schedule.settings.get(name, values[0]) != values[0] for name, values in scenario.settings.items()),
-        sum(_details(action) for action in faults) + bool(schedule.calm_at),
+        sum(_count_details(action) for action in faults) + bool(schedule.calm_at),
         len({call.client for call in calls}),
         sum(clients.index(call.client) for call in calls if call.client in clients),
-        sum(_digits(action.at) for action in schedule.actions) + sum(map(_fault_digits, faults)),
+        sum(_count_digits(action.at) for action in schedule.actions) + sum(map(_count_fault_digits, faults)),
         round(sum(action.at for action in schedule.actions) + sum(action.fault.duration for action in faults), DIGITS),
         sum(map(abs, numbers)),
     )
@@ -74,14 +74,14 @@ def _override_cost(override: Override) -> int:
     return MESSAGE if isinstance(override, MessageNoise | TcpNoise) else OTHER
 
 
-def _details(action: Inject) -> int:
+def _count_details(action: Inject) -> int:
     """Return the complexity of a fault's injection point and parameters."""
     boundary = action.boundary
     waits = 0 if boundary is None else 2 + bool(boundary.phase) + min(boundary.ordinal - 1, 10)
-    return waits + _parameters(action.fault)
+    return waits + _count_parameters(action.fault)
 
 
-def _parameters(fault: Fault) -> int:
+def _count_parameters(fault: Fault) -> int:
     if isinstance(fault, Kill):
         return 0
     if isinstance(fault, PowerLoss):
@@ -92,13 +92,13 @@ def _parameters(fault: Fault) -> int:
     return 1 + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
 
 
-def _fault_digits(action: Inject) -> int:
+def _count_fault_digits(action: Inject) -> int:
     """Count the decimal places of all the fault's float parameters."""
     values = (getattr(action.fault, name) for name in action.fault.__struct_fields__)
-    return sum(_digits(value) for value in values if isinstance(value, float))
+    return sum(_count_digits(value) for value in values if isinstance(value, float))
 
 
-def _digits(number: float) -> int:
+def _count_digits(number: float) -> int:
     """Count the decimal places of a number, up to `DIGITS`."""
     text = f"{number:.{DIGITS}f}".rstrip("0")
     return len(text) - text.index(".") - 1

@@ -233,7 +233,7 @@ class _Resampler:
         *others, decisive = self._clues.named
         size = random.choice([1, 2, len(others), len(others)])
         body: list[Action] = [self._with_random_client(call) for call in random.sample(others, min(size, len(others)))]
-        for fault in self._faults(random.choice([1, 1, 1, 2]), 0.8):
+        for fault in self._draw_faults(random.choice([1, 1, 1, 2]), 0.8):
             body.insert(0 if random.random() < 0.6 else random.randrange(len(body) + 1), fault)
         if random.random() < 0.3:
             return self._alternate_with_fault(decisive)
@@ -248,7 +248,7 @@ class _Resampler:
     def _alternate_with_fault(self, decisive: Call) -> list[Action]:
         """Alternate the decisive call with a fault, so that each repetition has a chance to hit the race."""
         random = self._random
-        (fault,) = self._faults(1, 0.3) or (None,)
+        (fault,) = self._draw_faults(1, 0.3) or (None,)
         gap = random.choice([0.05, 0.2])
         timed: list[Action] = []
         for place in range(VOLLEY):
@@ -270,7 +270,7 @@ class _Resampler:
         calls = self._clues.named or self._clues.calls
         size = min(random.choice([1, BURST // 2, BURST]), len(calls))
         body: list[Action] = [self._with_random_client(call) for call in random.sample(calls, size)]
-        for fault in self._faults(random.choice([1, 1, 2]), 0.5):
+        for fault in self._draw_faults(random.choice([1, 1, 2]), 0.5):
             body.insert(random.randrange(len(body) + 1), fault)
         return self._assign_times(body, random.choice([0.0, 0.4]))
 
@@ -382,11 +382,11 @@ class _Resampler:
             return self._redraw_duration(blow.action)
         return self._redraw_duration(in_situation(blow, blow.crossings[min(int(random.expovariate(0.7)), len(blow.crossings) - 1)]))
 
-    def _faults(self, count: int, fresh: float) -> list[Inject]:
+    def _draw_faults(self, count: int, fresh: float) -> list[Inject]:
         """Draw `count` faults, or none if there are no fault kinds to draw from."""
-        return [self._fault(fresh) for _ in range(count)] if self._kinds or self._clues.blows else []
+        return [self._draw_fault(fresh) for _ in range(count)] if self._kinds or self._clues.blows else []
 
-    def _fault(self, fresh: float) -> Inject:
+    def _draw_fault(self, fresh: float) -> Inject:
         """Draw a new fault with probability `fresh`, usually aimed at the first role.  Otherwise reuse a fault of the failing run."""
         random = self._random
         if self._clues.blows and (random.random() >= fresh or not self._kinds):

@@ -54,7 +54,7 @@ def generate_contention_prefix(record: Record, scenario: type[Scenario], _crossi
 def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a schedule that crashes each new leader at a boundary.  Fall back to a mutation if the scenario has no leader to crash."""
     known = cached_failover(scenario)
-    if known is None or not known.after or (crash := _leader_crash(record, scenario, random)) is None:
+    if known is None or not known.after or (crash := _draw_leader_crash(record, scenario, random)) is None:
         return mutate_schedule(record, scenario, crossings, random)
     leader = scenario.roles[0]
     events = sorted({crossing.event for crossing in prefer_killpoints(known.after, random)})
@@ -74,7 +74,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequenc
     The first leader usually crashes during the first call, so that its client retries.  A restart changes the leader faster than a timeout,
     and may replace a slow network and several partitions.  Fall back to a mutation if the scenario has no leader to crash.
     """
-    known, crash = cached_failover(scenario), _leader_crash(record, scenario, random)
+    known, crash = cached_failover(scenario), _draw_leader_crash(record, scenario, random)
     if known is None or crash is None:
         return mutate_schedule(record, scenario, crossings, random)
     leader, clients = scenario.roles[0], scenario.client_names()
@@ -108,7 +108,7 @@ def _draw_few_calls(calls: Sequence[Call], random: Random) -> list[Call]:
     return few
 
 
-def _leader_crash(record: Record, scenario: type[Scenario], random: Random) -> Fault | None:
+def _draw_leader_crash(record: Record, scenario: type[Scenario], random: Random) -> Fault | None:
     """Draw a crash aimed at the leader.  Return None if the scenario has no crash faults, or if the drawn one targets an external host."""
     cast = scenario.cast()
     kinds = [kind for kind in fault_mix(scenario, record.schedule.mutant) if kind[0] in CRASHES]

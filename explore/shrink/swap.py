@@ -81,7 +81,7 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     if isinstance(action, Call):
         described = scenario.mutant(schedule.mutant).operations()[action.operation].arguments
         free = {name: description for name, description in described.items() if description is not unique}
-        arguments = {name: _last(description, action.arguments[name]) for name, description in free.items()}
+        arguments = {name: _pick_last_value(description, action.arguments[name]) for name, description in free.items()}
         if not largest:
             arguments = {name: draw_argument(random, description) for name, description in free.items()}
         return msgspec.structs.replace(action, arguments={**action.arguments, **arguments})
@@ -96,6 +96,6 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     return msgspec.structs.replace(action, fault=msgspec.structs.replace(fresh, **same))
 
 
-def _last(description: object, value: Value) -> Value:
+def _pick_last_value(description: object, value: Value) -> Value:
     """Return the last of the listed values, which is usually the largest.  Return `value` if the argument is drawn from a strategy."""
     return description[-1] if isinstance(description, Sequence) and not isinstance(description, str) and description else value

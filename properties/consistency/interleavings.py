@@ -104,7 +104,7 @@ class Interleavings:
         while self.outcome is None:
             if not self._stack:
                 self.outcome = False
-            elif self._done(self._stack[-1][0]):
+            elif self._is_complete(self._stack[-1][0]):
                 self._note_best()
                 self.outcome = True
             elif self.steps >= limit or (expired is not None and self.steps - looked > 4096 and expired()):
@@ -126,7 +126,7 @@ class Interleavings:
             part, call = self._calls[process][positions[process]]
             following = self._tables[part].step(call, states[part])
             self.steps += 1
-            if following < 0 or not self._allowed(process, positions):
+            if following < 0 or not self._may_advance(process, positions):
                 continue
             if following != states[part] and self._is_awaited(part, states[part], positions):
                 continue
@@ -153,14 +153,14 @@ class Interleavings:
                     table = self._tables[part]
                     if not table.pure[call] or table.step(call, states[part]) != states[part]:
                         break
-                    if not self._allowed(process, places):
+                    if not self._may_advance(process, places):
                         break
                     places[process] += 1
                     self.steps += 1
                     moved = True
         return tuple(places), states, 0
 
-    def _allowed(self, process: int, positions: Sequence[int]) -> bool:
+    def _may_advance(self, process: int, positions: Sequence[int]) -> bool:
         return all(positions[other] >= count for other, count in self._needs[process][positions[process]])
 
     def _is_awaited(self, part: int, state: int, positions: Sequence[int]) -> bool:
@@ -178,7 +178,7 @@ class Interleavings:
         order = sorted(range(len(left)), key=lambda place: (following[place].completed is None, following[place].completed or 0))
         return [left[place] for place in order]
 
-    def _done(self, positions: tuple[int, ...]) -> bool:
+    def _is_complete(self, positions: tuple[int, ...]) -> bool:
         return all(place >= due for place, due in zip(positions, self._due, strict=True))
 
     def _is_dead_end(self, positions: tuple[int, ...], states: tuple[int, ...]) -> bool:
@@ -189,12 +189,12 @@ class Interleavings:
             if place < self._due[process]:
                 part, call = self._calls[process][place]
                 if self._tables[part].step(call, states[part]) < 0:
-                    last = self._last_helpers(part, call, states[part])
+                    last = self._find_last_enablers(part, call, states[part])
                     if all(at >= until for at, until in zip(positions, last, strict=True)):
                         return True
         return False
 
-    def _last_helpers(self, part: int, call: int, state: int) -> list[int]:
+    def _find_last_enablers(self, part: int, call: int, state: int) -> list[int]:
         """Return, for each process, the position just after its last operation that could enable `call`."""
         known = self._helpers.get((part, call, state))
         if known is None:

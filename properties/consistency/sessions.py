@@ -222,12 +222,12 @@ class Sessions:
             session, kind = self._session[number], "w" if node.writes else "r"
             row = [last[session, one] for one in "wr" if f"{one}{kind}" in steps and (session, one) in last]
             # A read also follows the version that it returned and its transaction's last own append.
-            row += [seen for seen in (self._seen(node), *node.own[-1:]) if seen != INITIAL_WRITER and seen not in row]
+            row += [seen for seen in (self._find_source_node(node), *node.own[-1:]) if seen != INITIAL_WRITER and seen not in row]
             self.predecessors.append(row)
             last[session, kind] = number
         self.predecessors += self._layers.predecessors
 
-    def _seen(self, node: SessionNode) -> int:
+    def _find_source_node(self, node: SessionNode) -> int:
         """Return the node through which a read sees its value.  A read of an own append reveals nothing about the final prefix."""
         return node.writer if self._owns(node) else self._layers.node(node.key, node.writer)
 
@@ -280,11 +280,11 @@ class Sessions:
 
     def _steps_to(self, reader: int, write: int) -> list[Edge]:
         way = [number for number in find_shortest_path(self.predecessors, write, reader) if number < len(self.nodes)]
-        return [(one, other, SAW if self._saw(other, one) else PROGRAM) for one, other in pairwise(way)]
+        return [(one, other, SAW if self._has_seen(other, one) else PROGRAM) for one, other in pairwise(way)]
 
-    def _saw(self, reader: int, write: int) -> bool:
+    def _has_seen(self, reader: int, write: int) -> bool:
         node = self.nodes[reader]
-        seen = self._layers.seen(node.key, node.writer) if self._seen(node) >= len(self.nodes) else (node.writer,)
+        seen = self._layers.seen(node.key, node.writer) if self._find_source_node(node) >= len(self.nodes) else (node.writer,)
         return write in seen
 
     def _read_your_writes(self, found: Arbitration) -> None:
@@ -310,7 +310,7 @@ class Sessions:
             for number, node in enumerate(self.nodes)
             if node.writes is by_write and (by_write or node.writer != INITIAL_WRITER)
         )
-        reads = [[] if node.writes else [(node.key, node.writer, self._seen(node))] for node in self.nodes]
+        reads = [[] if node.writes else [(node.key, node.writer, self._find_source_node(node))] for node in self.nodes]
         own = {number: node.own for number, node in enumerate(self.nodes) if node.own}
         Visibility(self.predecessors, chains).edges(reads, marks, found, own)
 

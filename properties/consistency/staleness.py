@@ -232,13 +232,13 @@ class KAtomic:
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         found = extract_accesses(self.specification, chosen, "k-atomicity")
-        keys = [wrong for accesses in found.by_key().values() if (wrong := _overtaken(accesses, found, self.versions)) is not None]
+        keys = [wrong for accesses in found.by_key().values() if (wrong := _find_stale_read(accesses, found, self.versions)) is not None]
         if keys:
-            return self._overtaken(keys[0])
+            return self._report_stale_read(keys[0])
         # Normalize the operations to `read` and `write`.  Most keys are linearizable, so search only the others.
         keyed = any(access.key is not None for access in found.accesses)
         uniform = [_normalize(access, keyed=keyed) for access in found.accesses]
-        suspects = _not_atomic(found)
+        suspects = _find_suspect_keys(found)
         judge = LastVersions(self.versions, found.initial, keyed)
         analysis = analyse(judge, [one for one in uniform if judge.partition(one) in suspects], self.budget, expired)
         if analysis.status is Status.VALID:
@@ -249,7 +249,7 @@ class KAtomic:
         note = f"(every read was allowed to return any of the last {self.versions} values)"
         return _invalid_verdict(self.name, "too-stale", judge, analysis, uniform, (note,))
 
-    def _overtaken(self, rows: Sequence[tuple[Operation, str]]) -> Verdict:
+    def _report_stale_read(self, rows: Sequence[tuple[Operation, str]]) -> Verdict:
         read = rows[-1][0]
         kind = "too-stale" if len(rows) > 1 else "never-written"
         newer = f"{self.versions} newer value{' had' if self.versions == 1 else 's had'}"
@@ -270,14 +270,14 @@ def _normalize(access: Access, *, keyed: bool) -> Operation:
     return msgspec.structs.replace(access.operation, function="read", argument=argument, result=access.value)
 
 
-def _not_atomic(found: RegisterAccesses) -> dict[Value, None]:
+def _find_suspect_keys(found: RegisterAccesses) -> dict[Value, None]:
     """Return the keys that cannot be shown linearizable without a search."""
     register = Register(found.initial)
     keys = {key: [_normalize(access, keyed=False) for access in accesses] for key, accesses in found.by_key().items()}
     return {key: None for key, members in keys.items() if analyse(register, members, 0).status is not Status.VALID}
 
 
-def _overtaken(accesses: Sequence[Access], found: RegisterAccesses, versions: int) -> list[tuple[Operation, str]] | None:
+def _find_stale_read(accesses: Sequence[Access], found: RegisterAccesses, versions: int) -> list[tuple[Operation, str]] | None:
     """Return evidence rows for a read of an unwritten value, or of one that `versions` later writes replaced.  Otherwise return None."""
     by_value: dict[Value, list[Operation]] = {}
     for access in accesses:

@@ -68,18 +68,18 @@ class _RevocationMonitor:
             self._revoked.setdefault(event.values[prop.revoked], event)
         if (item := _item(event, prop.signed)) is not None:
             self._signed.setdefault(item, event)
-        if (item := _item(event, prop.rejected)) is not None and self._signed_too_late(item):
+        if (item := _item(event, prop.rejected)) is not None and self._is_signed_after_revocation(item):
             self._tested.add(item[0])
             self._late_tokens += 1
         if (item := _item(event, prop.accepted)) is not None:
             self._has_accepted = True
-            if self._signed_too_late(item):
+            if self._is_signed_after_revocation(item):
                 return self._violation(item, event)
             if item[0] in self._revoked and item not in self._signed:
                 self._unsigned = self._unsigned or item
         return None
 
-    def _signed_too_late(self, item: tuple[Value, Value]) -> bool:
+    def _is_signed_after_revocation(self, item: tuple[Value, Value]) -> bool:
         return item[0] in self._revoked and item in self._signed and self._signed[item].index > self._revoked[item[0]].index
 
     def _violation(self, item: tuple[Value, Value], accepted: Observe) -> Verdict:

@@ -178,7 +178,7 @@ class CycleSearch:
                 continue
             if best is not None and (spent > EFFORT or len(best) == 2):
                 break
-            path, visited = _shortest_path(backwards, state, self._invoked_after(ended, width), None if best is None else len(best) - 2)
+            path, visited = _shortest_path(backwards, state, self._match_later_nodes(ended, width), None if best is None else len(best) - 2)
             spent += visited
             if path:
                 cycle = product.project([(source, target, name) for target, source, name in reversed(path)])
@@ -187,7 +187,7 @@ class CycleSearch:
                     best = cycle
         return best
 
-    def _invoked_after(self, ended: int, width: int) -> Callable[[int], bool]:
+    def _match_later_nodes(self, ended: int, width: int) -> Callable[[int], bool]:
         """Return a predicate for product nodes in the initial state whose transaction was invoked after event `ended`."""
         return lambda state: state % width == 0 and self.invoked[state // width] > ended
 

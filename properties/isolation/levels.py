@@ -123,7 +123,7 @@ WEAKER: Mapping[str, tuple[str, ...]] = {
 """The implications between the anomalies of `weak.py`.  Each level there makes more writes visible than the previous one."""
 
 
-def _directly_implied(anomaly: str) -> list[str]:
+def _list_implied_anomalies(anomaly: str) -> list[str]:
     for place, suffix in reversed([*enumerate(SUFFIXES)]):
         if anomaly.endswith(suffix) and anomaly.removesuffix(suffix) in CYCLES:
             cycle = anomaly.removesuffix(suffix)
@@ -140,14 +140,14 @@ def implied_anomalies(anomalies: Iterable[str]) -> frozenset[str]:
     """
     found = [*anomalies]
     for anomaly in found:
-        found += [other for other in _directly_implied(anomaly) if other not in found]
+        found += [other for other in _list_implied_anomalies(anomaly) if other not in found]
     return frozenset(found)
 
 
 def ruled_out(anomalies: Iterable[str]) -> tuple[str, ...]:
     """Return the levels that `anomalies` rule out, strongest first."""
     present = implied_anomalies(anomalies)
-    return tuple(level for level in LEVELS if not present.isdisjoint(_forbidden(level)))
+    return tuple(level for level in LEVELS if not present.isdisjoint(_collect_forbidden_anomalies(level)))
 
 
 def strongest(anomalies: Iterable[str], unknown: Collection[str] = ()) -> tuple[str, ...]:
@@ -165,7 +165,7 @@ def weakest(levels: Iterable[str]) -> tuple[str, ...]:
 
 
 @cache
-def _forbidden(level: str) -> frozenset[str]:
+def _collect_forbidden_anomalies(level: str) -> frozenset[str]:
     """Return the anomalies that `level` or any weaker level forbids."""
     return frozenset(anomaly for weaker in _implied_levels(level) for anomaly in FORBIDDEN.get(weaker, ()))
 

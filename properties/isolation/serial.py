@@ -255,11 +255,11 @@ class _SerialSearch:
                     writer = caller[0]
             elif (writer, number) in self.known:
                 because.add((writer, number))
-            elif not self._outlives(number, held) and not self._must_follow(number, writer, because):
+            elif not self._is_read_after(number, held) and not self._must_follow(number, writer, because):
                 choices[writer, number] = None
         return sorted(choices, key=lambda choice: self.turns[choice[0]]), because
 
-    def _outlives(self, number: int, held: int) -> bool:
+    def _is_read_after(self, number: int, held: int) -> bool:
         """Return True if a version that `number` writes is read after the writer of `held` completed, so `held` came first."""
         end = self.completed[self.writers[held]]
         return any(self.until[version] > end for version in self.writes[number] if self.keys[version] == self.keys[held])

@@ -265,11 +265,11 @@ class LinearizationSearch:
             if twins is None:
                 open_calls = [entry[3] for entry in self._window.mutators[rank] if not mask & entry[0]]
                 twins = {(requests[twin], step(twin, state)) for twin in open_calls}
-            if (requests[call], following) not in twins and self._needed(rank, mask, state, following, pending | 1 << index):
+            if (requests[call], following) not in twins and self._affects_enabled_call(rank, mask, state, following, pending | 1 << index):
                 return index, following
         return -1, -1
 
-    def _needed(self, rank: int, mask: int, before: int, after: int, pending: int) -> bool:
+    def _affects_enabled_call(self, rank: int, mask: int, before: int, after: int, pending: int) -> bool:
         """Return True if some enabled call behaves differently in state `after` than in state `before`."""
         window, step = self._window, self._table.step
         known = self._fitting[rank]
@@ -331,7 +331,7 @@ class LinearizationSearch:
             if table.demanding[table.classes[number]] and not window.optional[number]:
                 looked_at += 1
                 if table.step(table.classes[number], state) < 0:
-                    condition = self._helpers(rank, at, number, state, later)
+                    condition = self._build_lookahead(rank, at, number, state, later)
                     if condition is not None:
                         found.append(condition)
                 if looked_at == WITNESSES:
@@ -339,7 +339,7 @@ class LinearizationSearch:
         lookaheads[state] = result = tuple(found)
         return result
 
-    def _helpers(self, rank: int, at: int, number: int, state: int, later: list[int]) -> Lookahead | None:
+    def _build_lookahead(self, rank: int, at: int, number: int, state: int, later: list[int]) -> Lookahead | None:
         """Return the lookahead condition for operation `number`, which returns at rank `at`.
 
         Return None if an operation that is pending or not yet open at `rank` may enable it.

@@ -101,7 +101,7 @@ def is_keyed_history(operations: Sequence[Operation], asking: AbstractSet[str], 
     Raises:
         SpecificationError: only some operations have a key, a result has the wrong key, or the compare-and-sets fit both readings.
     """
-    first = next((one for one in operations if one.argument is not None and one.function in asking and _asks_a_key(one)), None)
+    first = next((one for one in operations if one.argument is not None and one.function in asking and _is_keyed_query(one)), None)
     if first is None:
         return _cas_is_keyed(operations, initial)
     for one in operations:
@@ -114,7 +114,7 @@ def is_keyed_history(operations: Sequence[Operation], asking: AbstractSet[str], 
     return True
 
 
-def _asks_a_key(operation: Operation) -> bool:
+def _is_keyed_query(operation: Operation) -> bool:
     argument = operation.argument
     if not _is_pair(argument):
         return False

@@ -63,23 +63,23 @@ def find_unusable_value(operations: Sequence[Operation]) -> SpecificationError |
     for operation in operations:
         for what, value in (("argument", operation.argument), ("result", operation.result)):
             where = f"the {what} of {operation.process} {operation.function} (operation {operation.id}, event {operation.invoked})"
-            if _too_deep(value):
+            if _is_too_deep(value):
                 return SpecificationError(f"{where} has more than {DEEPEST} levels of nesting")
             try:
                 hash(value)
             except TypeError:
                 kind = type(value).__name__
                 return SpecificationError(f"{where} is {render(value)}, and a {kind} is not hashable: make it a tuple of values")
-            if _unequal(value):  # NaN, or a tuple that contains NaN
+            if _contains_nan(value):  # NaN, or a tuple that contains NaN
                 return SpecificationError(f"{where} is {render(value)}, which equals nothing, not even itself: record it as a string")
     return None
 
 
-def _unequal(value: Value) -> bool:
-    return any(map(_unequal, value)) if isinstance(value, tuple) else value != value
+def _contains_nan(value: Value) -> bool:
+    return any(map(_contains_nan, value)) if isinstance(value, tuple) else value != value
 
 
-def _too_deep(value: Value) -> bool:
+def _is_too_deep(value: Value) -> bool:
     level = [value]
     for _ in range(DEEPEST):
         level = [inner for outer in level if isinstance(outer, tuple) for inner in outer]

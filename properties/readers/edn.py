@@ -215,7 +215,7 @@ class EdnReader:
         self._block = carried + text
         self._tokens = TOKEN.findall(self._block)
         self._at = 0
-        if self._tokens and self._unfinished():
+        if self._tokens and self._may_continue():
             last = self._tokens[-1]
             if data:
                 # A comment may be long, so carry over only its first character.
@@ -226,7 +226,7 @@ class EdnReader:
                 raise ReadError("the file ends inside a string: it seems to be truncated", self._path, self._lines_before)
         return bool(data or self._tokens)
 
-    def _unfinished(self) -> bool:
+    def _may_continue(self) -> bool:
         """Return True if the last token reaches the end of the block and may continue in the next."""
         last = self._tokens[-1]
         if last in BRACKETS or not self._block.endswith(last):
@@ -243,7 +243,7 @@ class EdnReader:
             raise self.error(f"a tag has no value before {token!r}")
         stack.pop()
         if opener == "#{":
-            return _sorted(items)
+            return _sort_items(items)
         if opener != "{":
             return tuple(items)
         if len(items) % 2:
@@ -292,10 +292,10 @@ def _line(block: Block, at: int) -> int:
 
 def as_value(form: Form) -> Value:
     """Convert a form to a nested value, in which a map is a sorted tuple of pairs."""
-    return _sorted(form.items()) if isinstance(form, dict) else form
+    return _sort_items(form.items()) if isinstance(form, dict) else form
 
 
-def _sorted(items: Iterable[Value]) -> tuple[Value, ...]:
+def _sort_items(items: Iterable[Value]) -> tuple[Value, ...]:
     """Sort the items of a set or map, so that equal collections become equal tuples.  Integers come first, in numeric order."""
     numbers, others = [], []
     for item in items:

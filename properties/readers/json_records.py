@@ -66,7 +66,7 @@ def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored
         ReadError: The text is not JSON, an element is not an operation, or an operation is inconsistent with earlier ones.
     """
     head = file.peek(SNIFF_BYTES)[:SNIFF_BYTES]
-    first = [*_readable(first_elements(head, path))]
+    first = [*_read_until_error(first_elements(head, path))]
     if are_spans(first):
         return read_spans(Elements(file.read(BLOCK), file, path), path, ignored=ignored, halt=halt)
     # Read instead of peeking, because the first line may be longer than the buffer.
@@ -114,7 +114,7 @@ def _finish(recording: Recording, strangers: UnknownFields, first: Sequence[dict
     return recording.history(path)
 
 
-def _readable(elements: Iterable[dict[str, object]]) -> Iterator[dict[str, object]]:
+def _read_until_error(elements: Iterable[dict[str, object]]) -> Iterator[dict[str, object]]:
     """Yield elements until one cannot be parsed."""
     with suppress(ReadError):
         yield from elements

@@ -214,7 +214,7 @@ class Recording:
         """
         if self._uninvoked or (self.dated and rows.times is not None):
             return start
-        stop = self._valid_until(rows, start, stop)
+        stop = self._find_first_invalid_row(rows, start, stop)
         processes, functions, kinds = rows.processes[start:stop], rows.functions[start:stop], rows.kinds[start:stop]
         if not all(name and name.isprintable() for name in (*dict.fromkeys(processes), *dict.fromkeys(functions))):
             return start
@@ -247,7 +247,7 @@ class Recording:
         self._store_values(rows, start, slots)
         return stop
 
-    def _valid_until(self, rows: Rows, start: int, stop: int) -> int:
+    def _find_first_invalid_row(self, rows: Rows, start: int, stop: int) -> int:
         """Return the index of the first row with an invalid time or index, or `stop`."""
         if rows.times is not None:
             times = rows.times[start:stop]

@@ -80,11 +80,11 @@ def wrap_decompressed(file: io.RawIOBase | BinaryIO, name: str, told: Told | Non
     file.seek(0)
     packed = _CountingReader(cast("BinaryIO", file), size, told)
     stream: io.BufferedReader = io.BufferedReader(packed, BLOCK)
-    packing = _packing(stream.peek(8))
+    packing = _detect_compression(stream.peek(8))
     if packing:
         stream = io.BufferedReader(_DecompressedStream(_decompressor(packing, stream), packed, packing, name), BLOCK)
     head = stream.peek(TAR_OFFSET + len(TAR_MAGIC))
-    if inner := _packing(head):
+    if inner := _detect_compression(head):
         raise ReadError(f"this file is compressed twice ({inner} inside {packing}): decompress it first", name)
     archive = next((what for magic, what in ARCHIVES.items() if head.startswith(magic)), None)
     if head[TAR_OFFSET : TAR_OFFSET + len(TAR_MAGIC)] == TAR_MAGIC:
@@ -98,7 +98,7 @@ def wrap_decompressed(file: io.RawIOBase | BinaryIO, name: str, told: Told | Non
     return io.BufferedReader(CleanedStream(stream), BLOCK)
 
 
-def _packing(head: bytes) -> str:
+def _detect_compression(head: bytes) -> str:
     return next((packing for magic, packing in PACKINGS.items() if head.startswith(magic)), "")
 
 

@@ -51,7 +51,7 @@ class Bank(Workload):
     unfit: ClassVar[frozenset[str]] = frozenset({"deposit", "withdraw"})
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS)
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
             return self._unknown("the accounts were never read")

@@ -42,7 +42,7 @@ class CausalReverse(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("read",)
     lasting: ClassVar[frozenset[str]] = frozenset({"causal-reverse", "unexpected", "aborted-read"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "causal-reverse", "unexpected", "aborted-read")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:

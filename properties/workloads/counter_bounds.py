@@ -47,7 +47,7 @@ class CounterBounds(Workload):
     unfit: ClassVar[frozenset[str]] = CHANGES
     lasting: ClassVar[frozenset[str]] = frozenset({"below-bounds", "above-bounds"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         if not any(one.function == "read" and one.outcome is OK for one in operations):
             return self._unknown("the counter was never read")
         findings = Findings(self.name, "below-bounds", "above-bounds")

@@ -45,7 +45,7 @@ class CounterFinal(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = CHANGES
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         happened = [one for one in operations if one.outcome is not FAIL]
         changes = [one for one in happened if one.function != "read"]
         reads = _final_reads(happened, changes)

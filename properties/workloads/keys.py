@@ -46,7 +46,7 @@ class ByKey:
         """Return a new monitor that checks the history each time its length doubles."""
         each = self.each
         if isinstance(each, Workload):
-            return BatchMonitor(self, growth=2, for_good=each._for_good, revealing=each._find_revealing())
+            return BatchMonitor(self, growth=2, for_good=each._is_permanent, revealing=each._find_revealing())
         revealing = READING_TRANSACTIONS if isinstance(each, Isolation) else each._find_revealing()
         return BatchMonitor(self, growth=2, for_good=lambda _verdict: False, revealing=revealing)
 

@@ -82,7 +82,7 @@ class Lease(Workload):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._for_good, whole=True, revealing=self._find_revealing())
+        return BatchMonitor(self, growth=2, for_good=self._is_permanent, whole=True, revealing=self._find_revealing())
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check `operations` and return the verdict.  Other functions' operations only help to match processes to clients.
@@ -95,9 +95,9 @@ class Lease(Workload):
         if not chosen:
             return super().judge(())
         with gc_disabled():
-            return self._judged(chosen, clients_of(given))
+            return self._check_operations(chosen, clients_of(given))
 
-    def _judged(self, operations: Sequence[Operation], clients: Mapping[str, str] = {}) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation], clients: Mapping[str, str] = {}) -> Verdict:
         findings = Findings(self.name, *KINDS)
         timed = any(one.completed_at for one in operations)
         leases: dict[Value, _Lease] = {}

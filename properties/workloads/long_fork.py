@@ -52,7 +52,7 @@ class LongFork(Workload):
     def _find_revealing(self) -> Revealing:
         return replace(READING_TRANSACTIONS, functions=("txn",))
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "long-fork", "unexpected", "aborted-read")
         writes: dict[Value, Operation] = {}
         values: dict[Value, Value] = {}

@@ -32,14 +32,14 @@ class ElementLoss:
     def lost(self) -> str:
         """Describe an element that never reappeared."""
         later = len(self.reads) - self.gone - 1
-        return self._until_gone() + (f" and from the {count_noun(later, 'read')} after it" if later else "")
+        return self._describe_until_lost() + (f" and from the {count_noun(later, 'read')} after it" if later else "")
 
     def stale(self) -> str:
         """Describe an element that was missing from one read but present in a later one."""
         if not bisect_left(self.seen, self.gone):
-            gone, later = describe_invocation(self.reads[self.gone]), describe_invocation(self.reads[self._reappearance()])
-            return f"element {render(self.element)} {self._known()}, but is missing from {gone}, and first seen by {later}"
-        return f"{self._until_gone()}, and seen again by {describe_invocation(self.reads[self._reappearance()])}"
+            gone, later = describe_invocation(self.reads[self.gone]), describe_invocation(self.reads[self._find_reappearance()])
+            return f"element {render(self.element)} {self._describe_add()}, but is missing from {gone}, and first seen by {later}"
+        return f"{self._describe_until_lost()}, and seen again by {describe_invocation(self.reads[self._find_reappearance()])}"
 
     def operations(self) -> list[Operation]:
         """Return the operations that show the loss: the add, the reads that saw the element around the gap, and the first miss."""
@@ -48,23 +48,24 @@ class ElementLoss:
         shown = [self.reads[before[-1]]] if before else []
         if add is None or (add.completed or NEVER) > gone.invoked:
             shown.append(min((self.reads[number] for number in before), key=lambda one: one.completed or NEVER))
-        again = self._reappearance()
+        again = self._find_reappearance()
         after = [self.reads[again]] if again >= 0 else []
         return [*([add] if add is not None else []), *shown, *after, gone]
 
-    def _known(self) -> str:
+    def _describe_add(self) -> str:
         return f"was added by {describe_completion(self.add)}" if self.add is not None else "has an add of unknown outcome"
 
-    def _until_gone(self) -> str:
+    def _describe_until_lost(self) -> str:
         times = bisect_left(self.seen, self.gone)
         shown = (
             f"seen by {count_noun(times, 'read')}, last {describe_invocation(self.reads[self.seen[times - 1]])}"
             if times
             else "seen by no read"
         )
-        return f"element {render(self.element)} {self._known()}, {shown}, and missing from {describe_invocation(self.reads[self.gone])}"
+        missing = describe_invocation(self.reads[self.gone])
+        return f"element {render(self.element)} {self._describe_add()}, {shown}, and missing from {missing}"
 
-    def _reappearance(self) -> int:
+    def _find_reappearance(self) -> int:
         """Return the index of the first read after `gone` that contains the element, or -1."""
         place = bisect_left(self.seen, self.gone)
         return self.seen[place] if place < len(self.seen) else -1

@@ -67,7 +67,7 @@ class Monotonic(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("read",)
     lasting: ClassVar[frozenset[str]] = frozenset({"nonmonotonic", "duplicate", "aborted-read"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "nonmonotonic", "duplicate", "aborted-read", "lost")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:

@@ -43,7 +43,7 @@ class TotalQueue(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("dequeue", "drain")
     lasting: ClassVar[frozenset[str]] = frozenset({"unexpected", "aborted-read", "duplicate"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "unexpected", "aborted-read", "duplicate", "lost")
         takes = [one for one in operations if one.function != "enqueue" and one.ok]
         takes.sort(key=lambda one: one.completed or 0)

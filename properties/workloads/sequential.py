@@ -34,11 +34,11 @@ class SequentialInserts(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("read",)
     lasting: ClassVar[frozenset[str]] = frozenset({"insert-missed"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "insert-missed")
         reads = [one for one in operations if one.ok]
         for read in reads:
-            found = self._found(read)
+            found = self._extract_values(read)
             missed = next((place for place in range(1, len(found)) if found[place] is None and found[place - 1] is not None), None)
             if missed is not None:
                 findings.note("insert-missed", partial(_describe_miss, read, found[missed - 1]), read)
@@ -48,7 +48,7 @@ class SequentialInserts(Workload):
             return self._unknown("nothing was ever read")
         return self._valid(f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier")
 
-    def _found(self, read: Operation) -> tuple[Value, ...]:
+    def _extract_values(self, read: Operation) -> tuple[Value, ...]:
         result = read.result
         if isinstance(result, tuple) and len(result) == 2 and isinstance(result[1], tuple):
             return result[1]

@@ -99,7 +99,7 @@ class SetFinal(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("read",)
     unfit: ClassVar[frozenset[str]] = REMOVES
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
             return self._unknown("the set was never read, so its contents are unknown")
@@ -148,7 +148,7 @@ class SetFull(Workload):
     unfit: ClassVar[frozenset[str]] = REMOVES
     lasting: ClassVar[frozenset[str]] = frozenset({"duplicate", "unexpected", "aborted-read", "stale"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "lost", "duplicate", "unexpected", "aborted-read", "stale")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
@@ -207,7 +207,7 @@ class SetFull(Workload):
         if others:
             odd: dict[Value, list[int]] = {element: [] for element in others}
             _look_up(odd, reads, collections, adds, findings)
-            shown.update((element, _sightings(seen, reads)) for element, seen in odd.items())
+            shown.update((element, _summarize_reads(seen, reads)) for element, seen in odd.items())
         return shown
 
 
@@ -242,7 +242,7 @@ def _look_up(
                 adds.judge(read, element, findings)
 
 
-def _sightings(seen: Sequence[int], reads: Sequence[Operation]) -> _Sightings:
+def _summarize_reads(seen: Sequence[int], reads: Sequence[Operation]) -> _Sightings:
     missing = len(reads) - 1
     for number in reversed(seen):
         if number != missing:

@@ -54,7 +54,7 @@ class Stats(Workload):
         """Return a new monitor that checks the history at the end of the run."""
         return _OutcomeMonitor(self)
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         counts: dict[str, dict[Outcome, int]] = {}
         first: dict[str, Operation] = {}
         try:
@@ -102,7 +102,7 @@ class UnhandledErrors(Workload):
         """Return a new monitor that checks the history at the end of the run."""
         return _OutcomeMonitor(self)
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         found: dict[str, list[Operation]] = {}
         for one in operations:
             # An operation that was still open when the history ended has no error.

@@ -28,7 +28,7 @@ class UniqueIds(Workload):
     revealing: ClassVar[tuple[str, ...]] = ("generate",)
     lasting: ClassVar[frozenset[str]] = frozenset({"duplicate-id"})
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, "duplicate-id")
         first: dict[Value, Operation] = {}
         for one in operations:

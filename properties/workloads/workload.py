@@ -48,7 +48,7 @@ class Workload(ABC):
 
     def start(self) -> Monitor:
         """Return a new monitor that checks the history each time its length doubles."""
-        return BatchMonitor(self, growth=2, for_good=self._for_good, revealing=self._find_revealing())
+        return BatchMonitor(self, growth=2, for_good=self._is_permanent, revealing=self._find_revealing())
 
     def _find_revealing(self) -> Revealing:
         return Revealing(self.revealing)
@@ -72,7 +72,7 @@ class Workload(ABC):
         if not chosen:
             return Verdict(self.name, Status.VALID, "there are no operations to judge")
         with gc_disabled():
-            return self._judged(chosen)
+            return self._check_operations(chosen)
 
     def refuse_unfit(self, operations: Iterable[Operation]) -> None:
         """Reject a history that uses a function in `unfit`.
@@ -86,10 +86,10 @@ class Workload(ABC):
             raise SpecificationError(f"{self.name} supports only {knows}, but {unfit.function} also changes the state").about(unfit)
 
     @abstractmethod
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         """Return the verdict on this workload's operations, which are non-empty and in invocation order."""
 
-    def _for_good(self, verdict: Verdict) -> bool:
+    def _is_permanent(self, verdict: Verdict) -> bool:
         return verdict.evidence is not None and verdict.evidence.kind in self.lasting
 
     def _valid(self, reason: str) -> Verdict:

@@ -40,10 +40,10 @@ def anchor_faults(runner: CandidateRunner) -> None:
     """Tie timed faults to injection points, if that removes the noise or another action."""
     for index, action, strike in injected_faults(runner):
         if action.boundary is None and hasattr(action.fault, "target"):
-            runner.attempt_each(_anchored(runner, index, action, strike))
+            runner.attempt_each(_propose_anchors(runner, index, action, strike))
 
 
-def _anchored(runner: CandidateRunner, index: int, action: Inject, strike: Strike) -> Iterator[Schedule]:
+def _propose_anchors(runner: CandidateRunner, index: int, action: Inject, strike: Strike) -> Iterator[Schedule]:
     """Yield schedules in which the fault at `index` waits for an injection point, and either the noise or another action is gone."""
     assert hasattr(action.fault, "target")
     schedule = runner.schedule
@@ -56,11 +56,11 @@ def _anchored(runner: CandidateRunner, index: int, action: Inject, strike: Strik
                 for ordinal in (1, _count_hits(runner, strike, point, since)):
                     yield without_noise(replace_action(schedule, index, Inject(since, fault, Boundary(host, point.event, ordinal))))
             else:
-                yield from _without_another(replace_action(schedule, index, Inject(since, fault, Boundary(host, point.event))), index)
+                yield from _omit_each_other(replace_action(schedule, index, Inject(since, fault, Boundary(host, point.event))), index)
     if isinstance(action.fault, Kill | PowerLoss) and not has_noise(schedule):  # traces do not list the points with unsynced data
         for ordinal in range(1, CROSSED + 1):
             anchored = Inject(since, action.fault, Boundary(action.fault.target, UNSYNCED, ordinal))
-            yield from _without_another(replace_action(schedule, index, anchored), index)
+            yield from _omit_each_other(replace_action(schedule, index, anchored), index)
 
 
 def unanchor_faults(runner: CandidateRunner) -> None:
@@ -71,7 +71,7 @@ def unanchor_faults(runner: CandidateRunner) -> None:
         if action.boundary is not None:
             timed = Inject(strike.time, retarget(action.fault, strike.hosts[0]))
             actions = tuple(sorted(replace_action(runner.schedule, index, timed).actions, key=time_of))
-            runner.attempt_each(_without_another(runner.schedule.replace(actions=actions), actions.index(timed)))
+            runner.attempt_each(_omit_each_other(runner.schedule.replace(actions=actions), actions.index(timed)))
 
 
 def inject_earlier(runner: CandidateRunner) -> None:
@@ -128,7 +128,7 @@ def _count_hits(runner: CandidateRunner, strike: Strike, point: InjectionPoint, 
     return max(count, 1)
 
 
-def _without_another(schedule: Schedule, index: int) -> Iterator[Schedule]:
+def _omit_each_other(schedule: Schedule, index: int) -> Iterator[Schedule]:
     """Yield the schedule without each action other than the one at `index`."""
     for other in range(len(schedule.actions)):
         if other != index:

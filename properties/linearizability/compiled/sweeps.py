@@ -90,7 +90,7 @@ def _find_stuck_values(push_called: Words, push_returned: Words, pop_called: Wor
     order, ends, until = _spans(lows, highs, end + 1)
     marked = np.zeros(count, np.int64)
     while True:
-        moment = _free(least, added)
+        moment = _find_uncovered_moment(least, added)
         if moment < 0:
             break
         at = until[moment]
@@ -188,7 +188,7 @@ def _drop(least: Words, added: Words, low: int, high: int) -> None:
 
 
 @njit(cache=True)
-def _free(least: Words, added: Words) -> int:
+def _find_uncovered_moment(least: Words, added: Words) -> int:
     """Return an uncovered moment that was not returned before, or -1, like the coverage tree's `free` method."""
     leaves = len(least) // 2
     if least[1]:

@@ -121,7 +121,7 @@ class _ReadChain:
 
     def _incomparable(self, one: Operation, other: Operation) -> Conflict:
         for shows, misses in ((one, other), (other, one)):
-            known = (element for element in _extra_elements(shows, misses) if self._known(element, shows, misses.invoked))
+            known = (element for element in _extra_elements(shows, misses) if self._is_present_before(element, shows, misses.invoked))
             if (lost := next(known, None)) is not None:
                 return self._lost_conflict(lost)
         mine, theirs = _extra_element(one, other), _extra_element(other, one)
@@ -129,7 +129,7 @@ class _ReadChain:
         why = f"one read shows {render(mine)} and not {render(theirs)}, the other the other way round"
         return self._conflict_within((*members, one, other), why, mine, theirs)
 
-    def _known(self, element: Value, read: Operation, by: int) -> bool:
+    def _is_present_before(self, element: Value, read: Operation, by: int) -> bool:
         """Return True if the element's add, or this read that contains it, returned before the event `by`."""
         add = self.adds.get(element)
         return add is not None and min(returned(add), returned(read)) < by

@@ -90,8 +90,8 @@ class KeyConflictBuilder:
         """Build the conflict for two chains whose zones exclude each other."""
         if right[0] < right[1]:
             why = "the key would have to hold two values at the same time"
-        operations, texts = self._ends(left)
-        others, more = self._ends(right)
+        operations, texts = self._find_zone_bounds(left)
+        others, more = self._find_zone_bounds(right)
         return self._conflict([*operations, *others], [*texts, *more], why)
 
     # Splitting values
@@ -109,18 +109,18 @@ class KeyConflictBuilder:
             return split_into_writes(value, self.texts, self.widest) if isinstance(value, str) else ((), value)
         return ((value,), "") if value in self.writers or value == self.specification.missing else ((), value)
 
-    def _head(self, value: Value) -> Value:
+    def _find_initial_string(self, value: Value) -> Value:
         """Return the string of the put that starts this value, or else the value of a missing key."""
         texts, _rest = self._split(value[: self.widest] if self.texts and isinstance(value, str) else value)
         return texts[0] if texts and texts[0] in self.writers and self.writers[texts[0]].function == "put" else self.specification.missing
 
     def _chain(self, longest: Value) -> _Chain:
         """Collect the chain of gets whose values are prefixes of `longest`."""
-        head = self._head(longest)
-        gets = [get for get in self.gets if self._begins(self._observed_value(get), longest, head)]
+        head = self._find_initial_string(longest)
+        gets = [get for get in self.gets if self._is_prefix(self._observed_value(get), longest, head)]
         return _Chain(head, self._split(longest)[0], next(get for get in gets if self._observed_value(get) == longest), gets)
 
-    def _begins(self, value: Value, longest: Value, head: Value) -> bool:
+    def _is_prefix(self, value: Value, longest: Value, head: Value) -> bool:
         if value == longest:
             return True
         if not self.texts or not isinstance(value, str) or not isinstance(longest, str):
@@ -253,10 +253,10 @@ class KeyConflictBuilder:
         why = f"{render(together[1])} had been appended before, and {late.who}'s get of {render(late.result)} does not show it"
         return self._conflict([*self._writers_of(*together), late, chain.longest], together, why)
 
-    def _ends(self, zone: Zone) -> tuple[list[Operation], list[Value]]:
+    def _find_zone_bounds(self, zone: Zone) -> tuple[list[Operation], list[Value]]:
         """Return the operations that bound a zone and those that prove they share a chain, and then their strings."""
         earliest, latest, head = zone
-        gets = [get for get in self.gets if self._head(self._observed_value(get)) == head]
+        gets = [get for get in self.gets if self._find_initial_string(self._observed_value(get)) == head]
         if not gets:
             return self._writers_of(head), [head]
         chain = self._chain(max(map(self._observed_value, gets), key=lambda value: len(value) if isinstance(value, str) else 0))

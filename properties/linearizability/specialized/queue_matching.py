@@ -102,10 +102,10 @@ def _shortest_conflict(specification: FifoQueue, operations: Sequence[Operation]
         else:
             high, step = middle, 0
     known = history_prefix(operations, ends[low], inclusive=True)
-    return Conflict(tuple(known), deepest=_deepest(specification, operations, known, ends[low]))
+    return Conflict(tuple(known), deepest=_find_longest_linearization(specification, operations, known, ends[low]))
 
 
-def _deepest(
+def _find_longest_linearization(
     specification: FifoQueue, operations: Sequence[Operation], known: Sequence[Operation], end: int
 ) -> PartialLinearization | None:
     """Return a linearization of the prefix before the event `end`, with the operation that returns at `end` as the stuck one."""

@@ -124,7 +124,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
             return None
         first[place] = written[place] = BEGINNING
     if any(map(lt, first, written)):
-        return _too_early(operations, [*places], first, written)
+        return _explain_early_read(operations, [*places], first, written)
     # An unread write forms a backward zone.  If it is also pending, it conflicts with nothing.
     clash = overlap(Zones(array("q", first), array("q", last), [*places]))
     if clash is None:
@@ -135,7 +135,7 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
     return add_context_writes(Conflict((*spans[0], *spans[1]), why), writes)
 
 
-def _too_early(operations: Sequence[Operation], values: Sequence[Value], first: Sequence[int], written: Sequence[int]) -> Conflict:
+def _explain_early_read(operations: Sequence[Operation], values: Sequence[Value], first: Sequence[int], written: Sequence[int]) -> Conflict:
     """Build the conflict for a read of an unwritten value, or else for a read that returned before its write was called."""
     writes = _writes(operations)
     if NEVER in written:

@@ -23,7 +23,7 @@ def find_unwritten_value(specification: Specification, operations: Sequence[Oper
     """Return a conflict for the first read or successful cas that observed an unwritten value, or None."""
     if not isinstance(specification, Register | CasRegister):
         return None
-    possible = {specification.initial_value, *_written(operations)}
+    possible = {specification.initial_value, *_list_written_values(operations)}
     for one in operations:
         value = one.argument[0] if _is_successful_cas(one) else one.result  # type: ignore[index]  # checked to be a pair
         if ((one.function == "read" and one.outcome is OK) or _is_successful_cas(one)) and value not in possible:
@@ -51,7 +51,7 @@ def _is_successful_cas(one: Operation) -> bool:
     return one.function == "cas" and one.outcome is OK and isinstance(one.argument, tuple) and len(one.argument) == 2
 
 
-def _written(operations: Sequence[Operation]) -> list[Value]:
+def _list_written_values(operations: Sequence[Operation]) -> list[Value]:
     pairs = (one.argument for one in operations if one.function == "cas" and one.outcome is not FAIL)
     return [
         *(one.argument for one in operations if one.function == "write"),

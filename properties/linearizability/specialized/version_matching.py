@@ -86,7 +86,7 @@ class _Matching:
         reached_from: dict[int, Missing] = {}
         waiting = [one]
         for each in waiting:
-            for place in self._fitting(each):
+            for place in self._find_possible_creators(each):
                 if place in reached_from:
                     continue
                 reached_from[place] = each
@@ -109,7 +109,7 @@ class _Matching:
         self.owners[place] = one
         self.chosen[one.version] = place
 
-    def _fitting(self, one: Missing) -> Iterator[int]:
+    def _find_possible_creators(self, one: Missing) -> Iterator[int]:
         """Yield the indices of the changes that can have created a version."""
         for place in range(bisect_left(self.calls, one.until)):
             change = self.changes[place]

@@ -107,7 +107,7 @@ class _Versions:
         last = max(self.returned, default=0)
         if last - len(self.made) > len(self.pending):
             return Conflict((self.returned[last],), f"there were too few changes to reach version {last}")
-        missing = self._missing(last)
+        missing = self._find_missing_versions(last)
         if not missing or not find_unmatched_versions(missing, self.pending, generous=False):
             return NONE
         short = find_unmatched_versions(missing, self.pending, generous=True)
@@ -119,7 +119,7 @@ class _Versions:
         later = next(seen for seen in self.returned.values() if seen.completed == one.until)
         return Conflict((later,), f"no operation can have created version {one.version}{value}", VersionedRegister((one.version - 1, held)))
 
-    def _missing(self, last: int) -> list[Missing]:
+    def _find_missing_versions(self, last: int) -> list[Missing]:
         """Return the versions up to `last` that no completed change created, in order."""
         found: list[Missing] = []
         until = NEVER

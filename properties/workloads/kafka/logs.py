@@ -107,12 +107,12 @@ class PartitionLog:
         place = self.index.get(offset)
         if place is None:
             return False
-        starts, depths = self._passed
+        starts, depths = self._skip_counts
         at = bisect_right(starts, place)
         return at > 0 and depths[at - 1] > 0
 
     @cached_property
-    def _passed(self) -> tuple[list[int], list[int]]:
+    def _skip_counts(self) -> tuple[list[int], list[int]]:
         """The positions at which the number of skipping polls changes, and the number from each position on."""
         starts = sorted(self.skipped)
         return starts, [*accumulate(self.skipped[start] for start in starts)]

@@ -84,7 +84,7 @@ class KafkaLog(Workload):
     def _find_revealing(self) -> Revealing:
         return Revealing(("poll", "txn"), has_poll, "poll, alone or in a txn")
 
-    def _judged(self, operations: Sequence[Operation]) -> Verdict:
+    def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, *KINDS)
         logs = Logs(self.name, operations, findings)
         follow_producers(logs, findings)

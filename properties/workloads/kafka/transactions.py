@@ -74,7 +74,7 @@ class _Transactions:
         completed = [NEVER if one.completed is None else one.completed for one in self.operations]
         self.dependencies = Dependencies([one.invoked for one in self.operations], completed)
         for place, one in enumerate(self.operations):
-            for source in dict.fromkeys(sender for _key, _value, sender in self._polled(one)):
+            for source in dict.fromkeys(sender for _key, _value, sender in self._iter_polled(one)):
                 self.dependencies.add(source, place, WR)
 
     def order_sends(self) -> None:
@@ -92,7 +92,7 @@ class _Transactions:
         """Explain the edge from `source` to `target`."""
         one, other = (f"T{self.operations[place].id}" for place in (source, target))
         if kind == WR:
-            key, value = next((key, value) for key, value, sender in self._polled(self.operations[target]) if sender == source)
+            key, value = next((key, value) for key, value, sender in self._iter_polled(self.operations[target]) if sender == source)
             return EdgeExplanation(
                 f"{one} sent {format_txn_value(value)} to {format_txn_value(key)} before {other} polled it", format_txn_value(key)
             )
@@ -112,7 +112,7 @@ class _Transactions:
                 did.append(f"poll {format_txn_value(key)} = {format_txn_value(tuple(message[1] for message in messages))}")
             yield format_legend_line(format_txn_name(operation, place), operation, did)
 
-    def _polled(self, one: Operation) -> Iterator[tuple[Value, Value, int]]:
+    def _iter_polled(self, one: Operation) -> Iterator[tuple[Value, Value, int]]:
         """Yield (key, value, sender) for each polled message whose sender is known."""
         for key, messages in self._polls.get(one.id, ()):
             for _offset, value in messages:
