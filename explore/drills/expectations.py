@@ -106,13 +106,20 @@ class Observes(msgspec.Struct, frozen=True):
     def instead(self, scene: Scene) -> str:
         """Describe the last values that each selected host reported."""
         last: dict[str, dict[str, Value]] = {host: {} for host in scene.system if self._selects(host, scene)}
+        if not last:
+            return "there was no other host"
         for event in scene.events:
             if isinstance(event, Observe) and event.host in last:
                 last[event.host] |= {key: event.values[key] for key in self.values if key in event.values}
-        said = [f"{host} said {_format_values(values)}" for host, values in last.items() if values]
-        silent = [host for host, values in last.items() if not values]
-        said += [f"{' '.join(silent)} said nothing of {', '.join(self.values)}"] if silent else []
-        return "; ".join(said) or "there was no other host"
+        said, silent = [], []
+        for host, values in last.items():
+            if values:
+                said.append(f"{host} said {_format_values(values)}")
+            else:
+                silent.append(host)
+        if silent:
+            said.append(f"{' '.join(silent)} said nothing of {', '.join(self.values)}")
+        return "; ".join(said)
 
 
 class Ends(msgspec.Struct, frozen=True):

@@ -48,11 +48,15 @@ def _is_unfinished(crash: ObservedCrash, last: ObservedDiskOperation, content: b
     if last.incarnation != crash.incarnation:
         return False
     upcoming = crash.interrupted
-    if upcoming is not None and upcoming.node is last.node and upcoming.name in WRITES and upcoming.call.call != "open(O_TRUNC)":
-        return (
-            not any(each.name == "fsync" and each.node is last.node and each.index > last.index for each in crash.operations) or not content
-        )
-    return not content and (last.node in crash.writing or last.call.call == "truncate")
+    writes_more = False
+    if upcoming is not None and upcoming.node is last.node:
+        writes_more = upcoming.name in WRITES and upcoming.call.call != "open(O_TRUNC)"
+    if not content:
+        return writes_more or last.node in crash.writing or last.call.call == "truncate"
+    if not writes_more:
+        return False
+    later = [each for each in crash.operations if each.index > last.index]
+    return not any(each.name == "fsync" and each.node is last.node for each in later)
 
 
 def _earlier_contents(

@@ -122,16 +122,23 @@ ALIKE = 0.8
 
 def find_typos(functions: Iterable[str], names: Iterable[str]) -> dict[str, str]:
     """Map each function that looks like a typo of one of the named models' functions to the intended name."""
-    asked = sorted({function for name in names for function in functions_known(name) or ()})
-    known = {*asked, *(function for name in BUILT_IN for function in functions_known(name) or ())}
-    found: dict[str, str] = {}
+    asked = sorted(_functions_of_all(names))
+    known = {*asked, *_functions_of_all(BUILT_IN)}
+    typos: dict[str, str] = {}
     for function in dict.fromkeys(functions):
-        if function not in known:
-            small = function.lower()
-            near = [other for other in asked if sorted(other) == sorted(small)] or get_close_matches(small, asked, 1, ALIKE)
-            if near and (near[0] == small or near[0] not in small):  # `unsubscribe` is not a typo of `subscribe`
-                found[function] = near[0]
-    return found
+        if function in known:
+            continue
+        lower = function.lower()
+        near = [other for other in asked if sorted(other) == sorted(lower)]
+        if not near:
+            near = get_close_matches(lower, asked, 1, ALIKE)
+        if near and (near[0] == lower or near[0] not in lower):  # `unsubscribe` is not a typo of `subscribe`
+            typos[function] = near[0]
+    return typos
+
+
+def _functions_of_all(names: Iterable[str]) -> set[str]:
+    return {function for name in names for function in functions_known(name) or ()}
 
 
 def none_fits(functions: Iterable[str]) -> str:

@@ -143,19 +143,27 @@ def add_ignored_data_hint(verdict: Verdict, specification: Specification, operat
     """Add a hint about data that a multi-register, mutex or counter specification ignores or has to assume."""
     if isinstance(specification, MultiRegister) and verdict.status is Status.VALID and specification.initial_value is UNKNOWN:
         known = dict(specification.initial_values)
-        found = (pair for _one, *pair in find_unwritten_reads(specification, operations) if pair[1] is not None and pair[0] not in known)
-        if pair := next(found, None):
-            said = f"nobody wrote {render(pair[1])} to {render(pair[0])}, so it is assumed to be the initial value"
-            return append_hint(verdict, f"{said}; use the option initial=nil if the registers began empty")
+        for _read, key, value in find_unwritten_reads(specification, operations):
+            if value is not None and key not in known:
+                said = f"nobody wrote {render(value)} to {render(key)}, so it is assumed to be the initial value"
+                return append_hint(verdict, f"{said}; use the option initial=nil if the registers began empty")
     if isinstance(specification, Mutex) and verdict.status is Status.INVALID:
-        if any(one.ok and type(one.result) is int and one.result == 0 for one in operations if one.function == "acquire"):
-            return append_hint(verdict, "an acquire returned 0; if that means it was refused, record it as `fail`")
-        names = dict.fromkeys(one.argument for one in operations if one.argument is not None)
-        if len(names) > 1:
-            told = " and ".join(map(render, [*names][:2]))
-            return append_hint(verdict, f"this is about one lock; if {told} are names of locks, they belong in the field `key`")
+        return _add_mutex_hint(verdict, operations)
     each = specification.each if isinstance(specification, Independent) else specification
-    return add_counter_result_hint(verdict, operations, keyed=each is not specification) if isinstance(each, Counter) else verdict
+    if isinstance(each, Counter):
+        return add_counter_result_hint(verdict, operations, keyed=each is not specification)
+    return verdict
+
+
+def _add_mutex_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:
+    results = [one.result for one in operations if one.function == "acquire" and one.ok]
+    if any(type(result) is int and result == 0 for result in results):
+        return append_hint(verdict, "an acquire returned 0; if that means it was refused, record it as `fail`")
+    names = list(dict.fromkeys(one.argument for one in operations if one.argument is not None))
+    if len(names) > 1:
+        both = f"{render(names[0])} and {render(names[1])}"
+        return append_hint(verdict, f"this is about one lock; if {both} are names of locks, they belong in the field `key`")
+    return verdict
 
 
 def add_type_mismatch_hint(verdict: Verdict, operations: Sequence[Operation]) -> Verdict:

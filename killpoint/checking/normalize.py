@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from itertools import chain
-from typing import TypeAlias, TypeGuard
+from typing import Any, TypeAlias, TypeGuard
 
 from msgspec.structs import replace
 
@@ -76,13 +76,19 @@ def convert_drains(operations: Sequence[Operation]) -> Sequence[Operation]:
 
     Nothing changes if a tuple is ever enqueued, because a returned tuple could then be a single element.
     """
-    if any(one.function == "enqueue" and isinstance(one.argument, tuple) for one in operations):
+    returns_several = False
+    for one in operations:
+        if one.function == "enqueue" and isinstance(one.argument, tuple):
+            return operations
+        if one.function == "dequeue" and isinstance(one.result, tuple):
+            returns_several = True
+    if not returns_several:
         return operations
-    taking = [one for one in operations if one.function == "dequeue"]
-    if not any(isinstance(one.result, tuple) for one in taking):
-        return operations
-    several = {one.id for one in taking if isinstance(one.result, tuple) or one.pending}
-    return [replace(one, function="drain") if one.id in several else one for one in operations]
+    converted = list(operations)
+    for index, one in enumerate(operations):
+        if one.function == "dequeue" and (isinstance(one.result, tuple) or one.pending):
+            converted[index] = replace(one, function="drain")
+    return converted
 
 
 def expand_transactions(operations: Sequence[Operation]) -> Sequence[Operation]:
@@ -220,15 +226,20 @@ def strip_versions(operations: Sequence[Operation]) -> Sequence[Operation]:
 
     Jepsen's etcd test records operations this way, each paired with its key.
     """
-    if not operations or not all(_is_pair(one.argument) for one in operations):
+    arguments: list[Any] = [one.argument for one in operations]
+    if not all(map(_is_pair, arguments)):
         return operations
-    keyed = all(_is_pair(one.argument[1]) and one.argument[1][0] is None for one in operations)  # type: ignore[index]  # pairs
-    if not keyed and not all(one.argument[0] is None for one in operations):  # type: ignore[index]  # pairs
+    answers = [one.result for one in operations if one.ok]
+    if all(_is_pair(value) and value[0] is None for _, value in arguments):
+        stripped = [(key, value[1]) for key, value in arguments]
+        answers = [answer[-1] if isinstance(answer, tuple) else answer for answer in answers]
+    elif all(version is None for version, _ in arguments):
+        stripped = [value for _, value in arguments]
+    else:
         return operations
-    answers = [one.result[-1] if keyed and isinstance(one.result, tuple) else one.result for one in operations if one.ok]
     if not any(_is_pair(answer) and type(answer[0]) is int for answer in answers):
         return operations
-    return [replace(one, argument=(one.argument[0], one.argument[1][1]) if keyed else one.argument[1]) for one in operations]  # type: ignore[index]
+    return [replace(one, argument=argument) for one, argument in zip(operations, stripped, strict=True)]
 
 
 def keyless(operations: Sequence[Operation]) -> Sequence[Operation]:

@@ -46,15 +46,20 @@ def reject_vacuous(verdict: Verdict, name: str, specification: Specification | N
 
 def _missing_operation(name: str, each: Specification | None, operations: Sequence[Operation], known: Sequence[Operation]) -> str:
     """Name the kind of successful operation that the history lacks, or return "" if one of the `known` ones could reveal a violation."""
-    if name in CHECKERS or (name not in MODELS and name not in TRANSACTIONAL):
+    built_in = name in MODELS or name in TRANSACTIONAL
+    if name in CHECKERS or not built_in:
         return ""  # workloads report this themselves, and the meaning of a user's functions is unknown
-    given = [one for one in operations if one.function.lower() in BLIND_WRITES - {"delete"}]
-    if given and all(one.argument is None for one in given) and all(one.result is None for one in operations):
-        return f"{given[0].function} with an argument"
+    writes = [one for one in operations if one.function.lower() in BLIND_WRITES - {"delete"}]
+    no_arguments = all(one.argument is None for one in writes)
+    no_results = all(one.result is None for one in operations)
+    if writes and no_arguments and no_results:
+        return f"{writes[0].function} with an argument"
     if any(_reveals_state(name, one) for one in known):
         return ""
-    if isinstance(each, CasRegister) and any(one.outcome is Outcome.FAIL and each.evidence_of_failure(one) for one in operations):
-        return ""
+    if isinstance(each, CasRegister):
+        for one in operations:
+            if one.outcome is Outcome.FAIL and each.evidence_of_failure(one):
+                return ""
     if name in TRANSACTIONAL:
         return "transaction that reads"
     return " or ".join(function for function in functions_of(MODELS[name]) if function not in BLIND_WRITES | UPDATES)
