@@ -44,7 +44,7 @@ from .shrink.shrinker import Shrinker, Shrunk
 from .stale import strike_notes
 
 __all__ = ["UNSHRUNK", "Finding", "being_shrunk", "compare_with_ext4", "encode_run", "expected", "file_name", "found", "limit"]
-__all__ += ["next_step", "save"]
+__all__ += ["next_step", "sanitize_name", "save"]
 
 UNSHRUNK = ".unshrunk.json"
 """The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
@@ -121,10 +121,15 @@ def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str |
     return tally
 
 
-def file_name(name: str, record: Record | str) -> str:
+def sanitize_name(name: str) -> str:
+    """Return `name` with only the characters that are safe in a file name.  The result may be empty."""
+    return re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip(".-")
+
+
+def file_name(name: str, record: Record | str, suffix: str = ".json") -> str:
     """Return a safe file name made of `name` and the start of the run's digest, such as `TestRegister-3fa91c02.json`."""
     digest = record if isinstance(record, str) else record.digest
-    return f"{re.sub(r'[^A-Za-z0-9_.-]+', '-', name).strip('.-') or 'schedule'}-{digest[:8]}.json"
+    return f"{sanitize_name(name) or 'schedule'}-{digest[:8]}{suffix}"
 
 
 def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0) -> Path:
@@ -173,7 +178,7 @@ class _UnshrunkFile:
     def __init__(self, scenario: type[Scenario], shrinker: Shrinker, folder: Path, name: str) -> None:
         self._scenario = scenario
         self._shrinker = shrinker
-        self.path = folder / file_name(name, shrinker.best).replace(".json", UNSHRUNK)
+        self.path = folder / file_name(name, shrinker.best, UNSHRUNK)
         self._save()
 
     def _save(self) -> None:

@@ -112,7 +112,7 @@ class ForkPool:
         signal.alarm(PATIENCE)
         return True
 
-    def say(self, data: bytes) -> NoReturn:
+    def send_and_exit(self, data: bytes) -> NoReturn:
         """In a child: send `data` to the parent, and exit."""
         assert self._parent is not None, "only a child has a parent to send to"
         with suppress(OSError):  # the parent is gone
@@ -122,7 +122,7 @@ class ForkPool:
     def run(self, work: Callable[[], bytes]) -> NoReturn:
         """In a child: send the result of `work`, and exit.  An exception must not unwind into the parent's code."""
         try:
-            self.say(work())
+            self.send_and_exit(work())
         finally:
             os._exit(1)
 

@@ -243,7 +243,7 @@ class CrashSweep:
             branches.close()
 
     def alone(self, number: int, crash: Crash, *, patient: bool = True) -> list[CrashOutcome]:
-        """Run one crash from the start in this process, then each second crash after it.  Return their outcomes."""
+        """Run one crash from the start in this process, and then each of its follow-up crashes.  Return their outcomes."""
         replay = partial(self._replay, self.plan(), number, patient=patient)
         first, *seconds = replay((crash,))
         return [first, *(replay(second.crashes)[0] for second in seconds)]
@@ -321,7 +321,9 @@ class _Recovery:
 
     def second(self, point: Point, machine: Machine) -> Crash | None:
         """Choose the second crashes at a boundary.  Return one in the child that was forked for it, and None otherwise."""
-        for crash in self._choice.at(point, machine)[0] if self.recovers(point, machine) else ():
+        if not self.recovers(point, machine):
+            return None
+        for crash in self._choice.at(point, machine)[0]:
             self._outcomes.append(CrashOutcome(self.number, (*self._first, crash), 0, error=_REPLAY))
             if self._branches is not None and _try_fork(self._branches, len(self._outcomes) - 1):
                 self._outcomes.clear()

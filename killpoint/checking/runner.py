@@ -376,11 +376,9 @@ def _refuse_unknown(specification: Specification, known: Collection[str], operat
 
 
 def _with_lines(verdict: Verdict, history: History, path: str | None) -> Verdict:
-    """Add the file's line numbers of the evidence operations to the verdict, unless it already mentions lines."""
+    """Add the file's line numbers of the evidence operations to the verdict."""
     evidence = verdict.evidence
-    if path is None or evidence is None or any("line " in line for line in evidence.lines):
-        return verdict
-    if not 0 < len(evidence.operations) <= MOST_LINES:
+    if path is None or evidence is None or not 0 < len(evidence.operations) <= MOST_LINES:
         return verdict
     numbers = history.places(evidence.operations)
     lines = lines_of(path, numbers.values(), len(history.operations))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Sequence
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 from typing import NoReturn
 
@@ -51,15 +52,16 @@ def build_parser() -> argparse.ArgumentParser:
     _check(commands.add_parser("check", help="check a recorded history against a model", epilog=_CODES))
     _convert(commands.add_parser("convert", help="convert a history to another format", epilog=_CODES))
     _determinism(commands.add_parser("determinism", help="check that a scenario's runs are reproducible", epilog=_CODES))
-    scenarios = commands.add_parser("scenarios", help="list the installed scenarios")
+    commands.add_parser("scenarios", help="list the installed scenarios")
     mutants = commands.add_parser("mutants", help="list the planted bugs")
     mutants.add_argument("scenario", nargs="?", metavar="SCENARIO", help="list only this scenario's planted bugs")
     faults = commands.add_parser("faults", help="list the fault kinds, or describe one")
     faults.add_argument("kind", nargs="?", metavar="KIND", help="describe this fault kind and its parameters")
     nemeses = commands.add_parser("nemeses", help="list the nemeses, which generate schedules")
     nemeses.add_argument("scenario", nargs="?", metavar="SCENARIO", help="add this scenario's nemeses, and mark those that do not apply")
-    for command in (scenarios, mutants, faults, nemeses):
-        command.add_argument("--json", action="store_true", help="print the result as JSON")
+    for name, command in commands.choices.items():
+        if name not in ("shrink", "convert"):
+            command.add_argument("--json", action="store_true", help="print the result as JSON")
     for name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism"):
         commands.choices[name].add_argument(
             "--escapes",
@@ -94,11 +96,7 @@ def _explore(command: argparse.ArgumentParser) -> None:
     command.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: run for a minute)")
     command.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
-    command.add_argument(
-        "--budget",
-        choices=("quorum-safe", "unlimited"),
-        help=_BUDGET,
-    )
+    command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help=_BUDGET)
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
@@ -109,14 +107,12 @@ def _explore(command: argparse.ArgumentParser) -> None:
     )
     command.add_argument("--verbose", "-v", action="store_true", help="also print tables of faults, operations and properties")
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _campaign(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a file written by `killpoint explore --results`")
     command.add_argument("--html", type=Path, metavar="OUT", help="write the results as an HTML page")
     command.add_argument("--failures", type=Path, metavar="DIR", help="write every failing schedule to a file of its own")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _run(command: argparse.ArgumentParser) -> None:
@@ -128,7 +124,6 @@ def _run(command: argparse.ArgumentParser) -> None:
     command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help=_BUDGET)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _drill(command: argparse.ArgumentParser) -> None:
@@ -147,7 +142,6 @@ def _drill(command: argparse.ArgumentParser) -> None:
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
     command.add_argument("--real", type=Path, metavar="DIR", help="run on real processes, with their files in DIR")
     command.add_argument("--report", type=Path, metavar="DIR", help="write each drill's Markdown, HTML, journal and schedule to DIR")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _crashes(command: argparse.ArgumentParser) -> None:
@@ -184,7 +178,6 @@ def _crashes(command: argparse.ArgumentParser) -> None:
     command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help=_JOBS)
     command.add_argument("--resume", action="store_true", help="resume an interrupted sweep that had the same options")
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _replay(command: argparse.ArgumentParser) -> None:
@@ -192,7 +185,6 @@ def _replay(command: argparse.ArgumentParser) -> None:
     command.add_argument("--until", metavar="T", help="show events up to virtual time T (3.2s, 350ms), and each host's state at T")
     command.add_argument("--all", action="store_true", help="list every event, including messages and disk operations")
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
     _variant(command, "the schedule")
     command.add_argument("--save", type=Path, metavar="OUT", help="write the schedule as it was run, for example without its mutant")
     stop = command.add_mutually_exclusive_group()
@@ -207,7 +199,6 @@ def _diff(command: argparse.ArgumentParser) -> None:
     _variant(command, "B")
     command.add_argument("--all", action="store_true", help="after the first difference, list messages and disk operations too")
     command.add_argument("--limit", type=_count, default=20, metavar="N", help="at most N lines in each list (default 20, 0 for all)")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _variant(command: argparse.ArgumentParser, what: str) -> None:
@@ -245,7 +236,6 @@ def _check(command: argparse.ArgumentParser) -> None:
     command.add_argument("--ignore", type=_names, default=(), metavar="FIELDS", help=_IGNORE)
     command.add_argument("--html", type=Path, metavar="OUT", help="draw the history and its order or violation as an HTML page")
     command.add_argument("--memory", type=_megabytes, metavar="MB", help="give up above MB megabytes (default: half of available memory)")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _convert(command: argparse.ArgumentParser) -> None:
@@ -265,7 +255,6 @@ def _states(command: argparse.ArgumentParser) -> None:
     command.add_argument("space", metavar="SPACE", help="a StateSpace: raft, path/to/file.py:ClassName or package.module:ClassName")
     command.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="pass an argument to the class; repeatable")
     command.add_argument("--most", type=_count, default=1_000_000, metavar="N", help="give up after N states (default 1,000,000)")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def _determinism(command: argparse.ArgumentParser) -> None:
@@ -276,7 +265,6 @@ def _determinism(command: argparse.ArgumentParser) -> None:
     command.add_argument("--mutant", metavar="NAME", help="plant a bug")
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--python", type=Path, metavar="EXE", help="interpreter for the second process; it needs Killpoint installed")
-    command.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 class _Joined(argparse.Action):
@@ -312,15 +300,12 @@ def _names(text: str) -> tuple[str, ...]:
     return tuple(name.strip() for name in text.split(","))
 
 
-def _seconds(text: str) -> float:
+def _positive(unit: str, text: str) -> float:
     with suppress(ValueError):
         if float(text) > 0:
             return float(text)
-    raise argparse.ArgumentTypeError(f"{text} is not a positive number of seconds")
+    raise argparse.ArgumentTypeError(f"{text} is not a positive number of {unit}")
 
 
-def _megabytes(text: str) -> float:
-    with suppress(ValueError):
-        if float(text) > 0:
-            return float(text)
-    raise argparse.ArgumentTypeError(f"{text} is not a positive number of megabytes")
+_seconds = partial(_positive, "seconds")
+_megabytes = partial(_positive, "megabytes")

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 import shlex
 import time
 from argparse import Namespace
@@ -20,7 +19,7 @@ from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
-from ..explore.finding import UNSHRUNK, Finding, file_name, found, save
+from ..explore.finding import UNSHRUNK, Finding, file_name, found, sanitize_name, save
 from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
@@ -104,7 +103,7 @@ class _Sweep:
         """The files of failures that cannot be shrunk.  Like the two mappings above, it is keyed by a violation's `crashes`."""
         self.seconds = 0.0
         label = f"{self.scenario.label()}-{options.mutant}" if options.mutant else self.scenario.label()
-        self.name = re.sub(r"[^A-Za-z0-9_.-]+", "-", label).strip(".-") or "scenario"
+        self.name = sanitize_name(label) or "scenario"
         self.path: Path = options.out / f"{self.name}.crashes.json"
         self.asked: dict[str, str | int | bool | None] = {
             **{name: getattr(options, name) for name in ASKED},
@@ -237,7 +236,7 @@ class _Sweep:
         if record.failure is None:
             return  # `shrink` reports this case
         path = save(record, self.scenario, self.options.out, self.name)
-        draft = path.with_name(file_name(self.name, record).replace(".json", UNSHRUNK))
+        draft = path.with_name(file_name(self.name, record, UNSHRUNK))
         self._drafts[violation.crashes] = path.replace(draft)
         if not self.options.json:
             said = f"{violation.property} fails after a crash; saved in {draft}, to be shrunk when all crashes are done."

@@ -17,6 +17,7 @@ from ..errors import is_bad_input
 from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_scenario, select_drills
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
+from ..explore.finding import sanitize_name
 from ..properties._support.atomic_write import write_atomically
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
@@ -266,7 +267,7 @@ def _document(ended: Ended) -> dict[str, object]:
 
 
 def _file_name(name: str) -> str:
-    return re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip(".-")[:80] or "drill"
+    return sanitize_name(name)[:80] or "drill"
 
 
 def _next_folder(folder: Path) -> Path:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import os
 import pdb
-import re
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -19,6 +18,7 @@ from types import FrameType, TracebackType
 from typing import Any, NamedTuple
 
 from ..report.formatting import clean, event_text, instant
+from ..report.segments import is_bare, segment_of
 from ..report.spacetime_data import evidence_items
 from ..sim.base.frames import is_program
 from ..sim.interpose import current as running
@@ -209,7 +209,9 @@ class _TimeBreakpoint(Observer):
         for machine in self._world.machines.values():
             # A coroutine that resumes is traced like a new call, but a waiting thread continues in its old frames.
             for stack in task_stacks(machine):
-                for entry in stack.entries if stack.kind == "thread" else ():
+                if stack.kind != "thread":
+                    continue
+                for entry in stack.entries:
                     entry.frame.f_trace = self._trace
                     instrument(entry.frame)
 
@@ -257,8 +259,8 @@ def break_at(record: Record, scenario: type[Scenario], time: float, host: str | 
 
 def _is_bare_segment(event: TraceEvent) -> bool:
     """Return True for a TCP segment without data.  By the time that a server closes a connection, its handler has returned."""
-    body = event.detail.get("body")
-    return isinstance(body, str) and re.match(r"(syn|syn-ack|ack|fin|rst) \d+ > \d+", body) is not None
+    segment = segment_of(event.detail)
+    return segment is not None and is_bare(segment)
 
 
 def _find_failure(record: Record) -> tuple[TraceEvent | None, str]:

@@ -30,10 +30,10 @@ _DETAILED = 5
 def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> None:
     """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
     passed, failed = _notes(terminal, "passed"), _notes(terminal, "failed")
-    lines = _explored(passed) if config.option.verbose >= 0 else []
+    lines = _describe_explored(passed) if config.option.verbose >= 0 else []
     interrupted = config.stash.get(INTERRUPTED, None)
     if interrupted is not None:
-        lines += [f"interrupted: {line}" if not line.startswith(" ") else line for line in _explored([interrupted])]
+        lines += _describe_explored([interrupted], "interrupted: ")
         passed.append(interrupted)
     for nodeid, notes in passed:
         lines += [f"errors: {nodeid}: {line}" for line in notes.get("errors", "").splitlines()]
@@ -64,13 +64,14 @@ def _notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str
     return found
 
 
-def _explored(passed: Sequence[tuple[str, dict[str, str]]]) -> list[str]:
+def _describe_explored(passed: Sequence[tuple[str, dict[str, str]]], prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
     details = ("struck", "checked", "novelty") if len(explored) <= _DETAILED else ("checked", "novelty")
     lines = []
     for nodeid, notes in explored:
-        lines += [f"{nodeid.removesuffix('::runTest')}: {notes['summary']}", *(f"    {notes[key]}" for key in details if key in notes)]
+        lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")
+        lines += [f"    {notes[key]}" for key in details if key in notes]
     return lines
 
 

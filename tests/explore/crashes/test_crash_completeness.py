@@ -104,9 +104,9 @@ def test_a_second_crash_whose_process_dies_has_an_outcome(written: Written) -> N
     script = written("dies", f"{HEAD}def main(): pass\n{check}")
     planned = len(surveyed(script, 0, again=True))
     with pytest.MonkeyPatch.context() as patch:
-        say = branches.ForkPool.say
+        send = branches.ForkPool.send_and_exit
         test = os.getpid()  # the child of a first crash is its grandchild
-        patch.setattr(branches.ForkPool, "say", lambda self, data: say(self, data if ancestor(2) == test else b""))
+        patch.setattr(branches.ForkPool, "send_and_exit", lambda self, data: send(self, data if ancestor(2) == test else b""))
         outcomes = surveyed(script, 0, again=True)
     assert len(outcomes) == planned > 1
     assert all(outcome.error for outcome in outcomes if len(outcome.crashes) == 2)
