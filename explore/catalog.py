@@ -45,10 +45,10 @@ class UnknownScenarioError(LookupError):
 
 def scenario_names() -> dict[str, EntryPoint]:
     """Return the entry points of the installed scenarios, sorted by name."""
-    return _installed(SCENARIOS)
+    return _find_installed(SCENARIOS)
 
 
-def _installed(group: str) -> dict[str, EntryPoint]:
+def _find_installed(group: str) -> dict[str, EntryPoint]:
     from importlib.metadata import entry_points  # noqa: PLC0415  # slow to import, and not always needed
 
     return {point.name: point for point in sorted(entry_points(group=group), key=lambda point: point.name)}
@@ -77,7 +77,7 @@ def find_space(reference: str) -> Callable[..., StateSpace[Any]]:
         file, _, name = reference.rpartition(":")
         if file:
             return getattr(module_of(file), name)
-        installed = _installed(SPACES)
+        installed = _find_installed(SPACES)
         if reference in installed:
             return installed[reference].load()
         have = ", ".join(installed) or "none"
@@ -115,15 +115,15 @@ def with_faults(scenario: type[Scenario], names: str | None) -> type[Scenario]:
     if names is None:
         return scenario
     own = scenario.faults if isinstance(scenario.faults, FaultMix) else None  # validation reports any other value
-    return _variant(scenario, {"faults": chosen(names, scenario.cast(), own), "chosen_faults": True})
+    return _make_variant(scenario, {"faults": chosen(names, scenario.cast(), own), "chosen_faults": True})
 
 
 def with_persistence(scenario: type[Scenario], persistence: str | None) -> type[Scenario]:
     """Return a variant of `scenario` with this persistence model, or `scenario` itself if `persistence` is None or already its model."""
-    return scenario if persistence in (None, scenario.persistence) else _variant(scenario, {"persistence": persistence})
+    return scenario if persistence in (None, scenario.persistence) else _make_variant(scenario, {"persistence": persistence})
 
 
-def _variant(scenario: type[Scenario], changed: dict[str, object]) -> type[Scenario]:
+def _make_variant(scenario: type[Scenario], changed: dict[str, object]) -> type[Scenario]:
     def mutant(kind: type[Scenario], name: str | None) -> type[Scenario]:
         return kind if name is None else scenario.mutant(name)
 

@@ -28,7 +28,7 @@ def declared_conditions(scenario: type[Scenario]) -> tuple[str, ...]:
     if scenario not in _found:
         groups = (scenario.hosts, scenario.outsiders, scenario.spares, *scenario.versions.values())
         pending: list[object] = [program for group in groups for program in group.values()]
-        pending += [member for _, member in _members(scenario) if inspect.isfunction(member)]
+        pending += [member for _, member in _list_members(scenario) if inspect.isfunction(member)]
         package = scenario.__module__.partition(".")[0]
         seen: dict[int, object] = {}
         names: set[str] = set()
@@ -37,8 +37,8 @@ def declared_conditions(scenario: type[Scenario]) -> tuple[str, ...]:
             if id(thing) not in seen:
                 seen[id(thing)] = thing
                 if isinstance(thing, FunctionType) and _is_users(thing, package):
-                    names.update(_literals(thing.__code__))
-                pending += _references(thing, package)
+                    names.update(_find_literals(thing.__code__))
+                pending += _find_references(thing, package)
         _found[scenario] = tuple(sorted(names))
     return _found[scenario]
 
@@ -52,7 +52,7 @@ def _is_users(thing: object, package: str) -> bool:
     return name.partition(".")[0] == package or (bool(file) and is_program(file) and "-packages" not in file)
 
 
-def _references(thing: object, package: str) -> Iterator[object]:
+def _find_references(thing: object, package: str) -> Iterator[object]:
     """Yield the objects that `thing` may call."""
     if isinstance(thing, partial):
         yield from (thing.func, *thing.args, *thing.keywords.values())
@@ -63,15 +63,15 @@ def _references(thing: object, package: str) -> Iterator[object]:
     elif isinstance(thing, property):
         yield thing.fget
     elif isinstance(thing, FunctionType):
-        yield from _named_by(thing, package) if _is_users(thing, package) else (getattr(thing, "__wrapped__", None),)
+        yield from _find_named_objects(thing, package) if _is_users(thing, package) else (getattr(thing, "__wrapped__", None),)
     elif isinstance(thing, type):
         if _is_users(thing, package) and not issubclass(thing, Scenario):
-            yield from (member for _, member in _members(thing))
+            yield from (member for _, member in _list_members(thing))
     elif callable(thing):
         yield type(thing)
 
 
-def _named_by(function: FunctionType, package: str) -> Iterator[object]:
+def _find_named_objects(function: FunctionType, package: str) -> Iterator[object]:
     names = [name for code in _with_nested(function.__code__) for name in code.co_names]
     for name in names:
         found = function.__globals__.get(name)
@@ -84,7 +84,7 @@ def _named_by(function: FunctionType, package: str) -> Iterator[object]:
             yield cell.cell_contents
 
 
-def _members(cls: type) -> Iterator[tuple[str, object]]:
+def _list_members(cls: type) -> Iterator[tuple[str, object]]:
     """Yield a class's attributes.  An overridden method is included only if its replacement uses `super`."""
     hidden: set[str] = set()
     for base in cls.__mro__[:-1]:
@@ -102,7 +102,7 @@ def _with_nested(code: CodeType) -> Iterator[CodeType]:
             yield from _with_nested(constant)
 
 
-def _literals(code: CodeType) -> Iterator[str]:
+def _find_literals(code: CodeType) -> Iterator[str]:
     """Yield the literal names in a function's `sometimes` calls.  A function whose source cannot be read yields none."""
     if not any("sometimes" in each.co_names for each in _with_nested(code)):
         return

@@ -28,7 +28,7 @@ _LISTED = 3
 
 def strike_notes(record: Record) -> dict[str, str]:
     """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults were injected."""
-    return {STRUCK: " ".join(map(str, sorted(_struck(record))))}
+    return {STRUCK: " ".join(map(str, sorted(_find_injected(record))))}
 
 
 def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str | None:
@@ -52,7 +52,7 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
         return None
     faults = [place for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject)]
     expected = faults if noted is None else [place for place in faults if str(place) in noted.split()]
-    struck = _struck(record)
+    struck = _find_injected(record)
     missed = [_describe_miss(record, place) for place in expected if place not in struck]
     still_strikes = len(missed) < len(expected)
     if any(isinstance(override, MessageNoise | TcpNoise) for override in record.schedule.overrides):
@@ -77,7 +77,7 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
 
 def variant_warning(filed: Filed, record: Record) -> str | None:
     """Return a warning if a saved schedule passes with another mutant, or without one, while some of its faults are not injected."""
-    noted, struck = filed.made_by.get(STRUCK), _struck(record)
+    noted, struck = filed.made_by.get(STRUCK), _find_injected(record)
     faults = [place for place, action in enumerate(record.schedule.actions) if isinstance(action, Inject)]
     missed = [_describe_miss(record, place) for place in faults if place not in struck and (noted is None or str(place) in noted.split())]
     if record.failure is not None or not missed:
@@ -89,7 +89,7 @@ def _list_misses(missed: list[str]) -> str:
     return "; ".join(missed[:_LISTED]) + (f"; and {len(missed) - _LISTED} more" if len(missed) > _LISTED else "")
 
 
-def _struck(record: Record) -> set[int]:
+def _find_injected(record: Record) -> set[int]:
     return {strike.action for strike in record.strikes if strike.struck}
 
 

@@ -260,7 +260,7 @@ def answer_calls(parent: Connection) -> None:
         try:
             parent.send(function())
         except Exception as error:  # noqa: BLE001  # the parent raises it
-            parent.send(_portable(error))
+            parent.send(_make_portable(error))
 
 
 def _answer_until_stopped(stop_fd: int, parent: Connection) -> None:
@@ -291,12 +291,12 @@ def _run_job(job: Job, parent: Connection) -> None:
     try:
         job(parent)
     except Exception as error:  # noqa: BLE001  # the parent raises it
-        last = _portable(error)
+        last = _make_portable(error)
     _flush_output()
     with suppress(OSError):  # the parent has closed the connection
         parent.send(last)
 
 
-def _portable(error: Exception) -> WorkerError:
+def _make_portable(error: Exception) -> WorkerError:
     """Return an exception as text, because the parent may be unable to import its class."""
     return WorkerError(str(error) if isinstance(error, AuthorError) else describe_user_error(error))

@@ -85,7 +85,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
         UnknownScenarioError: This process cannot load the scenario.
         AuthorError: A property or a fault raised an exception.
     """
-    scenario = _scenario(campaign.scenario, campaign.faults, campaign.persistence)
+    scenario = _load_scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
 
     def count(number: int, record: Record) -> None:
@@ -93,7 +93,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
         tally.add(record)
         batch.tallies.append(tally)
         if record.failure is not None:
-            batch.failures.append(_failed(scenario, number, record))
+            batch.failures.append(_make_failure(scenario, number, record))
 
     while (begin := first + len(batch.tallies)) < examples and not check_watcher.stop():  # `search` returns at each failure
         search(
@@ -120,7 +120,7 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     """
     patience, sampler = CheckTimer(lambda _line: None, limit=check_time_limit(campaign.judging)), Sampler()
     loaded = _loaded_sources()
-    with monitor_checks(patience), sample_main_thread(patience.look, sampler.look):
+    with monitor_checks(patience), sample_main_thread(patience.enforce_limit, sampler.record_sample):
         code = _code_digest(campaign.scenario, campaign.faults, campaign.mutant)
         loaded.update()  # now, since the files may be edited while the batch runs
         batch = run_batch(campaign, first, examples)
@@ -131,7 +131,7 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     return batch
 
 
-def _failed(scenario: type[Scenario], number: int, record: Record) -> CampaignFailure:
+def _make_failure(scenario: type[Scenario], number: int, record: Record) -> CampaignFailure:
     verdict = record.failure
     assert verdict is not None
     name, kind = verdict.signature
@@ -139,13 +139,13 @@ def _failed(scenario: type[Scenario], number: int, record: Record) -> CampaignFa
 
 
 @cache
-def _scenario(reference: str, faults: str | None, persistence: str | None = None) -> type[Scenario]:
+def _load_scenario(reference: str, faults: str | None, persistence: str | None = None) -> type[Scenario]:
     return with_persistence(with_faults(find_scenario(reference), faults), persistence)
 
 
 @cache
 def _code_digest(reference: str, faults: str | None, mutant: str | None) -> str:
-    return _scenario(reference, faults).mutant(mutant).code_digest()
+    return _load_scenario(reference, faults).mutant(mutant).code_digest()
 
 
 @cache

@@ -131,7 +131,7 @@ class CheckTimer:
             return f"not decided when it was stopped, after {passed:.0f} s"
         return ""
 
-    def look(self, frame: FrameType | None) -> None:
+    def enforce_limit(self, frame: FrameType | None) -> None:
         """Enforce the time limit from a timer signal.  `frame` is the frame that the signal interrupted.
 
         Raises:

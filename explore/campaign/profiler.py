@@ -36,13 +36,13 @@ _PARTS = {
 class Sampler:
     """A counter of profiler samples by location.  `each` is called with the location of every sample."""
 
-    def __init__(self, each: Callable[[str], None] = lambda _place: None) -> None:
+    def __init__(self, each: Callable[[str], None] = lambda _locate_sample: None) -> None:
         self.found: Counter[str] = Counter()
         self._each = each
 
-    def look(self, frame: FrameType | None) -> None:
+    def record_sample(self, frame: FrameType | None) -> None:
         """Record one sample of the frame that is being executed."""
-        place = _place(frame)
+        place = _locate_sample(frame)
         self.found[place] += 1
         self._each(place)
 
@@ -56,12 +56,16 @@ def why_slow(schedules: int, seconds: float, found: Mapping[str, int]) -> str:
     if not samples or seconds < LONG or schedules >= SLOW * seconds:
         return ""
     shares = sorted(((number / samples, place) for place, number in found.items()), reverse=True)
-    parts = [f"{100 * share:.0f} % to {place}" for share, place in shares[:3] if share >= MOST]
-    where = ", ".join(parts).replace(" % to ", " % of the time went to ", 1)
+    parts: list[str] = []
+    for share, place in shares[:3]:
+        if share >= MOST:
+            link = "to" if parts else "of the time went to"
+            parts.append(f"{100 * share:.0f} % {link} {place}")
+    where = ", ".join(parts)
     return f"{schedules / seconds:.1f} schedules a second{f': {where}' if where else ''}."
 
 
-def _place(frame: FrameType | None) -> str:
+def _locate_sample(frame: FrameType | None) -> str:
     """Return the location to charge for a sample: the innermost function of the user's code, or a part of Killpoint."""
     library = ""
     while frame is not None:

@@ -19,8 +19,8 @@ TICK = 0.1
 
 
 @contextmanager
-def sample_main_thread(*looks: Callable[[FrameType | None], None]) -> Iterator[None]:
-    """Call each of `looks` with the current frame every `TICK` seconds inside the block.  Their exceptions are raised in that frame.
+def sample_main_thread(*callbacks: Callable[[FrameType | None], None]) -> Iterator[None]:
+    """Call each of `callbacks` with the current frame every `TICK` seconds inside the block.  Their exceptions are raised in that frame.
 
     This does nothing outside the main thread, on Windows, or if `SIGALRM` already has a handler.
     """
@@ -34,15 +34,15 @@ def sample_main_thread(*looks: Callable[[FrameType | None], None]) -> Iterator[N
 
     depth = callback_depth()
 
-    def look(_number: int, frame: FrameType | None) -> None:
+    def handle_alarm(_number: int, frame: FrameType | None) -> None:
         # The interrupted code may have used up the stack, and a closed terminal takes no progress lines.  Neither may end a run.
         with suppress(RecursionError, OSError):
             if callback_depth() > depth or running.stopped_by_debugger():
                 return  # a debugger is at its prompt, where progress lines and time limits would disturb
-            for one in looks:
+            for one in callbacks:
                 one(frame)
 
-    signal.signal(signal.SIGALRM, look)
+    signal.signal(signal.SIGALRM, handle_alarm)
     signal.setitimer(signal.ITIMER_REAL, TICK, TICK)
     try:
         yield

@@ -133,7 +133,7 @@ class CoveredStates:
             state = (left, sent_since, *alike)
             if state not in self._seen:
                 self._seen.add(state)
-                if sent_since and self._promised.get((name, left)) == promised and not self._retries(name, event, keep):
+                if sent_since and self._promised.get((name, left)) == promised and not self._should_retry(name, event, keep):
                     continue
                 self._promised[name, left] = promised
             elif keep != KILL and machine.stack is not None and (name, event) not in self._silent:
@@ -143,7 +143,7 @@ class CoveredStates:
             found.append(keep)
         return found
 
-    def _retries(self, host: str, event: str, keep: str) -> bool:
+    def _should_retry(self, host: str, event: str, keep: str) -> bool:
         """Return True to retry a covered disk state although the host has since sent messages only within the system."""
         return self._exhaustive or (keep in (KILL, "none") and self._turns.has(host, event, keep))
 

@@ -78,16 +78,16 @@ class ForkPool:
 
     def __init__(self, limit: int, ended: Callable[[int, bytes], None]) -> None:
         self.limit = max(limit, 1)
-        self.heard = ended
+        self.on_exit = ended
         self._children: dict[Worker, int] = {}
         self._parent: Connection | None = None
 
     @property
-    def here(self) -> bool:
+    def in_child(self) -> bool:
         """True in a forked child."""
         return self._parent is not None
 
-    def split(self, number: int) -> bool:
+    def fork(self, number: int) -> bool:
         """Fork the process.  Return True in the child and False in the parent.  Wait first if `limit` children are running.
 
         Raises:
@@ -139,7 +139,7 @@ class ForkPool:
 
     def _wait_for_one(self) -> None:
         """Wait until one child has sent its result or died."""
-        if self.here:
+        if self.in_child:
             signal.alarm(PATIENCE)  # restart this child's time limit for each of its own children
         with wait_for_any(self._children)[0] as child:
             number = self._children.pop(child)
@@ -147,4 +147,4 @@ class ForkPool:
                 data = child.receive()
             except WorkerDiedError:
                 data = b""
-        self.heard(number, data)
+        self.on_exit(number, data)

@@ -32,9 +32,11 @@ class _ScriptImports:
         self._scripts = (scripts,)
         if self not in sys.meta_path:
             sys.meta_path.insert(0, self)
+        if not self._names:
+            return
         names, self._names = self._names, {}
         packages: dict[str, dict[str, str | None]] = {}
-        for name, module in list(sys.modules.items()) if names else ():
+        for name, module in list(sys.modules.items()):
             if (top := name.partition(".")[0]) in names:
                 packages.setdefault(top, {})[name] = getattr(module, "__dict__", {}).get("__file__")
         for members in packages.values():

@@ -102,11 +102,11 @@ class CrashChooser:
         disk = self._remains.disk(machine)
         every = [KILL] if KILL in self._wanted else []
         if POWER_LOSS in self._wanted:
-            every += self._keeps(point, disk)
+            every += self._choose_disk_states(point, disk)
         fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
         return fresh, len(every) - len(fresh)
 
-    def _keeps(self, point: Point, disk: Contents) -> list[str]:
+    def _choose_disk_states(self, point: Point, disk: Contents) -> list[str]:
         """Return the `PowerLoss.keep` value of each disk state to try, and count the states in `coverage`."""
         states = disk.states(self._states, 0)
         if states.complete:

@@ -11,10 +11,10 @@ import re
 from functools import lru_cache
 from itertools import groupby
 
-from ...properties.verdict import Verdict
+from ...properties.verdict import Evidence, Verdict
 from ...sim.scenario import Scenario
 
-__all__ = ["pattern_of", "place_of", "reason_pattern", "same_reason"]
+__all__ = ["CheckEvidence", "pattern_of", "place_of", "reason_pattern", "same_reason"]
 
 _QUOTED = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")(?!\w)""")
 _SCALAR = re.compile(r"(?<!\w)[-+]?[^\W\d]*\d[\w.]*|\b(?:None|True|False)\b")
@@ -67,10 +67,15 @@ def reason_pattern(reason: str, place: str = "", source: str = "") -> str:
     return f"{template or _mask(reason)}\n{place}"
 
 
+class CheckEvidence(Evidence, frozen=True):
+    """The evidence of a plain script's `check`.  `place` is the source line at which it raised an exception, if it did."""
+
+    place: str = ""
+
+
 def place_of(verdict: Verdict) -> str:
     """Return the source line at which the `check` of a plain script raised an exception, or an empty string."""
-    lines = verdict.evidence.lines if verdict.name == "check" and verdict.evidence is not None else ()
-    return lines[0].strip() if lines and lines[0].startswith("    at ") else ""
+    return verdict.evidence.place if isinstance(verdict.evidence, CheckEvidence) else ""
 
 
 def pattern_of(verdict: Verdict, scenario: type[Scenario]) -> str:

@@ -22,7 +22,7 @@ import msgspec
 
 from ...properties.history import Event, Observe
 from ...properties.judged import Judged
-from ...properties.verdict import Evidence, Monitor, Property, Status, Verdict
+from ...properties.verdict import Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario
@@ -30,7 +30,7 @@ from ...sim.schedule import Schedule
 from ...sim.threaded.waiter import calling_thread
 from ..errors import NemesisRefusedError
 from .imports import script_imports
-from .reasons import pattern_of
+from .reasons import CheckEvidence, pattern_of
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
 from .script_schedules import ENDED, draw_schedule, find_points
 
@@ -69,7 +69,8 @@ class _CheckMonitor:
         if not isinstance(found, tuple):
             return None
         kind, reason, where = map(str, found)
-        evidence = Evidence(kind, (f"    at {where}",) if where else (), events=(event.index,), hosts=(event.host,))
+        place = f"at {where}" if where else ""
+        evidence = CheckEvidence(kind, (f"    {place}",) if place else (), events=(event.index,), hosts=(event.host,), place=place)
         return Verdict("check", Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
@@ -141,10 +142,10 @@ class Script(Scenario):
 
 def is_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> bool:
     """Return True if a file defines both functions.  The file is not executed."""
-    return set(functions) <= _functions(Path(path))
+    return set(functions) <= _find_functions(Path(path))
 
 
-def _functions(path: Path) -> set[str]:
+def _find_functions(path: Path) -> set[str]:
     try:
         tree = ast.parse(path.read_bytes())
     except (OSError, SyntaxError, ValueError):
@@ -154,7 +155,7 @@ def _functions(path: Path) -> set[str]:
 
 def load_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> type[Script]:
     """Return the scenario class for a script.  The class is cached until the file's content changes."""
-    return _scripted(str(path), Path(path).read_text(encoding="utf-8"), functions)
+    return _make_script_class(str(path), Path(path).read_text(encoding="utf-8"), functions)
 
 
 def _package_of(file: Path) -> tuple[str, Path]:
@@ -164,7 +165,7 @@ def _package_of(file: Path) -> tuple[str, Path]:
 
 
 @cache
-def _scripted(path: str, source: str, functions: tuple[str, str]) -> type[Script]:
+def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> type[Script]:
     code = compile(source, str(Path(path).resolve()), "exec", dont_inherit=True)
     name = Path(path).stem
     package, root = _package_of(Path(code.co_filename))

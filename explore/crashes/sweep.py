@@ -121,11 +121,11 @@ class CrashSweep:
         if self._plan is None:
             rebind_imported_names()
             try:
-                with _fork_worker(lambda parent: parent.send(_encode(self._count(sources)))) as worker:
+                with _fork_worker(lambda parent: parent.send(_encode(self._make_plan(sources)))) as worker:
                     [(_, data)] = messages([worker])
                 plan = msgspec.msgpack.decode(data, type=SweepPlan)
             except ForkError:
-                plan = self._count(sources)
+                plan = self._make_plan(sources)
             except WorkerDiedError:
                 raise AuthorError("the run without a crash failed: its process died") from None
             except WorkerError as error:
@@ -133,7 +133,7 @@ class CrashSweep:
             self._plan = LazyPlan(**msgspec.structs.asdict(plan), rerun=partial(run, self.workload, self._scenario))
         return self._plan
 
-    def _count(self, sources: LoadedSources | None) -> SweepPlan:
+    def _make_plan(self, sources: LoadedSources | None) -> SweepPlan:
         crashes: list[Crash] = []
         steps: list[BoundaryStep] = []
         rows: dict[tuple[str, str], BoundaryCount] = {}
@@ -181,18 +181,18 @@ class CrashSweep:
         wanted: dict[Point, list[int]] = {}
         for number in numbers:
             wanted.setdefault(plan.crashes[number].point, []).append(number)
-        branches = ForkPool(jobs, lambda number, data: parent.send(data or _encode([_died(number, (plan.crashes[number],))])))
-        recovery = _Recovery(branches, self._choice())
+        pool = ForkPool(jobs, lambda number, data: parent.send(data or _encode([_make_dead_outcome(number, (plan.crashes[number],))])))
+        recovery = _Recovery(pool, self._choice())
         route = _PlanMatcher(plan)
 
-        def ask(point: Point, machine: Machine) -> Crash | None:
-            if branches.here:
-                return recovery.second(point, machine) if self._again and len(trunk.crashes) == 1 else None
+        def choose_crash(point: Point, machine: Machine) -> Crash | None:
+            if pool.in_child:
+                return recovery.choose_second(point, machine) if self._again and len(trunk.crashes) == 1 else None
             if not route.follows(point, machine):
                 trunk.last = 0
                 return None
             for number in wanted.get(point, ()):
-                if _try_fork(branches, number):
+                if _try_fork(pool, number):
                     trunk.patient = number in plan.patient
                     recovery.begin(number, plan.crashes[number], machine.incarnation)
                     return plan.crashes[number]
@@ -201,15 +201,15 @@ class CrashSweep:
         trunk = BaselineRun.of(self.workload, self._scenario)
         trunk.again = self._again
         try:
-            trunk.follow(self._calls, _crashable_hosts(trunk), ask)
+            trunk.follow(self._calls, _crashable_hosts(trunk), choose_crash)
             trunk.calm()
         except BaseException as error:
-            if branches.here:
+            if pool.in_child:
                 recovery.end(CrashOutcome(recovery.number, tuple(trunk.crashes), trunk.calls, error=f"{type(error).__name__}: {error}"))
             raise
-        if branches.here:
+        if pool.in_child:
             recovery.end(_conclude(recovery.number, trunk))
-        branches.wait()
+        pool.wait()
 
     def _replay_missing(self, plan: SweepPlan, order: _ReorderBuffer, jobs: int) -> None:
         """Replay from the start every run that has no outcome yet, each in a child process if possible."""
@@ -220,40 +220,34 @@ class CrashSweep:
             order.add(outcomes)
             queue.extendleft(reversed(outcomes[1:]))  # second crashes, which the replay has only listed
 
-        def hear(ticket: int, data: bytes) -> None:
+        def receive_outcomes(ticket: int, data: bytes) -> None:
             wanted = running.pop(ticket)
-            finish(_decode(data) if data else [_died(wanted.number, wanted.crashes)])
+            finish(_decode(data) if data else [_make_dead_outcome(wanted.number, wanted.crashes)])
 
-        branches = ForkPool(jobs, hear)
+        pool = ForkPool(jobs, receive_outcomes)
         ticket = 0
         try:
             while queue:
                 ticket += 1
                 wanted = running[ticket] = queue.popleft()
                 replay = partial(self._replay, plan, wanted.number, wanted.crashes, patient=wanted.number in plan.patient)
-                forked = _try_fork(branches, ticket)
+                forked = _try_fork(pool, ticket)
                 if forked:
-                    branches.run(lambda: _encode(replay()))  # noqa: B023  # called at once
+                    pool.run(lambda: _encode(replay()))  # noqa: B023  # called at once
                 if forked is None:
                     del running[ticket]
                     finish(replay())
                 if not queue:
-                    branches.wait()
+                    pool.wait()
         finally:
-            branches.close()
-
-    def alone(self, number: int, crash: Crash, *, patient: bool = True) -> list[CrashOutcome]:
-        """Run one crash from the start in this process, and then each of its follow-up crashes.  Return their outcomes."""
-        replay = partial(self._replay, self.plan(), number, patient=patient)
-        first, *seconds = replay((crash,))
-        return [first, *(replay(second.crashes)[0] for second in seconds)]
+            pool.close()
 
     def _replay(self, plan: SweepPlan, number: int, crashes: tuple[Crash, ...], *, patient: bool) -> list[CrashOutcome]:
         """Run the workload with these crashes.  Return the outcome, and a placeholder for each second crash that could follow."""
         recovery = _Recovery(None, self._choice())
         route = _PlanMatcher(plan)
 
-        def ask(point: Point, machine: Machine) -> Crash | None:
+        def choose_crash(point: Point, machine: Machine) -> Crash | None:
             struck = len(trunk.crashes)
             if not struck and not route.follows(point, machine):
                 trunk.last = 0
@@ -261,13 +255,13 @@ class CrashSweep:
                 recovery.begin(number, crashes[struck], machine.incarnation)
                 return crashes[struck]
             elif struck == len(crashes) == 1:
-                recovery.second(point, machine)
+                recovery.choose_second(point, machine)
             return None
 
         trunk = BaselineRun.of(self.workload, self._scenario)
         trunk.again, trunk.patient = self._again, patient
         try:
-            trunk.follow(self._calls, _crashable_hosts(trunk), ask)
+            trunk.follow(self._calls, _crashable_hosts(trunk), choose_crash)
             trunk.calm()
             if len(trunk.crashes) < len(crashes):
                 cause = "the recovery took another course in a second run" if trunk.crashes else route.departure()
@@ -302,9 +296,9 @@ class _PlanMatcher:
 class _Recovery:
     """The part of a run after its first crash.  It chooses second crashes, and forks a child for each if given a `ForkPool`."""
 
-    def __init__(self, branches: ForkPool | None, choice: CrashChooser) -> None:
+    def __init__(self, pool: ForkPool | None, choice: CrashChooser) -> None:
         self.number = 0
-        self._branches = branches
+        self._pool = pool
         self._choice = choice
         self._first: tuple[Crash, ...] = ()
         self._outcomes: list[CrashOutcome] = []
@@ -315,36 +309,36 @@ class _Recovery:
     def begin(self, number: int, crash: Crash, incarnation: int) -> None:
         """Note the first crash."""
         self.number, self._first, self._host, self._incarnation = number, (crash,), crash.point.host, incarnation
-        if self._branches is not None:
-            self._branches.heard = self._hear
-            self._branches.limit = 1
+        if self._pool is not None:
+            self._pool.on_exit = self._store_outcome
+            self._pool.limit = 1
 
-    def second(self, point: Point, machine: Machine) -> Crash | None:
+    def choose_second(self, point: Point, machine: Machine) -> Crash | None:
         """Choose the second crashes at a boundary.  Return one in the child that was forked for it, and None otherwise."""
-        if not self.recovers(point, machine):
+        if not self.is_recovering(point, machine):
             return None
         for crash in self._choice.at(point, machine)[0]:
             self._outcomes.append(CrashOutcome(self.number, (*self._first, crash), 0, error=_REPLAY))
-            if self._branches is not None and _try_fork(self._branches, len(self._outcomes) - 1):
+            if self._pool is not None and _try_fork(self._pool, len(self._outcomes) - 1):
                 self._outcomes.clear()
                 return crash
         return None
 
-    def _hear(self, place: int, data: bytes) -> None:
-        self._outcomes[place] = _decode(data)[0] if data else _died(self.number, self._outcomes[place].crashes)
+    def _store_outcome(self, place: int, data: bytes) -> None:
+        self._outcomes[place] = _decode(data)[0] if data else _make_dead_outcome(self.number, self._outcomes[place].crashes)
 
     def outcomes(self) -> list[CrashOutcome]:
         """Wait for the children.  Return the outcome of each second crash, or a placeholder if it had no child."""
-        if self._branches is not None:
-            self._branches.wait()
+        if self._pool is not None:
+            self._pool.wait()
         return self._outcomes
 
     def end(self, outcome: CrashOutcome) -> NoReturn:
         """In a child: send the outcomes of this crash and of its second crashes, and exit."""
-        assert self._branches is not None, "only a child has a parent to send to"
-        self._branches.run(lambda: _encode([outcome, *self.outcomes()]))
+        assert self._pool is not None, "only a child has a parent to send to"
+        self._pool.run(lambda: _encode([outcome, *self.outcomes()]))
 
-    def recovers(self, point: Point, machine: Machine) -> bool:
+    def is_recovering(self, point: Point, machine: Machine) -> bool:
         """Return True while the crashed host is recovering: until it has sent a message and its phase no longer starts with `recover`.
 
         The boundary after its first message still counts, because the receiver then knows what was recovered.
@@ -363,7 +357,7 @@ class _ReorderBuffer:
 
     def __init__(self, plan: SweepPlan, numbers: Sequence[int], tell: Callable[[Sequence[CrashOutcome]], object]) -> None:
         self._numbers = deque(numbers)
-        self._tell = tell
+        self._deliver = tell
         self._held: dict[int, dict[tuple[Crash, ...], CrashOutcome]] = {}
         for number in numbers:
             crashes = (plan.crashes[number],)
@@ -374,7 +368,7 @@ class _ReorderBuffer:
         for outcome in outcomes:
             self._held[outcome.number][outcome.crashes] = outcome
         while self._numbers and all(outcome.error != _REPLAY for outcome in self._held[self._numbers[0]].values()):
-            self._tell(list(self._held.pop(self._numbers.popleft()).values()))
+            self._deliver(list(self._held.pop(self._numbers.popleft()).values()))
 
     def missing(self) -> list[CrashOutcome]:
         """Return the placeholders that are left."""
@@ -392,15 +386,15 @@ def _fork_worker(job: Job) -> Worker:
     return Worker.fork(job)
 
 
-def _try_fork(branches: ForkPool, number: int) -> bool | None:
+def _try_fork(pool: ForkPool, number: int) -> bool | None:
     """Fork.  Return True in the child, False in the parent, and None if the process cannot be forked now."""
     try:
-        return branches.split(number) if fork_is_safe() else None
+        return pool.fork(number) if fork_is_safe() else None
     except ForkError:
         return None
 
 
-def _died(number: int, crashes: tuple[Crash, ...]) -> CrashOutcome:
+def _make_dead_outcome(number: int, crashes: tuple[Crash, ...]) -> CrashOutcome:
     return CrashOutcome(number, crashes, 0, error="its process ended before it had an outcome")
 
 

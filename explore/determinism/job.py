@@ -97,7 +97,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
         answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
         if traced and leaks is not None:
-            answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.found()))
+            answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.find_changes()))
         parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()

@@ -39,16 +39,16 @@ class Leaks:
         self._scenario = scenario
         self._caches: dict[int, Any] = {}
         self._modules = frozenset(sys.modules)
-        self._before = self._state()
+        self._before = self._describe_state()
 
-    def found(self) -> Iterator[str]:
+    def find_changes(self) -> Iterator[str]:
         """Yield a description of each change since the snapshot, starting with the system under test."""
-        after = self._state()
+        after = self._describe_state()
         for name, text in after.items():
             if self._before.get(name) != text:
                 yield f"{name}: {self._before.get(name, 'absent')} before the first run, {text} after this one"
 
-    def _state(self) -> dict[str, str]:
+    def _describe_state(self) -> dict[str, str]:
         found: dict[str, str] = {}
         packages = []
         for name in sorted(sys.modules):
@@ -57,12 +57,12 @@ class Leaks:
                 _note_module(found, name, module, _note)
             elif name in self._modules and _is_package(name, module):
                 packages.append((name, module))
-        found.update(self._cached())
+        found.update(self._describe_caches())
         for name, module in packages:
             _note_module(found, name, module, _note_if_it_grows)
         return found
 
-    def _cached(self) -> dict[str, str]:
+    def _describe_caches(self) -> dict[str, str]:
         """Describe the size of each function cache.  Caches found earlier are remembered, because `gc` does not list frozen objects."""
         self._caches.update((id(thing), thing) for thing in gc.get_objects() if type(thing) is _CACHED)
         found = {}

@@ -14,11 +14,11 @@ def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: b
     seeds = "different hash seeds" if report.hash_seed is None else f"the scenario's hash seed {report.hash_seed}"
     head = f"{scenario}: {many} under {seeds}, the second in reverse order{' (interrupted)' if interrupted else ''}: "
     if report.divergence is None:
-        return [f"{head}0 differing digests.", *_covered(report)]
-    return [f"{head}schedules {', '.join(map(str, report.differing))} differ.", *_divergence(report.divergence)]
+        return [f"{head}0 differing digests.", *_describe_coverage(report)]
+    return [f"{head}schedules {', '.join(map(str, report.differing))} differ.", *_describe_divergence(report.divergence)]
 
 
-def _covered(report: DeterminismReport) -> list[str]:
+def _describe_coverage(report: DeterminismReport) -> list[str]:
     """Return the lines that list the faults and kill points that the compared runs covered."""
     struck = ", ".join(f"{kind} in {count:,}" for kind, count in sorted(report.struck.items(), key=lambda item: (-item[1], item[0])))
     lines = [f"    Faults injected: {struck}."] if struck else []
@@ -28,23 +28,23 @@ def _covered(report: DeterminismReport) -> list[str]:
     return lines
 
 
-def _divergence(found: Divergence) -> list[str]:
+def _describe_divergence(found: Divergence) -> list[str]:
     lines = [f"Schedule {found.number} depends on {found.cause}."]
     if found.left is None and found.right is None:
         if found.before:
             lines.append("    The traces are equal, so the difference is in the task order or the disk contents.")
     else:
         lines.append("    First event that differs:")
-        lines += [f"          {_event(event)}" for event in found.before]
+        lines += [f"          {_describe_event(event)}" for event in found.before]
         for side, event, stack in (("one  ", found.left, found.left_stack), ("other", found.right, found.right_stack)):
-            lines += [f"    {side} {_event(event)}", *(f"              {line}" for line in stack)]
+            lines += [f"    {side} {_describe_event(event)}", *(f"              {line}" for line in stack)]
     if found.leaked:
         lines.append("    Attributes that outlive a run:")
         lines += [f"        {text}" for text in found.leaked]
     return lines
 
 
-def _event(event: Event | None) -> str:
+def _describe_event(event: Event | None) -> str:
     if event is None:
         return "(the run had ended)"
     return f"{event.index:>6}  {event.time:.6f} s  {event.host:<4} {event.kind:<9} {event.detail[:160]}"

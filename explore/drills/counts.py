@@ -29,27 +29,27 @@ def count_calls(scenario: type[Scenario], record: Record, verdicts: Sequence[Ver
     ends = Counter(one.outcome for one in operations if one.completed_at is not None)
     calm = next((event.index for event in record.history if isinstance(event, Incident) and event.kind == "calm"), None)
     properties = (*scenario.properties, *scenario.liveness)
-    lost = _lost(properties, operations, calm)
+    lost = _find_lost(properties, operations, calm)
     counts = Counts(
         acknowledged=ends[Outcome.OK],
         refused=ends[Outcome.FAIL],
         unknown=ends[Outcome.INFO],
         lost=None if lost is None else len(lost),
-        duplicated=_duplicated(properties, operations),
-        stale=_stale(properties, verdicts),
-        pending=_pending(properties, operations, calm),
+        duplicated=_count_duplicates(properties, operations),
+        stale=_count_stale(properties, verdicts),
+        pending=_count_pending(properties, operations, calm),
     )
     return counts, clean(format_items(lost), 400) if lost else ""
 
 
-def _lost(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> list[Value] | None:
+def _find_lost(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> list[Value] | None:
     """Return the acknowledged items that the last read of the recovery phase lacks, or None if there was no such read."""
     found: list[Value] | None = None
     for prop in properties:
         if not isinstance(prop, Durable):
             continue
-        promised = _selector(prop.acknowledged, arguments_of)
-        surviving = _selector(prop.surviving, results_of)
+        promised = _resolve_selector(prop.acknowledged, arguments_of)
+        surviving = _resolve_selector(prop.surviving, results_of)
         answers = [one for one in operations if calm is not None and one.ok and one.invoked > calm]
         reads = [(one.invoked, items) for one in answers if (items := surviving(one)) is not None]
         if not reads:
@@ -62,13 +62,13 @@ def _lost(properties: Iterable[Property], operations: Sequence[Operation], calm:
     return found
 
 
-def _duplicated(properties: Iterable[Property], operations: Sequence[Operation]) -> int | None:
+def _count_duplicates(properties: Iterable[Property], operations: Sequence[Operation]) -> int | None:
     """Count the duplicates in the last response, or in all responses if the property has `across`.  Return None if none was checked."""
     number: int | None = None
     for prop in properties:
         if not isinstance(prop, NoDuplicates) or prop.select is None:
             continue
-        select = _selector(prop.select, results_of)
+        select = _resolve_selector(prop.select, results_of)
         answers = [tuple(items) for one in operations if one.ok and (items := select(one)) is not None]
         if answers:
             shown = [item for answer in answers for item in answer] if prop.across else answers[-1]
@@ -76,25 +76,25 @@ def _duplicated(properties: Iterable[Property], operations: Sequence[Operation])
     return number
 
 
-def _stale(properties: Iterable[Property], verdicts: Sequence[Verdict]) -> int | None:
+def _count_stale(properties: Iterable[Property], verdicts: Sequence[Verdict]) -> int | None:
     """Return 1 if a linearizability check failed, 0 if all passed, and otherwise None.  A checker stops at the first violation."""
     names = {prop.name for prop in properties if isinstance(prop, Linearizable)}
     statuses = {verdict.status for verdict in verdicts if verdict.name in names}
     return 1 if Status.INVALID in statuses else None if Status.UNKNOWN in statuses or not statuses else 0
 
 
-def _pending(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> int | None:
+def _count_pending(properties: Iterable[Property], operations: Sequence[Operation], calm: int | None) -> int | None:
     """Count the calls that never completed, plus the items that the last read of the recovery phase shows as pending."""
     if calm is None:
         return None
     number = sum(one.completed_at is None for one in operations)
     for prop in properties:
         if isinstance(prop, Terminal) and prop.pending is not None:
-            select = _selector(prop.pending, results_of)
+            select = _resolve_selector(prop.pending, results_of)
             reads = [items for one in operations if one.ok and one.invoked > calm and (items := select(one)) is not None]
             number += len(tuple(reads[-1])) if reads else 0
     return number
 
 
-def _selector(given: Selector | str, named: Callable[[str], Selector]) -> Selector:
+def _resolve_selector(given: Selector | str, named: Callable[[str], Selector]) -> Selector:
     return named(given) if isinstance(given, str) else given

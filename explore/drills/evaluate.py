@@ -80,7 +80,7 @@ class _Evaluation:
 
     def report(self, command: str, *, real: bool) -> DrillReport:
         drill, schedule = self.drill, self.record.schedule
-        checks = tuple(self._checks())
+        checks = tuple(self._run_checks())
         statuses = {check.status for check in checks}
         status = next((one for one in (Status.INVALID, Status.UNKNOWN) if one in statuses), Status.VALID)
         failing = [verdict for verdict in self.verdicts if verdict.status is Status.INVALID]
@@ -96,36 +96,36 @@ class _Evaluation:
             real=real,
             hosts=self.system,
             clients=self.kind.clients,
-            fault=" ".join(filter(None, self._fault())),
+            fault=" ".join(filter(None, self._describe_fault())),
             struck=self.strike.hosts if self.strike is not None else (),
             expected=drill.expected,
             status=status,
             checks=checks,
-            moments=tuple(self._moments()),
+            moments=tuple(self._list_moments()),
             counts=self.counts,
             gone=self.gone,
             verdicts=self.verdicts,
             evidence=tuple(chain.from_iterable(verdict_lines(verdict, self.record.history) for verdict in failing)),
             ended=self.record.ended,
-            lanes=self._lanes(),
-            calls=tuple(self._bars()),
+            lanes=self._build_lanes(),
+            calls=tuple(self._build_bars()),
             first_role=self.kind.roles[0] if self.kind.roles else "",
             command=command,
             facts=dict(drill.facts(self.record)) if drill.facts is not None else {},
         )
 
-    def _fault(self) -> tuple[str, str]:
+    def _describe_fault(self) -> tuple[str, str]:
         return action_text(Inject(0.0, self.drill.fault), at_length=True)
 
     # -- the timeline -----------------------------------------------------------------------------
 
-    def _moments(self) -> Iterator[TimelineEntry]:
-        found = [*self._timeline()]
+    def _list_moments(self) -> Iterator[TimelineEntry]:
+        found = [*self._build_timeline()]
         yield from sorted(found, key=lambda moment: moment.time)
 
-    def _timeline(self) -> Iterator[TimelineEntry]:
+    def _build_timeline(self) -> Iterator[TimelineEntry]:
         if self.strike is not None and self.struck:
-            yield TimelineEntry("injected", self.strike.time, f"{self._fault()[0]}: {strike_text(self.strike)}")
+            yield TimelineEntry("injected", self.strike.time, f"{self._describe_fault()[0]}: {strike_text(self.strike)}")
             for kind, seen in (
                 ("symptom", self._find_symptom()),
                 ("detected", self._find_detection()),
@@ -163,9 +163,11 @@ class _Evaluation:
             assert one.completed_at is not None
             overdue = one.invoked_at + late
             if one.completed_at > overdue:
-                found.append(Sighting(0, max(overdue, self.strike.time), f"{_label(one)} has no answer after {duration(round(late, 3))}"))
+                symptom = f"{_format_call(one)} has no answer after {duration(round(late, 3))}"
+                found.append(Sighting(0, max(overdue, self.strike.time), symptom))
             elif one.outcome is not Outcome.OK:
-                found.append(Sighting(0, one.completed_at, f"{_label(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"))
+                symptom = f"{_format_call(one)} ends {one.outcome.value}: {one.error or 'no reason given'}"
+                found.append(Sighting(0, one.completed_at, symptom))
         return min(found, key=lambda seen: seen.time, default=None)
 
     def _find_detection(self) -> Sighting | None:
@@ -214,7 +216,7 @@ class _Evaluation:
         if not later:
             return None
         first = later[0]
-        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_label(first)} is acknowledged")]
+        needed = [*ended, Sighting(self.scene.ends[first.id], first.completed_at or 0.0, f"{_format_call(first)} is acknowledged")]
         if self.drill.recovery is not None:
             seen = self.drill.recovery.find(self.scene.later(since))
             if seen is None:
@@ -225,7 +227,7 @@ class _Evaluation:
 
     # -- the checks -------------------------------------------------------------------------------
 
-    def _checks(self) -> Iterator[DrillCheck]:
+    def _run_checks(self) -> Iterator[DrillCheck]:
         yield self._check_steady()
         yield self._check_injected()
         if self.struck:
@@ -302,7 +304,7 @@ class _Evaluation:
 
     # -- the picture ------------------------------------------------------------------------------
 
-    def _lanes(self) -> tuple[DrillLane, ...]:
+    def _build_lanes(self) -> tuple[DrillLane, ...]:
         events = [
             TraceEvent(one.index, one.time, one.kind, one.host, None, one.detail)
             if isinstance(one, Incident)
@@ -321,10 +323,10 @@ class _Evaluation:
                     lanes[host].append(Stretch(times[cut.top], times[min(cut.bottom, len(events))], "cut", "cut off"))
         return tuple(DrillLane(host, tuple(_merge_stretches(stretches))) for host, stretches in lanes.items())
 
-    def _bars(self) -> Iterator[Bar]:
+    def _build_bars(self) -> Iterator[Bar]:
         for one in self.record.history.operations:
             took = (one.completed_at if one.completed_at is not None else self.record.ended) - one.invoked_at
-            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _label(one))
+            yield Bar(one.invoked_at, max(took, 0.0), one.outcome.value, _format_call(one))
 
 
 def _merge_stretches(stretches: list[Stretch]) -> Iterator[Stretch]:
@@ -342,7 +344,7 @@ def _merge_stretches(stretches: list[Stretch]) -> Iterator[Stretch]:
     yield from last.values()
 
 
-def _label(operation: Operation) -> str:
+def _format_call(operation: Operation) -> str:
     return clean(f"{operation.process} {call_text(operation.function, operation.argument)}", 120)
 
 

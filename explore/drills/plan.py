@@ -52,10 +52,10 @@ def main_operation(drill: Drill, scenario: type[Scenario]) -> OperationSpec:
     Raises:
         DrillError: The drill names an unknown operation, or the scenario has no operation to call.
     """
-    return max(_load(drill, scenario), key=lambda spec: spec.weight)
+    return max(_choose_operations(drill, scenario), key=lambda spec: spec.weight)
 
 
-def _load(drill: Drill, scenario: type[Scenario]) -> list[OperationSpec]:
+def _choose_operations(drill: Drill, scenario: type[Scenario]) -> list[OperationSpec]:
     known = scenario.operations()
     for name in drill.load:
         if name not in known:
@@ -97,7 +97,7 @@ def planned(
         scenario, reference = resolve_drill_scenario(drill, scenario), drill.variant
     kind = scenario.mutant(mutant)
     random = Random(keyed_integer(seed, "drill", scenario.label(), drill.name))
-    load = _load(drill, kind)
+    load = _choose_operations(drill, kind)
     main = main_operation(drill, kind)
     steady = max(STEADY, requests / 4 / FASTEST)
     injected = BEGIN + steady
@@ -108,7 +108,7 @@ def planned(
             times += [(at, spec) for at in _main_call_times(requests, injected, calmed)]
         else:
             count = round(requests * spec.weight / (main.weight or 1.0))
-            times += [(at, spec) for at in _spread(count, BEGIN, calmed)]
+            times += [(at, spec) for at in _spread_times(count, BEGIN, calmed)]
     times.sort(key=lambda call: call[0])
     times.append((calmed + STEADY, main))
     calls, clients = _assign_clients(times, random)
@@ -135,10 +135,11 @@ def _main_call_times(requests: int, injected: float, calmed: float) -> list[floa
     """Return the times of the main operation's calls: a quarter before the fault, half at the fault, and the rest after it."""
     before = (requests + 3) // 4
     burst = requests // 2
-    return [*_spread(before, BEGIN, injected), *[injected] * burst, *_spread(requests - before - burst, injected + 0.05, calmed)]
+    after = _spread_times(requests - before - burst, injected + 0.05, calmed)
+    return [*_spread_times(before, BEGIN, injected), *[injected] * burst, *after]
 
 
-def _spread(count: int, begin: float, end: float) -> list[float]:
+def _spread_times(count: int, begin: float, end: float) -> list[float]:
     return [round(begin + (end - begin) * place / count, 4) for place in range(count)]
 
 

@@ -31,10 +31,10 @@ def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]
     properties: list[Property] = add_no_crash(scenario.properties)
     if record.schedule.budget == "quorum-safe":
         properties += scenario.liveness
-    return (*record.verdicts, *(_verdict(prop, record) for prop in properties))
+    return (*record.verdicts, *(_check_property(prop, record) for prop in properties))
 
 
-def _verdict(prop: Property, record: Record) -> Verdict:
+def _check_property(prop: Property, record: Record) -> Verdict:
     if type(prop) is not Linearizable:
         return check_events(prop, tuple(record.history))
     functions = prop.functions

@@ -60,7 +60,7 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
     if not crashes:
         return None
     shown = sorted(sorted(crashes, key=lambda crash: crash.host in blamed)[-CRASHES:], key=lambda crash: crash.number)
-    sites = tuple(_site(crash, [node for node in found.values() if node is not None]) for crash in shown)
+    sites = tuple(_describe_site(crash, [node for node in found.values() if node is not None]) for crash in shown)
     return CrashReport(sites, len(crashes) - len(shown), tuple(found), note)
 
 
@@ -79,8 +79,8 @@ def _suggest(crashes: Sequence[ObservedCrash], trials: CrashTrials) -> tuple[dic
     return found, ""
 
 
-def _site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
-    lost = _lost(crash)
+def _describe_site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
+    lost = _find_lost_operations(crash)
     lost.sort(key=lambda operation: operation.node not in blamed)
     listed = sorted(lost[:LOST], key=lambda operation: operation.boundary)
     first = blamed or ([crash.interrupted.node] if crash.interrupted and crash.interrupted.node else [])
@@ -91,20 +91,20 @@ def _site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
         time=crash.time,
         before=crash.interrupted.call if crash.interrupted else None,
         after=crash.operations[-1].call if crash.operations else None,
-        lost=tuple(_lost_call(crash, operation) for operation in listed),
+        lost=tuple(_describe_lost_call(crash, operation) for operation in listed),
         more_lost=len(lost) - len(listed),
         files=tuple(files[:FILES]),
         more_files=len(files[FILES:]),
     )
 
 
-def _lost(crash: ObservedCrash) -> list[ObservedDiskOperation]:
+def _find_lost_operations(crash: ObservedCrash) -> list[ObservedDiskOperation]:
     units = crash.pending.units if crash.pending else []
     lost = {(unit.source.boundary, unit.node) for place, unit in enumerate(units) if place not in crash.kept}
     return [operation for operation in crash.operations if (operation.boundary, operation.node) in lost]
 
 
-def _lost_call(crash: ObservedCrash, operation: ObservedDiskOperation) -> DiskCall:
+def _describe_lost_call(crash: ObservedCrash, operation: ObservedDiskOperation) -> DiskCall:
     """Return the call to list as lost.  A write of `host.disk` also creates its file, and may have lost only that name."""
     units = crash.pending.units if crash.pending else []
     lost = (unit.source for place, unit in enumerate(units) if place not in crash.kept and unit.source.boundary == operation.boundary)

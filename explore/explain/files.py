@@ -62,23 +62,23 @@ def _describe(path: str, old: PathSnapshot | None, new: PathSnapshot | None) -> 
     written = len(old.content) if old is not None and old.kind == "file" else None
     if new is None:
         assert old is not None
-        return CrashedFile(path, "missing", None, "", written, f"the program had {_summary(old)}")
+        return CrashedFile(path, "missing", None, "", written, f"the program had {_summarize(old)}")
     start, differences = 0, []
     if old is None:
         differences.append("the program had removed or renamed it")
     elif old.node is not new.node:
-        differences.append(f"an earlier {new.kind} of this name; the program had {_summary(old)}")
+        differences.append(f"an earlier {new.kind} of this name; the program had {_summarize(old)}")
     else:
         if old.content != new.content:
             start = _common_length(old.content, new.content)
-            differences.append(f"{_damage(old.content, new.content, start)}; the program had {_summary(old, start)}")
+            differences.append(f"{_describe_damage(old.content, new.content, start)}; the program had {_summarize(old, start)}")
         if old.mode != new.mode:
             differences.append(f"mode {new.mode:o} instead of {old.mode:o}")
     size = len(new.content) if new.kind == "file" else None
     return CrashedFile(path, new.kind, size, _preview(new.content, start), written, "; ".join(differences))
 
 
-def _damage(written: bytes, left: bytes, start: int) -> str:
+def _describe_damage(written: bytes, left: bytes, start: int) -> str:
     if start == len(left):
         return "cut short" if left else "empty"
     if start == len(written):
@@ -86,7 +86,7 @@ def _damage(written: bytes, left: bytes, start: int) -> str:
     return f"{'differs' if any(left[start : (start // SECTOR + 1) * SECTOR]) else 'zeros'} from byte {start:,}"
 
 
-def _summary(entry: PathSnapshot, start: int = 0) -> str:
+def _summarize(entry: PathSnapshot, start: int = 0) -> str:
     if entry.kind != "file":
         return f"a {entry.kind}"
     return f"{format_count(len(entry.content), 'byte')} {_preview(entry.content, start)}".rstrip()

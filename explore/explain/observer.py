@@ -153,7 +153,7 @@ class CrashObserver(Observer):
             self._after_crash(machine, self._add_crash(machine, "kill"))
         elif event.kind == "power-loss" and not _replaces_disk(world):
             self._after_crash(machine, self.crashes[-1])
-        elif self._edits is None and self._operations[machine.name] and (output := _output(world, event)) is not None:
+        elif self._edits is None and self._operations[machine.name] and (output := _classify_output(world, event)) is not None:
             self._outputs[machine.name].append(Output(event.index, output[0], self._source(machine), output[1]))
 
     def _current_operation(self, machine: Machine, index: int) -> ObservedDiskOperation | None:
@@ -253,7 +253,7 @@ def _replaces_disk(world: World) -> bool:
     return isinstance(world.striking, DiskLoss | DiskSwap)
 
 
-def _output(world: World, event: TraceEvent) -> tuple[str, bool] | None:
+def _classify_output(world: World, event: TraceEvent) -> tuple[str, bool] | None:
     """Return the name of an output and whether it leaves the system, or None for any other event."""
     if event.kind == "send":
         return f"the message to {event.detail['to']}", event.detail["to"] not in world.system

@@ -38,7 +38,7 @@ def partial_updates(crash: ObservedCrash, trials: CrashTrials) -> Iterator[tuple
                 break
             if trials.passes({crash.number: Edit(file=update[0].boundary, content=earlier)}):
                 if unfinished or trials.passes({crash.number: Edit(file=update[0].boundary, content=written[node])}):
-                    yield _suggestion(crash, path, update, content), node
+                    yield _make_suggestion(crash, path, update, content), node
                     return
                 break
 
@@ -88,7 +88,7 @@ def _earlier_contents(
             yield own[place:], None if operation.creates else bytes(content)
 
 
-def _suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedDiskOperation], left: bytes) -> Suggestion:
+def _make_suggestion(crash: ObservedCrash, path: str, update: Sequence[ObservedDiskOperation], left: bytes) -> Suggestion:
     first = update[0]
     upcoming = (
         [crash.interrupted] if crash.interrupted and crash.interrupted.node is first.node and crash.interrupted.name in WRITES else []

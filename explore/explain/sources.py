@@ -58,7 +58,7 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
     if not frames:
         return None
     own = next((frame for frame in reversed(frames) if not _INSTALLED.match(frame.f_code.co_filename)), frames[-1])
-    return _source(frames[-1], folder, None if own is frames[-1] else _source(own, folder))
+    return _make_source_line(frames[-1], folder, None if own is frames[-1] else _make_source_line(own, folder))
 
 
 def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
@@ -78,7 +78,7 @@ def _is_users(frame: FrameType) -> bool:
     return is_program(frame.f_code.co_filename) and not frame.f_code.co_filename.startswith(_OURS)
 
 
-def _source(frame: FrameType, folder: str, caller: SourceLine | None = None) -> SourceLine:
+def _make_source_line(frame: FrameType, folder: str, caller: SourceLine | None = None) -> SourceLine:
     name = frame.f_code.co_filename
     if installed := _INSTALLED.match(name):
         name = name[installed.end() :]

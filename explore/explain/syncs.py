@@ -35,34 +35,34 @@ class _Sync:
 
 def missing_syncs(crashes: Sequence[ObservedCrash], trials: CrashTrials) -> Iterator[tuple[Suggestion, Node | None]]:
     """Yield each confirmed suggestion, with the file or directory whose change was lost."""
-    syncs = [sync for crash in crashes for sync in _candidates(crash)]
-    if not syncs or not trials.passes(_edits(syncs)):
+    syncs = [sync for crash in crashes for sync in _find_candidates(crash)]
+    if not syncs or not trials.passes(_make_edits(syncs)):
         return
     size = len(syncs)
     while size > 1:
         size = (size + 1) // 2
         for end in range(len(syncs), 0, -size):  # from the last, because a later sync also saves what an earlier one would
             rest = syncs[: max(end - size, 0)] + syncs[end:]
-            if rest and trials.passes(_edits(rest)):
+            if rest and trials.passes(_make_edits(rest)):
                 syncs = rest
     for sync in syncs:
-        if (suggestion := _confirm(sync, _edits(syncs), trials)) is not None:
+        if (suggestion := _confirm(sync, _make_edits(syncs), trials)) is not None:
             yield suggestion, sync.operation.node
 
 
-def _edits(syncs: Iterable[_Sync]) -> dict[int, Edit]:
+def _make_edits(syncs: Iterable[_Sync]) -> dict[int, Edit]:
     edits: dict[int, Edit] = {}
     for sync in syncs:
         edits[sync.crash.number] = Edit(edits.get(sync.crash.number, Edit()).keep | sync.places)
     return edits
 
 
-def _candidates(crash: ObservedCrash) -> list[_Sync]:
+def _find_candidates(crash: ObservedCrash) -> list[_Sync]:
     """Return the syncs that may be missing, oldest first.  Repeated executions of the same source lines count once."""
     if crash.pending is None:
         return []
     units = crash.pending.units
-    owners = [_owners(unit) for unit in units]
+    owners = [_find_owners(unit) for unit in units]
     lost = set()
     changes = {}
     for place, unit in enumerate(units):
@@ -95,7 +95,7 @@ def _lacks_sync(crash: ObservedCrash, operation: ObservedDiskOperation, unit: Un
     if operation.name not in WRITES and not isinstance(unit.source, JournalEntry):
         return False
     # If the program did sync, the disk failed or lied.
-    return not any(_syncs(each, node) for each in crash.operations if each.boundary > operation.boundary)
+    return not any(_is_sync_of(each, node) for each in crash.operations if each.boundary > operation.boundary)
 
 
 def _find_dependents(crash: ObservedCrash, node: Node, lost: ObservedDiskOperation, survivors: Sequence[ObservedDiskOperation]) -> _Sync:
@@ -108,14 +108,14 @@ def _find_dependents(crash: ObservedCrash, node: Node, lost: ObservedDiskOperati
     return _Sync(crash, node, lost, set(), next(renames, None), output, next(others, None))
 
 
-def _owners(unit: Unit) -> list[Node]:
+def _find_owners(unit: Unit) -> list[Node]:
     """Return the nodes whose sync makes a unit durable.  The target directory of a rename comes first."""
     if not isinstance(unit.source, JournalEntry):
         return [unit.node]
     return [] if unit.source.operation == "close" else [owner for owner, _ in unit.source.slots][::-1]
 
 
-def _syncs(operation: ObservedDiskOperation, node: Node) -> bool:
+def _is_sync_of(operation: ObservedDiskOperation, node: Node) -> bool:
     if isinstance(node, Directory) and operation.name == "fsync_directory":
         return operation.call.path == node.path()
     return operation.name == "sync" or (operation.name == "fsync" and operation.node is node)
@@ -135,7 +135,7 @@ def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Sugges
         path, call = sync.rename.call.path.partition(" -> ")[0], sync.rename.call
         problem = f"no fsync of {path} before the {call.call}{place_text(call.source)}"
         early = [each for each in crash.operations if each.name == "fsync" and each.node is sync.node and each.index < operation.index]
-        write = f"the {_name(operation)}{place_text(operation.call.source)}"
+        write = f"the {_name_operation(operation)}{place_text(operation.call.source)}"
         if early:
             problem = (
                 f"the fsync of {path}{place_text(early[-1].call.source)} comes before {write}, and none follows before the {call.call}"
@@ -148,26 +148,26 @@ def _confirm(sync: _Sync, edits: dict[int, Edit], trials: CrashTrials) -> Sugges
         boundary = next(each.boundary for each in crash.operations if each.index > start)
         first = next(place for place, unit in enumerate(crash.pending.units) if unit.source.boundary >= boundary)
         if not trials.passes({**edits, crash.number: edits[crash.number]._replace(drop_from=first)}):
-            return _suggestion(sync, f"before {sync.output.text}{place_text(sync.output.source)}")
+            return _make_suggestion(sync, f"before {sync.output.text}{place_text(sync.output.source)}")
     # A sync only orders two operations.  It cannot help if a crash between them fails too.
     if sync.survivor is not None and trials.passes_with_kill(crash, sync.survivor.boundary):
         call = sync.survivor.call
-        return _suggestion(sync, f"before the {call.call} of {call.path}{place_text(call.source)}")
+        return _make_suggestion(sync, f"before the {call.call} of {call.path}{place_text(call.source)}")
     return None
 
 
-def _suggestion(sync: _Sync, before: str) -> Suggestion:
+def _make_suggestion(sync: _Sync, before: str) -> Suggestion:
     operation, host = sync.operation, sync.crash.host
     path, source = operation.call.path, operation.call.source
     if isinstance(sync.node, Directory):
         folder = sync.node.path() or "."
-        name = "creation" if operation.creates else _name(operation)
+        name = "creation" if operation.creates else _name_operation(operation)
         problem = f"no fsync of the directory after the {name} of {path}{place_text(source)}, {before}"
         fix = f"right after the {name}, fsync the directory that holds {path.rpartition(' -> ')[2] if name != 'symlink' else 'the link'}"
         return Suggestion("fsync-directory", host, folder, source, problem, fix)
-    problem = f"no fsync of {path} after the {_name(operation)}{place_text(source)}, {before}"
-    return Suggestion("fsync-file", host, path, source, problem, f"right after the {_name(operation)}, flush and fsync {path}")
+    problem = f"no fsync of {path} after the {_name_operation(operation)}{place_text(source)}, {before}"
+    return Suggestion("fsync-file", host, path, source, problem, f"right after the {_name_operation(operation)}, flush and fsync {path}")
 
 
-def _name(operation: ObservedDiskOperation) -> str:
+def _name_operation(operation: ObservedDiskOperation) -> str:
     return "truncation" if operation.name == "truncate" else operation.call.call

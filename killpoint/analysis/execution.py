@@ -71,18 +71,18 @@ def execute(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Gener
     rebind_imported_names()  # before `gc_frozen` hides the modules' objects from the collector
     gc.collect()
     with gc_frozen():
-        yield from _in_workers(plan, runs, min(jobs, runs), stop) if jobs > 1 else _in_this_process(plan, runs, stop)
+        yield from _run_in_workers(plan, runs, min(jobs, runs), stop) if jobs > 1 else _run_in_this_process(plan, runs, stop)
 
 
 @contextmanager
 def _time_limit() -> Iterator[None]:
     """Leave a property undecided if it takes too long on one run, as `killpoint explore` does."""
     patience = CheckTimer(lambda _line: None, limit=check_time_limit())
-    with monitor_checks(patience), sample_main_thread(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
         yield
 
 
-def _in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterator[Rows]:
+def _run_in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterator[Rows]:
     with _time_limit():
         for number in range(runs):
             if stop():
@@ -92,7 +92,7 @@ def _in_this_process(plan: Plan, runs: int, stop: Callable[[], bool]) -> Iterato
                 yield rows
 
 
-def _in_workers(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Iterator[Rows]:
+def _run_in_workers(plan: Plan, runs: int, jobs: int, stop: Callable[[], bool]) -> Iterator[Rows]:
     numbers = iter(range(runs))
     current: dict[Worker, int | None] = {}
 
@@ -120,7 +120,7 @@ def _answer_runs(plan: Plan, parent: Connection) -> None:
             try:
                 answer: Rows | Exception = plan.rows(number)
             except Exception as error:  # noqa: BLE001  # the parent raises it
-                answer = _portable(error, number)
+                answer = _make_portable(error, number)
             try:
                 parent.send(answer)
             except (pickle.PicklingError, AttributeError, TypeError) as error:
@@ -128,7 +128,7 @@ def _answer_runs(plan: Plan, parent: Connection) -> None:
                 parent.send(WorkerError(f"the operations of run {number} cannot be sent between processes: {error}. {advice}"))
 
 
-def _portable(error: Exception, number: int) -> Exception:
+def _make_portable(error: Exception, number: int) -> Exception:
     """Return an exception that can be sent to the parent.  Errors in a scenario keep their type, and others become text."""
     if isinstance(error, AuthorError | ScenarioError):
         return error

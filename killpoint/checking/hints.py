@@ -70,16 +70,16 @@ def add_unwritten_value_hint(verdict: Verdict, specification: Specification, ope
         return verdict  # the unwritten value belongs to another operation
     value, reason = unheard
     functions = getattr(each, "puts", WRITES if isinstance(each, Register | CasRegister | KeyValue) else ("add",))
-    writer = _writer((*keys, value), [one for one in operations if one.function in functions])
+    writer = _find_writer((*keys, value), [one for one in operations if one.function in functions])
     told = evidence.lines
     if writer is not None and writer.invoked < returned(found):
         if writer.outcome is not Outcome.FAIL:
             return verdict
-        advice = f"{_called(writer)} ended `fail`, so it surely did not happen; record a timeout as `info`"
+        advice = f"{_describe_call(writer)} ended `fail`, so it surely did not happen; record a timeout as `info`"
     else:
         advice = _initial_value_hint(value, each, specification, operations, limits)
         if writer is not None:
-            advice = advice or f"{_called(writer)} began only later"
+            advice = advice or f"{_describe_call(writer)} began only later"
             told = tuple(line for line in told if line != reason)
         elif not advice:
             return verdict
@@ -90,8 +90,8 @@ def add_initial_value_hint(verdict: Verdict, prop: Isolation, operations: Sequen
     """Suggest the `initial` option for an invalid `rw-register` history whose reads return a single unwritten value."""
     if verdict.status is not Status.INVALID or prop.workload != "rw-register" or prop.initial_value is not None:
         return verdict
-    written = {part[1:] for one in operations for part in _parts(one.argument) if part[0] == "w"}
-    read = dict.fromkeys(part[1:] for one in operations if one.ok for part in _parts(one.result) if part[0] == "r")
+    written = {part[1:] for one in operations for part in _split_transaction(one.argument) if part[0] == "w"}
+    read = dict.fromkeys(part[1:] for one in operations if one.ok for part in _split_transaction(one.result) if part[0] == "r")
     nowhere = {value for key, value in read if value is not None and (key, value) not in written}
     if len(nowhere) != 1 or type(value := nowhere.pop()) not in (int, str):
         return verdict
@@ -106,7 +106,7 @@ def add_initial_value_hint(verdict: Verdict, prop: Isolation, operations: Sequen
     )
 
 
-def _parts(transaction: Value) -> list[tuple[Value, ...]]:
+def _split_transaction(transaction: Value) -> list[tuple[Value, ...]]:
     """Return the transaction's micro-operations of the form (function, key, value)."""
     given = transaction if isinstance(transaction, tuple) else ()
     return [part for part in given if isinstance(part, tuple) and len(part) == 3]
@@ -171,11 +171,11 @@ def add_type_mismatch_hint(verdict: Verdict, operations: Sequence[Operation]) ->
     if verdict.status is not Status.INVALID or verdict.evidence is None:
         return verdict
     told = {*verdict.evidence.operations}
-    found = _atoms(one.result for one in operations if one.id in told)
+    found = _collect_scalars(one.result for one in operations if one.id in told)
     given: dict[Value, None] = {}
     for value in found:
         others = _other_spellings(value)
-        given = given or (_atoms(one.argument for one in operations) if others else {})
+        given = given or (_collect_scalars(one.argument for one in operations) if others else {})
         if value not in given and (other := next((one for one in others if one in given), None)) is not None:
             text, plain = (value, other) if isinstance(value, str) else (other, value)
             kind = "a truth value" if isinstance(plain, bool) else "a number"
@@ -199,7 +199,7 @@ def _other_spellings(value: Value) -> tuple[Value, ...]:
         return ()
 
 
-def _atoms(values: Iterable[Value]) -> dict[Value, None]:
+def _collect_scalars(values: Iterable[Value]) -> dict[Value, None]:
     """Return all scalars in these nested tuples, as an ordered set."""
     found: dict[Value, None] = {}
     level = dict.fromkeys(values)
@@ -236,11 +236,11 @@ def append_hint(verdict: Verdict, advice: str) -> Verdict:
     return msgspec.structs.replace(verdict, evidence=msgspec.structs.replace(verdict.evidence, lines=lines))
 
 
-def _called(operation: Operation) -> str:
+def _describe_call(operation: Operation) -> str:
     return f"{operation.function}({render(operation.argument)}) of {operation.who}"
 
 
-def _writer(value: tuple[Value, ...], operations: Sequence[Operation]) -> Operation | None:
+def _find_writer(value: tuple[Value, ...], operations: Sequence[Operation]) -> Operation | None:
     """Return an operation that wrote `value`, or else one that tried and failed, or None.  `value` is (key, value) or (value,)."""
     found = None
     for one in operations:

@@ -96,12 +96,12 @@ def expand_transactions(operations: Sequence[Operation]) -> Sequence[Operation]:
 
     A client may choose later steps from what it has read, so only the completion lists them all.
     """
-    if not any(_grew(one) for one in operations):
+    if not any(_is_extended(one) for one in operations):
         return operations
-    return [replace(one, argument=one.result, result=one.result if one.ok else None) if _grew(one) else one for one in operations]
+    return [replace(one, argument=one.result, result=one.result if one.ok else None) if _is_extended(one) else one for one in operations]
 
 
-def _grew(one: Operation) -> bool:
+def _is_extended(one: Operation) -> bool:
     """Return True if the result contains the invoked micro-operations, in order, and additional ones."""
     asked, told = one.argument, one.result
     if not isinstance(asked, tuple) or not isinstance(told, tuple) or len(told) <= len(asked):
@@ -125,7 +125,7 @@ def convert_named_arguments(operations: Sequence[Operation]) -> Sequence[Operati
     if not any(_has_names(given) or _has_names(given[-1]) for given in nested):
         return operations
     calls = [one for one in operations if one.function in REGISTERS]
-    registers = bool(calls) and all(_parts(one.argument, REGISTERS[one.function]) for one in calls)
+    registers = bool(calls) and all(_order_fields(one.argument, REGISTERS[one.function]) for one in calls)
     return [_by_name(one, REGISTERS if registers else STORE, registers=registers) for one in operations]
 
 
@@ -139,10 +139,10 @@ def _by_name(one: Operation, fields: Fields, *, registers: bool) -> Operation:
     names = fields.get(one.function)
     if names is None or not isinstance(given, tuple):
         return one
-    parts = _parts(given, names)
+    parts = _order_fields(given, names)
     if not parts:
         # A compare-and-set may have the form (key, named fields).
-        inner = _parts(given[1], names) if one.function == "cas" and len(given) == 2 else ()
+        inner = _order_fields(given[1], names) if one.function == "cas" and len(given) == 2 else ()
         return replace(one, argument=(given[0], inner)) if inner else one
     if registers:
         key, *rest = parts
@@ -153,7 +153,7 @@ def _by_name(one: Operation, fields: Fields, *, registers: bool) -> Operation:
     return replace(one, argument=argument, result=argument if one.result == given else result)
 
 
-def _parts(fields: Value, names: Sequence[frozenset[str]]) -> tuple[Value, ...]:
+def _order_fields(fields: Value, names: Sequence[frozenset[str]]) -> tuple[Value, ...]:
     """Return the values of named fields in the order of `names`, or () if the fields do not match the names."""
     if not isinstance(fields, tuple) or len(fields) != len(names):
         return ()

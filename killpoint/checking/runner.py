@@ -311,14 +311,14 @@ def _check_workload(
     verdict = reject_vacuous(verdict, name, None, history.operations)
     if name.startswith("counter"):
         verdict = add_counter_result_hint(verdict, judged, keyed=split)
-    return Examined(_with_lines(verdict, history, path), history, judged, parts=parts)
+    return Examined(_add_line_numbers(verdict, history, path), history, judged, parts=parts)
 
 
 def _check_transactions(
     question: Question, name: str, history: History, given: Sequence[Operation], timeout: float | None, path: str | None
 ) -> Examined:
     """Check transactions against an isolation level or a session guarantee."""
-    weaker, places = question.consistency, _places(path, history)
+    weaker, places = question.consistency, _make_locator(path, history)
     prop = SessionGuarantee(weaker, workload=name, places=places) if weaker else replace(question.transactions[name], places=places)
     level = "" if weaker else question.transactions[name].level
     found = None
@@ -348,10 +348,10 @@ def _check_specification(
 ) -> Examined:
     """Check the `given` operations against a sequential specification.  `spoken` are the same operations before `as_meant`."""
     if weaker:
-        verdict = _with_lines(_check_weaker(weaker, specification, given, timeout), history, path)
+        verdict = _add_line_numbers(_check_weaker(weaker, specification, given, timeout), history, path)
         return Examined(verdict, history, given, specification, weaker=weaker)
     with Limits(timeout) as limits:
-        linearizable = Linearizable(specification, budget=None, places=_places(path, history))
+        linearizable = Linearizable(specification, budget=None, places=_make_locator(path, history))
         verdict = linearizable.judge(given, limits.expired, fast=True)
         try:
             if verdict.status is Status.INVALID:
@@ -375,7 +375,7 @@ def _refuse_unknown(specification: Specification, known: Collection[str], operat
             raise error.about(unknown) from None
 
 
-def _with_lines(verdict: Verdict, history: History, path: str | None) -> Verdict:
+def _add_line_numbers(verdict: Verdict, history: History, path: str | None) -> Verdict:
     """Add the file's line numbers of the evidence operations to the verdict."""
     evidence = verdict.evidence
     if path is None or evidence is None or not 0 < len(evidence.operations) <= MOST_LINES:
@@ -390,7 +390,7 @@ def _with_lines(verdict: Verdict, history: History, path: str | None) -> Verdict
     return msgspec.structs.replace(verdict, evidence=msgspec.structs.replace(evidence, lines=(*evidence.lines, told)))
 
 
-def _places(path: str | None, history: History) -> Places:
+def _make_locator(path: str | None, history: History) -> Places:
     """Return a function that lazily locates operations by their line in the file, or else by event index."""
     if path is None:
         return in_history

@@ -57,7 +57,7 @@ def load_user_model(reference: str) -> Specification:
             if isinstance(error, TypeError) and _user_frame(error, place) is None:
                 needs = f"{name} needs arguments: create an instance, such as `mine = {name}(...)`, and name that instead"
             raise UnknownModelError(f"the model {reference!r}: {needs}: {_describe_error(error, place)}") from error
-    missing = [each for each in ("initial", "step") if not _has(found, each)]
+    missing = [each for each in ("initial", "step") if not _defines_attribute(found, each)]
     if missing:
         what = f"{name} is not a specification, because it has no {' and no '.join(missing)}"
         advice = f"derive it from {_BASE}"
@@ -73,7 +73,7 @@ def _is_specification(found: object) -> bool:
     return Specification in kind.__mro__ and not kind.__module__.startswith("killpoint.")
 
 
-def _has(found: object, name: str) -> bool:
+def _defines_attribute(found: object, name: str) -> bool:
     """Return True if `found` defines the attribute, without evaluating it.  The protocol's own declaration does not count."""
     kinds = (found if isinstance(found, type) else type(found)).__mro__
     if any(name in vars(kind) for kind in kinds if kind is not Specification):

@@ -40,18 +40,18 @@ def build_parser() -> argparse.ArgumentParser:
     parser = _Parser(prog="killpoint", description="Break a simulated cluster until a property fails, and say why.", epilog=_CODES)
     parser.add_argument("--version", action="version", version=f"killpoint {__version__}", help="show the version and exit")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
-    _explore(commands.add_parser("explore", help="run random schedules until a property fails", epilog=_CODES))
-    _campaign(commands.add_parser("campaign", help="show the results of a campaign", epilog=_CODES))
-    _run(commands.add_parser("run", help="run one schedule, simulated or on real processes", epilog=_CODES))
-    _drill(commands.add_parser("drill", help="run planned failures and report on each", epilog=_CODES))
-    _crashes(commands.add_parser("crashes", help="try a crash at every injection point of a run", epilog=_CODES))
-    _states(commands.add_parser("states", help="visit every state of a small system", epilog=_CODES))
-    _replay(commands.add_parser("replay", help="rerun a saved schedule and show its events", epilog=_CODES))
-    _diff(commands.add_parser("diff", help="show where two runs first differ", epilog=_DIFF_CODES))
-    _shrink(commands.add_parser("shrink", help="continue shrinking a failing schedule", epilog=_CODES))
-    _check(commands.add_parser("check", help="check a recorded history against a model", epilog=_CODES))
-    _convert(commands.add_parser("convert", help="convert a history to another format", epilog=_CODES))
-    _determinism(commands.add_parser("determinism", help="check that a scenario's runs are reproducible", epilog=_CODES))
+    _add_explore_options(commands.add_parser("explore", help="run random schedules until a property fails", epilog=_CODES))
+    _add_campaign_options(commands.add_parser("campaign", help="show the results of a campaign", epilog=_CODES))
+    _add_run_options(commands.add_parser("run", help="run one schedule, simulated or on real processes", epilog=_CODES))
+    _add_drill_options(commands.add_parser("drill", help="run planned failures and report on each", epilog=_CODES))
+    _add_crashes_options(commands.add_parser("crashes", help="try a crash at every injection point of a run", epilog=_CODES))
+    _add_states_options(commands.add_parser("states", help="visit every state of a small system", epilog=_CODES))
+    _add_replay_options(commands.add_parser("replay", help="rerun a saved schedule and show its events", epilog=_CODES))
+    _add_diff_options(commands.add_parser("diff", help="show where two runs first differ", epilog=_DIFF_CODES))
+    _add_shrink_options(commands.add_parser("shrink", help="continue shrinking a failing schedule", epilog=_CODES))
+    _add_check_options(commands.add_parser("check", help="check a recorded history against a model", epilog=_CODES))
+    _add_convert_options(commands.add_parser("convert", help="convert a history to another format", epilog=_CODES))
+    _add_determinism_options(commands.add_parser("determinism", help="check that a scenario's runs are reproducible", epilog=_CODES))
     commands.add_parser("scenarios", help="list the installed scenarios")
     mutants = commands.add_parser("mutants", help="list the planted bugs")
     mutants.add_argument("scenario", nargs="?", metavar="SCENARIO", help="list only this scenario's planted bugs")
@@ -90,7 +90,7 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     return options
 
 
-def _explore(command: argparse.ArgumentParser) -> None:
+def _add_explore_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
     command.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: run for a minute)")
@@ -109,13 +109,13 @@ def _explore(command: argparse.ArgumentParser) -> None:
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
 
 
-def _campaign(command: argparse.ArgumentParser) -> None:
+def _add_campaign_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a file written by `killpoint explore --results`")
     command.add_argument("--html", type=Path, metavar="OUT", help="write the results as an HTML page")
     command.add_argument("--failures", type=Path, metavar="DIR", help="write every failing schedule to a file of its own")
 
 
-def _run(command: argparse.ArgumentParser) -> None:
+def _add_run_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCENARIO}, or the file of a schedule, ending in .json")
     command.add_argument("--real", type=Path, metavar="DIR", help="run on real processes, with their files in DIR")
     command.add_argument("--seed", type=_integer, metavar="N", help="the campaign's seed (default 0)")
@@ -126,7 +126,7 @@ def _run(command: argparse.ArgumentParser) -> None:
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
 
 
-def _drill(command: argparse.ArgumentParser) -> None:
+def _add_drill_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCENARIO}, or the saved schedule of a drill, ending in .json")
     command.add_argument("drills", nargs="*", metavar="DRILL", help="the drills to run (default: all; see --list)")
     command.add_argument("--list", action="store_true", help="list the scenario's drills")
@@ -144,7 +144,7 @@ def _drill(command: argparse.ArgumentParser) -> None:
     command.add_argument("--report", type=Path, metavar="DIR", help="write each drill's Markdown, HTML, journal and schedule to DIR")
 
 
-def _crashes(command: argparse.ArgumentParser) -> None:
+def _add_crashes_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
     command.add_argument(
         "--kinds", action=_Joined, metavar="KINDS", help="kinds of crash to try, separated by commas: kill, power-loss (default: both)"
@@ -180,12 +180,12 @@ def _crashes(command: argparse.ArgumentParser) -> None:
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
 
 
-def _replay(command: argparse.ArgumentParser) -> None:
+def _add_replay_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a schedule file")
     command.add_argument("--until", metavar="T", help="show events up to virtual time T (3.2s, 350ms), and each host's state at T")
     command.add_argument("--all", action="store_true", help="list every event, including messages and disk operations")
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
-    _variant(command, "the schedule")
+    _add_mutant_options(command, "the schedule")
     command.add_argument("--save", type=Path, metavar="OUT", help="write the schedule as it was run, for example without its mutant")
     stop = command.add_mutually_exclusive_group()
     stop.add_argument("--break-at", metavar="T", help="start pdb at the first line that a host executes at or after this virtual time")
@@ -193,27 +193,27 @@ def _replay(command: argparse.ArgumentParser) -> None:
     command.add_argument("--host", metavar="NAME", help="the host that --break-at or --pdb stops in")
 
 
-def _diff(command: argparse.ArgumentParser) -> None:
+def _add_diff_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="A", help="a schedule file")
     command.add_argument("other", nargs="?", type=Path, metavar="B", help="another schedule (default: A, with --mutant or --no-mutant)")
-    _variant(command, "B")
+    _add_mutant_options(command, "B")
     command.add_argument("--all", action="store_true", help="after the first difference, list messages and disk operations too")
     command.add_argument("--limit", type=_count, default=20, metavar="N", help="at most N lines in each list (default 20, 0 for all)")
 
 
-def _variant(command: argparse.ArgumentParser, what: str) -> None:
+def _add_mutant_options(command: argparse.ArgumentParser, what: str) -> None:
     variant = command.add_mutually_exclusive_group()
     variant.add_argument("--mutant", metavar="NAME", help=f"run {what} with this planted bug (see `killpoint mutants`)")
     variant.add_argument("--no-mutant", action="store_true", help=f"run {what} without its planted bug")
 
 
-def _shrink(command: argparse.ArgumentParser) -> None:
+def _add_shrink_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a failing schedule")
     command.add_argument("--runs", type=_count, default=10_000, metavar="N", help="stop after N runs (default 10000)")
     command.add_argument("--seconds", type=_seconds, metavar="S", help="stop after S seconds (default 60, or KILLPOINT_SHRINKING)")
 
 
-def _check(command: argparse.ArgumentParser) -> None:
+def _add_check_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", nargs="?", type=Path, metavar="FILE", help="a recorded history; - is standard input")
     command.add_argument(
         "--model",
@@ -238,7 +238,7 @@ def _check(command: argparse.ArgumentParser) -> None:
     command.add_argument("--memory", type=_megabytes, metavar="MB", help="give up above MB megabytes (default: half of available memory)")
 
 
-def _convert(command: argparse.ArgumentParser) -> None:
+def _add_convert_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="a history in any format that check reads; - is standard input")
     command.add_argument("out", type=Path, metavar="OUT", help="the file to write; - is standard output")
     command.add_argument(
@@ -251,13 +251,13 @@ def _convert(command: argparse.ArgumentParser) -> None:
     command.add_argument("--ignore", type=_names, default=(), metavar="FIELDS", help=_IGNORE)
 
 
-def _states(command: argparse.ArgumentParser) -> None:
+def _add_states_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("space", metavar="SPACE", help="a StateSpace: raft, path/to/file.py:ClassName or package.module:ClassName")
     command.add_argument("--set", action="append", default=[], metavar="NAME=VALUE", help="pass an argument to the class; repeatable")
     command.add_argument("--most", type=_count, default=1_000_000, metavar="N", help="give up after N states (default 1,000,000)")
 
 
-def _determinism(command: argparse.ArgumentParser) -> None:
+def _add_determinism_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
     command.add_argument("--seeds", type=_count, default=100, metavar="N", help="number of schedules to compare (default 100)")
     command.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")

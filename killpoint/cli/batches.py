@@ -137,24 +137,24 @@ class _Watch:
 
     def wait_for(self, wanted: Sequence[_Row], submitted: Sequence[_Row], stop: Callable[[], bool]) -> bool:
         """Wait for one of the `wanted` batches.  Return True when it is done, or False if `stop` returns True first."""
-        self._note(submitted)
+        self._record_starts(submitted)
         due = self._clock() + PATIENCE
         while not wait([future for _, _, future in wanted], LOOK_EVERY, FIRST_COMPLETED).done:
             if stop():
                 return False
             if self._clock() >= due:
-                self._note(submitted)
-                tell("; ".join(self._states(submitted)))
+                self._record_starts(submitted)
+                tell("; ".join(self._describe_workers(submitted)))
                 due += 2 * PATIENCE
         return True
 
-    def _note(self, submitted: Sequence[_Row]) -> None:
+    def _record_starts(self, submitted: Sequence[_Row]) -> None:
         """Record the start times of running batches.  Batches start in order, so the first `size` unfinished ones are running."""
         being_run = [start for start, _end, future in submitted if not future.done()][: self._size]
         now = self._clock()
         self._since = {start: self._since.get(start, now) for start in being_run}
 
-    def _states(self, submitted: Sequence[_Row]) -> Iterator[str]:
+    def _describe_workers(self, submitted: Sequence[_Row]) -> Iterator[str]:
         now = self._clock()
         ends = {start: end for start, end, _ in submitted}
         for number, (start, since) in enumerate(self._since.items(), 1):

@@ -131,7 +131,7 @@ class _Sweep:
         task = progress.add_task("crashing", total=None, told="")
         pulse = ProgressLog(quiet=self.options.json)
         try:
-            for message in self._messages(interrupt):
+            for message in self._receive_messages(interrupt):
                 if isinstance(message, SweepStarted):
                     self.tally.expect(message.boundaries, message.crashes, message.left_out)
                     self._begun, self.coverage, self.tally.sources = message, message.coverage, message.sources
@@ -158,7 +158,7 @@ class _Sweep:
         else:
             self.path.unlink(missing_ok=True)
 
-    def _messages(self, interrupt: Interruptible) -> Iterator[SweepStarted | CrashFinished]:
+    def _receive_messages(self, interrupt: Interruptible) -> Iterator[SweepStarted | CrashFinished]:
         """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
         options = self.options
         asked = SweepRequest(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
@@ -257,13 +257,13 @@ class _Sweep:
             shrinker = shrinker_with_progress(
                 self._sized, record, progress, ProgressLog(quiet=self.options.json), interrupt, heartbeat=self.options.heartbeat
             )
-            shrinker.accepts = partial(self._represents, violation, record)
+            shrinker.accepts = partial(self._can_replace, violation, record)
             try:
                 self._findings[violation.crashes] = found(self._sized, shrinker, folder=self.options.out, name=self.name)
             except OSError as error:
                 raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
 
-    def _represents(self, violation: SweepViolation, original: Record, candidate: Record) -> bool:
+    def _can_replace(self, violation: SweepViolation, original: Record, candidate: Record) -> bool:
         """Return True if a smaller failing run may replace the original in the report.
 
         It must not use a kind of crash that was excluded.  If the property failed for several reasons, it must keep its own.
@@ -292,7 +292,7 @@ class _Sweep:
 
     # -- output -----------------------------------------------------------------------------------
 
-    def _command(self) -> str:
+    def _format_command(self) -> str:
         """Return the command that resumes this sweep."""
         options = self.options
         words = ["killpoint", "crashes", options.scenario, "--operations", str(options.operations), "--seed", str(options.seed)]
@@ -334,7 +334,7 @@ class _Sweep:
                 lines += [f"Replay:   killpoint replay {shlex.quote(str(path))}"]
         lines += self._other_reasons()
         if stopped:
-            lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To continue:", f"    {self._command()}"]
+            lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To continue:", f"    {self._format_command()}"]
         elif gaps := self.gaps():
             lines += ["", *(f"{'Also' if tally.violations else 'Unknown'}: {clean(gap, 1000)}" for gap in gaps)]
         elif not tally.violations:

@@ -27,7 +27,7 @@ def run(options: Namespace) -> int:
         pulse, two = ProgressLog(quiet=options.json), "two processes, the second backwards"
         task = progress.add_task("comparing", total=2 * options.seeds, told=two)
 
-        def each(runs: int) -> None:
+        def show_progress(runs: int) -> None:
             progress.update(task, completed=runs)
             pulse.tell("comparing", runs, 2 * options.seeds, two)
 
@@ -40,7 +40,7 @@ def run(options: Namespace) -> int:
                 mutant=options.mutant,
                 faults=options.faults,
                 python=options.python,
-                each=each,
+                each=show_progress,
                 stop=interrupt,
             )
         except DeterminismWorkerError as error:

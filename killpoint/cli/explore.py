@@ -91,14 +91,14 @@ class _Campaign:
         def stop() -> bool:
             return interrupt() or (self._timed and self.next != owed and time.monotonic() - self._started >= MINUTE)
 
-        def over() -> bool:
+        def is_out_of_time() -> bool:
             return interrupt() or (self._timed and time.monotonic() - self._started >= MINUTE)
 
-        def late() -> bool:
+        def is_overdue() -> bool:
             """Return True if `stop` does, or if a timed campaign is overdue even though no schedule has finished yet."""
             return stop() or (self._timed and time.monotonic() - self._started >= MINUTE + SPAWNING)
 
-        asked, check_watcher.stop = check_watcher.stop, over  # a check that is still running then ends as unknown
+        asked, check_watcher.stop = check_watcher.stop, is_out_of_time  # a check that is still running then ends as unknown
         try:
             if options.jobs > 1 or options.dask:
                 campaign = campaign_of(options)
@@ -106,7 +106,7 @@ class _Campaign:
                 self._found = Counter()  # profile the workers, since this process only waits
                 with pool_for(options, campaign) as pool:
                     self._size = pool.size
-                    ending = stop if pool.end is None else late
+                    ending = stop if pool.end is None else is_overdue
                     if not self._merge_all(tallies_of(pool, campaign, options.start, self.examples, ending, self._found)):
                         return None
                 owed = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
@@ -127,7 +127,7 @@ class _Campaign:
                 stop=stop,
             )
         except AuthorError as error:
-            raise AuthorError(f"{error}.  This was {self._schedule(self.next)}") from error
+            raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
         finally:
             check_watcher.stop = asked
             if interrupt.requested and self.tally.schedules == 1 and self.tally.status is Status.UNKNOWN:
@@ -206,17 +206,17 @@ class _Campaign:
         shrinker = shrinker_with_progress(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
         try:
-            return found(self.scenario, shrinker, folder=self.options.out, name=name, saved=self._saved)
+            return found(self.scenario, shrinker, folder=self.options.out, name=name, saved=self._announce_saved)
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:
-            raise AuthorError(f"{error}.  Raised while shrinking {self._schedule(self.next - 1)}") from error
+            raise AuthorError(f"{error}.  Raised while shrinking {self._describe_schedule(self.next - 1)}") from error
 
-    def _saved(self, path: Path) -> None:
+    def _announce_saved(self, path: Path) -> None:
         if not self.options.json:
             self._progress.console.print(being_shrunk(path), soft_wrap=True, markup=False)
 
-    def _schedule(self, number: int) -> str:
+    def _describe_schedule(self, number: int) -> str:
         return f"schedule {number} of seed {self.options.seed}; to run it again: {self.command(number + 1, start=number)}"
 
     def command(self, examples: int | None, *, start: int | None = None) -> str:

@@ -31,7 +31,7 @@ class Heartbeat:
         self._tell = tell
         self._tells = tells
         self._clock = clock
-        self.sampler = Sampler(self._look)
+        self.sampler = Sampler(self._report_if_due)
         self._what = ""
         self._since = self._due = 0.0
 
@@ -41,7 +41,7 @@ class Heartbeat:
         self._since = self._clock()
         self._due = self._since + SILENCE
 
-    def _look(self, place: str) -> None:
+    def _report_if_due(self, place: str) -> None:
         now = self._clock()
         if self._what and now >= self._due and not self._tells():
             passed = now - self._since
@@ -69,5 +69,5 @@ def watch_progress(judging: float = LONGEST) -> Iterator[Heartbeat]:
     except ValueError as error:
         raise UsageError(str(error)) from None
     heartbeat = Heartbeat(tell, lambda: patience.tells)
-    with monitor_checks(patience), sample_main_thread(patience.look, heartbeat.sampler.look):
+    with monitor_checks(patience), sample_main_thread(patience.enforce_limit, heartbeat.sampler.record_sample):
         yield heartbeat

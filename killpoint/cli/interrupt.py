@@ -43,7 +43,7 @@ class Interruptible:
     def __enter__(self) -> Self:
         self._stop, check_watcher.stop = check_watcher.stop, self
         if threading.current_thread() is threading.main_thread():
-            self._before = {number: signal.signal(number, self._interrupted) for number in (signal.SIGINT, signal.SIGTERM)}
+            self._before = {number: signal.signal(number, self._handle_signal) for number in (signal.SIGINT, signal.SIGTERM)}
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
@@ -51,7 +51,7 @@ class Interruptible:
         for number, before in self._before.items():
             signal.signal(number, before)  # type: ignore[arg-type]  # returned by signal.signal
 
-    def _interrupted(self, _number: int, _frame: FrameType | None) -> None:
+    def _handle_signal(self, _number: int, _frame: FrameType | None) -> None:
         if self.requested:
             # Exit without raising.  A host's program would receive the exception, and the run would count as its crash.
             sys.stderr.write(f"{SHOW_CURSOR if sys.stderr.isatty() else ''}aborted\n")

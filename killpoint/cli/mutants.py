@@ -26,14 +26,14 @@ def run(options: Namespace) -> int:
             with suppress(ScenarioError):  # it needs an extra that is not installed
                 found[name] = _mutants(scenario)
     if options.json:
-        print_json({reference: {name: _plain(kind) for name, kind in mutants.items()} for reference, mutants in found.items()})
+        print_json({reference: {name: _to_dict(kind) for name, kind in mutants.items()} for reference, mutants in found.items()})
         return VALID
     for reference, mutants in found.items():
         how = f"; try {'it' if len(mutants) == 1 else 'one'} with killpoint explore {reference} --mutant NAME" if mutants else ""
         show([f"{reference} has {format_count(len(mutants), 'planted bug') if mutants else 'no planted bugs'}{how}"])
         width = max(map(len, mutants), default=0)
         for name, kind in mutants.items():
-            show([f"    {name:<{width}}  {about(kind)}", f"    {'':<{width}}  minimal trigger: {_trigger(kind)}"])
+            show([f"    {name:<{width}}  {about(kind)}", f"    {'':<{width}}  minimal trigger: {_describe_trigger(kind)}"])
     return VALID
 
 
@@ -41,12 +41,12 @@ def _mutants(scenario: type[Scenario]) -> dict[str, type[Scenario]]:
     return {name: scenario.mutant(name) for name in scenario.mutants}
 
 
-def _trigger(kind: type[Scenario]) -> str:
+def _describe_trigger(kind: type[Scenario]) -> str:
     """Return the "Minimal trigger" paragraph of a mutant's docstring, or else its number of actions."""
     told = re.search(r"Minimal trigger:\s*(.*?)(?:\n\s*\n|\Z)", kind.__doc__ or "", re.DOTALL)
     return " ".join(told[1].split()).rstrip(".") if told is not None else f"{kind.minimal} actions"
 
 
-def _plain(kind: type[Scenario]) -> dict[str, object]:
+def _to_dict(kind: type[Scenario]) -> dict[str, object]:
     story = " ".join((kind.__doc__ or "").split())
-    return {"about": about(kind), "story": story, "minimal_actions": kind.minimal, "trigger": _trigger(kind)}
+    return {"about": about(kind), "story": story, "minimal_actions": kind.minimal, "trigger": _describe_trigger(kind)}

@@ -24,7 +24,7 @@ def run(options: Namespace) -> int:
     scenario = None if options.scenario is None else load_valid_scenario(options.scenario, None)
     nemeses = available(scenario)
     nemeses |= {name: each for name, each in load_and_warn(INSTALLED).items() if name not in nemeses}
-    refusals = {name: "" if scenario is None else _refusal(scenario, name) for name in nemeses}
+    refusals = {name: "" if scenario is None else _describe_refusal(scenario, name) for name in nemeses}
     if options.json:
         applies = {name: {} if scenario is None else {"applies": not refusal} for name, refusal in refusals.items()}
         print_json({name: {"part": each.part, "about": each.about, "needs": each.needs, **applies[name]} for name, each in nemeses.items()})
@@ -33,7 +33,7 @@ def run(options: Namespace) -> int:
     return VALID
 
 
-def _refusal(scenario: type[Scenario], name: str) -> str:
+def _describe_refusal(scenario: type[Scenario], name: str) -> str:
     try:
         check_nemesis(scenario, name)
     except NemesisRefusedError as error:

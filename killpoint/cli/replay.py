@@ -51,7 +51,7 @@ def run(options: Namespace) -> int:
     if options.json:
         print_json(_document(replayed))
     else:
-        show(_lines(replayed, until, everything=options.all, variant=asks_for_variant(options)))
+        show(_format_report(replayed, until, everything=options.all, variant=asks_for_variant(options)))
         for what, path in (("diagram", options.html), ("schedule", options.save)):
             show(["", f"The {what} is in {path}"] if path is not None else [])
     if debugs:
@@ -108,7 +108,7 @@ def _debug(replayed: Run, break_at: float | None, host: str | None) -> None:
             show([f"The debugged run was another run, probably because a command changed a host; digest {debugged.digest}."])
 
 
-def _lines(replayed: Run, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
+def _format_report(replayed: Run, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
     """Return the timeline, the host states at time `asked`, the schedule, the verdicts and the comparison, in that order."""
     record = replayed.record
     until = None if asked is None else end_of(asked)
@@ -129,10 +129,10 @@ def _lines(replayed: Run, asked: float | None, *, everything: bool, variant: boo
         # The first violation stops a run, so the other properties' reasons add nothing.
         lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
     lines += [*failing_lines(record), *crash_report_lines(explain_crashes(record, replayed.scenario))]
-    return [*lines, _comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
+    return [*lines, _describe_comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 
 
-def _comparison(replayed: Run, *, variant: bool) -> str:
+def _describe_comparison(replayed: Run, *, variant: bool) -> str:
     """Return a line that compares the replay with the saved run, and lists what has changed since it was saved."""
     words = replayed.comparison.capitalize()
     if variant:

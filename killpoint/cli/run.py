@@ -51,7 +51,7 @@ def run(options: Namespace) -> int:
     if options.json:
         print_json(_document(record, options.real))
     else:
-        show(_lines(record, options.real, scenario))
+        show(_format_report(record, options.real, scenario))
         show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
     if options.html is not None:
         write_atomically(options.html, [spacetime_html(record).encode()])
@@ -95,7 +95,7 @@ def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Sc
     return record, bool(interrupt)
 
 
-def _lines(record: Record, folder: Path | None, scenario: type[Scenario]) -> list[str]:
+def _format_report(record: Record, folder: Path | None, scenario: type[Scenario]) -> list[str]:
     """Return the report: a summary, the schedule with the effect of each fault, and the verdicts."""
     schedule, counts = record.schedule, record.statistics
     where = "simulated" if folder is None else f"on {format_count(len(scenario.hosts) + len(scenario.outsiders), 'real host')}"

@@ -25,7 +25,7 @@ def run(options: Namespace) -> int:
     """Visit the states and return the exit code."""
     if options.most < 1:
         raise UsageError("--most 0 leaves nothing to visit: give the maximum number of states, at least 1")
-    space = _create_space(options.space, _settings(options.set))
+    space = _create_space(options.space, _parse_settings(options.set))
     interrupt, pulse = Interruptible(), ProgressLog(quiet=options.json)
     with interrupt, progress_bar(quiet=options.json) as progress:
         task = progress.add_task("visiting", total=options.most, told="")
@@ -45,11 +45,11 @@ def run(options: Namespace) -> int:
         head = {"space": options.space, "status": visited.status.value, "interrupted": bool(interrupt)}
         print_json(head | msgspec.structs.asdict(visited))
     else:
-        show(_lines(visited))
+        show(_format_report(visited))
     return INTERRUPTED if interrupt and visited.status is Status.UNKNOWN else exit_code_for(visited.status)
 
 
-def _lines(visited: Visited) -> list[str]:
+def _format_report(visited: Visited) -> list[str]:
     """Return the result as terminal lines."""
     seen = f"{format_count(visited.states, 'state')}, {format_count(visited.steps, 'step')} between them"
     if visited.wrong:
@@ -69,7 +69,7 @@ def _create_space(reference: str, settings: dict[str, Any]) -> StateSpace[Any]:
         raise UsageError(f"{reference} cannot be made with these settings ({error}); it takes {known}") from None
 
 
-def _settings(words: Sequence[str]) -> dict[str, Any]:
+def _parse_settings(words: Sequence[str]) -> dict[str, Any]:
     """Parse `NAME=VALUE` arguments.  A value is decoded as JSON if possible, and otherwise stays a string."""
     settings: dict[str, Any] = {}
     for word in words:

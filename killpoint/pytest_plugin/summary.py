@@ -29,7 +29,7 @@ _DETAILED = 5
 
 def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> None:
     """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
-    passed, failed = _notes(terminal, "passed"), _notes(terminal, "failed")
+    passed, failed = _collect_notes(terminal, "passed"), _collect_notes(terminal, "failed")
     lines = _describe_explored(passed) if config.option.verbose >= 0 else []
     interrupted = config.stash.get(INTERRUPTED, None)
     if interrupted is not None:
@@ -41,7 +41,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
     for key in ("vacuous", "unknown", "stale"):
         lines += [f"{key}: {nodeid}: {notes[key]}" for nodeid, notes in passed if key in notes]
-    lines += _never_replayed(terminal, config, tests, corpus)
+    lines += _list_never_replayed(terminal, config, tests, corpus)
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
     if len(seeds) == 1:
         lines += [f"to repeat: --killpoint-seed={seed}" for seed in seeds]
@@ -53,7 +53,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
             terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
 
 
-def _notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
+def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
     """Return Killpoint's properties for each test with this outcome.  Other plugins may have added properties of any shape."""
     found = []
     for report in terminal.getreports(outcome):
@@ -75,7 +75,7 @@ def _describe_explored(passed: Sequence[tuple[str, dict[str, str]]], prefix: str
     return lines
 
 
-def _never_replayed(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> list[str]:
+def _list_never_replayed(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> list[str]:
     """Name the saved schedules that no test replays.  That can only be known if all tests were collected."""
     partial = [getattr(config.option, name, None) for name in ("collectonly", "lf", "ignore", "ignore_glob", "killpoint_replay")]
     broken = any(isinstance(report, pytest.CollectReport) for report in terminal.stats.get("error", ()))

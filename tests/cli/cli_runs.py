@@ -63,7 +63,7 @@ def interrupted_after(calls: int, monkeypatch: pytest.MonkeyPatch) -> Iterator[N
         nonlocal asked
         asked += 1
         if asked == calls:
-            self._interrupted(2, None)
+            self._handle_signal(2, None)
         return real(self)
 
     with monkeypatch.context() as patch:

@@ -36,7 +36,7 @@ def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None
     heartbeat, told = beats([0.0, 4.0, 5.0, 14.0, 15.5, 24.0, 26.0])
     heartbeat.begin("schedule 3")
     for _ in range(6):
-        heartbeat.sampler.look(sys._getframe())
+        heartbeat.sampler.record_sample(sys._getframe())
     here = "now in test_a_long_step_is_reported_after_five_seconds_and_then_every_ten (test_heartbeat.py)"
     assert told == [f"schedule 3 for {seconds} s, {here}" for seconds in (5, 16, 26)]
 
@@ -44,9 +44,9 @@ def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None
 def test_a_step_with_its_own_progress_is_not_reported_twice() -> None:
     heartbeat, told = beats([0.0, 50.0, 60.0, 70.0], tells=lambda: True)
     heartbeat.begin("schedule 3")
-    heartbeat.sampler.look(sys._getframe())
+    heartbeat.sampler.record_sample(sys._getframe())
     heartbeat.begin("")
-    heartbeat.sampler.look(sys._getframe())
+    heartbeat.sampler.record_sample(sys._getframe())
     assert told == []
 
 

@@ -125,7 +125,7 @@ class Patient(OneServer):
 def test_an_endless_property_is_unknown_and_the_others_are_checked():
     lines = []
     patience = impatient(lines.append, limit=20.0)
-    with monitor_checks(patience), sample_main_thread(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
         record = run(Schedule(scenario="Patient", seed=1), Patient)
     assert {verdict.name: verdict.status.value for verdict in record.verdicts} == {
         "NoCrash": "valid",
@@ -166,7 +166,7 @@ def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch
     monkeypatch.setattr(check_watcher, "stop", lambda: stopped)
     patience = CheckTimer(lambda _line: None, limit=float("inf") if stopped else 0.3)
     schedule = Schedule("Feeding", 1, (Call(0.1, "c1", "write", {"value": 1}), Call(0.2, "c1", "read")), budget="unlimited")
-    with monitor_checks(patience), sample_main_thread(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
         record = run(schedule, Feeding)
     assert [(verdict.name, verdict.status.value) for verdict in record.verdicts] == [
         ("NoCrash", "valid"),
@@ -182,7 +182,7 @@ def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch
 def test_a_stop_request_interrupts_the_check(monkeypatch):
     monkeypatch.setattr(check_watcher, "stop", lambda: True)
     patience = impatient()
-    with monitor_checks(patience), sample_main_thread(patience.look):
+    with monitor_checks(patience), sample_main_thread(patience.enforce_limit):
         record = run(Schedule(scenario="Patient", seed=1), Patient)
     assert record.verdicts[1].reason == "not decided when it was stopped, after 3 s"
 
@@ -193,7 +193,7 @@ def test_an_existing_alarm_handler_is_left_alone():
 
     before = signal.signal(signal.SIGALRM, theirs)
     try:
-        with sample_main_thread(impatient().look):
+        with sample_main_thread(impatient().enforce_limit):
             assert signal.getsignal(signal.SIGALRM) is theirs
             assert signal.getitimer(signal.ITIMER_REAL) == (0.0, 0.0)
     finally:

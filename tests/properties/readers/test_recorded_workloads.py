@@ -370,9 +370,10 @@ def test_a_misspelled_function_is_rejected(slip: str, model: str, meant: str, tm
     assert check(path, "stats").status is Status.VALID
 
 
-def test_evidence_includes_line_numbers(tmp_path: Path) -> None:
+@pytest.mark.parametrize("value", [1, "line one"])
+def test_evidence_includes_line_numbers(tmp_path: Path, value: object) -> None:
     path = tmp_path / "h.jsonl"
-    path.write_text("\n".join(json.dumps({"process": 0, "type": kind, "f": "generate", "value": 1}) for kind in ("invoke", "ok") * 2))
+    path.write_text("\n".join(json.dumps({"process": 0, "type": kind, "f": "generate", "value": value}) for kind in ("invoke", "ok") * 2))
     assert str(check(path, "unique-ids")).endswith("(lines 1 and 3 of the file)")
 
 
