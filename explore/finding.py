@@ -43,8 +43,8 @@ from .nemeses.selection import requested
 from .shrink.shrinker import Shrinker, Shrunk
 from .stale import strike_notes
 
-__all__ = ["UNSHRUNK", "Finding", "being_shrunk", "compare_with_ext4", "encode_run", "expected", "file_name", "found", "limit"]
-__all__ += ["next_step", "sanitize_name", "save"]
+__all__ = ["UNSHRUNK", "Finding", "compare_with_ext4", "encode_run", "file_name", "format_saved_notice", "make_empty_tally"]
+__all__ += ["next_step", "read_shrink_limit", "sanitize_name", "save", "shrink_and_save"]
 
 UNSHRUNK = ".unshrunk.json"
 """The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
@@ -104,7 +104,7 @@ class Finding(msgspec.Struct, frozen=True):
         return lines
 
 
-def expected(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:
+def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:
     """Return an empty tally that lists the faults, operations, injection points and conditions that a campaign should cover."""
     tally = Tally()
     # The name of an entry in a fault mix may differ from the kind of its faults, so draw one fault to find out.
@@ -193,7 +193,7 @@ class _UnshrunkFile:
                 self._save()
 
 
-def limit() -> float:
+def read_shrink_limit() -> float:
     """Return the time limit for shrinking in seconds, from `KILLPOINT_SHRINKING` or `LIMIT`.  0 disables shrinking.
 
     Raises:
@@ -208,12 +208,12 @@ def compare_with_ext4(record: Record, scenario: type[Scenario], stop: Callable[[
     return check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due)
 
 
-def being_shrunk(path: Path) -> str:
+def format_saved_notice(path: Path) -> str:
     """Return the message that announces a saved failure before shrinking starts."""
     return f"A failure was found and is saved in {path} while it is being shrunk."
 
 
-def found(
+def shrink_and_save(
     scenario: type[Scenario], shrinker: Shrinker, *, folder: Path, name: str, saved: Callable[[Path], None] = lambda _path: None
 ) -> Finding:
     """Save a failure, shrink it within the time limit, save the result, and confirm it in a fresh process.
@@ -227,7 +227,7 @@ def found(
     draft = _UnshrunkFile(scenario, shrinker, folder, name)
     saved(draft.path)
     started = time.monotonic()
-    due = started + limit()
+    due = started + read_shrink_limit()
     shrinker.late = lambda: time.monotonic() >= due
     shrinker.better = draft.improve
     shrunk = shrinker.shrink()

@@ -95,6 +95,9 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.endings": ("explore.shrink.resample_tail", {"ending": "draw_tail"}),
     "explore.episodes": ("explore.nemeses.fault_pairs", {"Episodes": "FaultPairs"}),
     "explore.exchange": ("explore.shrink.swap", {"redrawn": "redraw_action"}),
+    "explore.finding": ("explore.finding", {
+        "being_shrunk": "format_saved_notice", "expected": "make_empty_tally", "found": "shrink_and_save", "limit": "read_shrink_limit",
+    }),
     "explore.generate": ("explore.generate", {
         "LIMPING": 2, "PARTIAL": 6, "STRAGGLING": 6, "SLOW_NETWORK": "explore.nemeses.swarm:SLOW_NETWORK",
         "contended": "generate_contention", "contends": "has_quorum_contention", "replacements": "cached_failover",

@@ -17,7 +17,7 @@ from ...report.stats import Tally
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..catalog import find_scenario, with_faults, with_persistence
-from ..finding import encode_run, expected
+from ..finding import encode_run, make_empty_tally
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .loop import search
 from .profiler import Sampler
@@ -89,7 +89,7 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
     batch = Batch(first)
 
     def count(number: int, record: Record) -> None:
-        tally = expected(scenario, campaign.mutant, campaign.nemesis)
+        tally = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
         tally.add(record)
         batch.tallies.append(tally)
         if record.failure is not None:

@@ -27,7 +27,7 @@ import msgspec
 
 from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
-from ..finding import expected
+from ..finding import make_empty_tally
 from ..generate import crossings
 from ..workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
@@ -212,7 +212,8 @@ def check_determinism(
     number = min(differing, key=differing.index, default=None)
     divergence = None if number is None else _diagnose(parameters, answers[0][number], answers[1][number])
     covered = dict(sorted(struck.items())), dict(sorted(crossed.items()))
-    never = (*(name for name in expected(kind).struck if name not in struck), *(name for name in kind.killpoints if name not in crossed))
+    never = tuple(name for name in make_empty_tally(kind).struck if name not in struck)
+    never += tuple(name for name in kind.killpoints if name not in crossed)
     return DeterminismReport(compared, tuple(sorted(differing)), divergence, *covered, never, pinned)
 
 

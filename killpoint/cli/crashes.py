@@ -19,7 +19,7 @@ from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
-from ..explore.finding import UNSHRUNK, Finding, file_name, found, sanitize_name, save
+from ..explore.finding import UNSHRUNK, Finding, file_name, sanitize_name, save, shrink_and_save
 from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
@@ -259,7 +259,7 @@ class _Sweep:
             )
             shrinker.accepts = partial(self._can_replace, violation, record)
             try:
-                self._findings[violation.crashes] = found(self._sized, shrinker, folder=self.options.out, name=self.name)
+                self._findings[violation.crashes] = shrink_and_save(self._sized, shrinker, folder=self.options.out, name=self.name)
             except OSError as error:
                 raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
 

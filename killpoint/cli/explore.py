@@ -24,7 +24,7 @@ from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.regressions import SavedFailure, saved_failures
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED
-from ..explore.finding import Finding, being_shrunk, expected, found
+from ..explore.finding import Finding, format_saved_notice, make_empty_tally, shrink_and_save
 from ..explore.generate import check_nemesis, crossings
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
@@ -60,7 +60,7 @@ class _Campaign:
     def __init__(self, options: Namespace, scenario: type[Scenario], progress: Progress) -> None:
         self.options = options
         self.scenario = scenario
-        self.tally = expected(scenario, options.mutant, options.nemesis)
+        self.tally = make_empty_tally(scenario, options.mutant, options.nemesis)
         self.tally.scenario = options.scenario
         self.next: int = options.start
         self.novelty = Novelty()
@@ -206,7 +206,7 @@ class _Campaign:
         shrinker = shrinker_with_progress(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
         try:
-            return found(self.scenario, shrinker, folder=self.options.out, name=name, saved=self._announce_saved)
+            return shrink_and_save(self.scenario, shrinker, folder=self.options.out, name=name, saved=self._announce_saved)
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:
@@ -214,7 +214,7 @@ class _Campaign:
 
     def _announce_saved(self, path: Path) -> None:
         if not self.options.json:
-            self._progress.console.print(being_shrunk(path), soft_wrap=True, markup=False)
+            self._progress.console.print(format_saved_notice(path), soft_wrap=True, markup=False)
 
     def _describe_schedule(self, number: int) -> str:
         return f"schedule {number} of seed {self.options.seed}; to run it again: {self.command(number + 1, start=number)}"

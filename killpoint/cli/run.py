@@ -8,7 +8,7 @@ from collections import Counter
 from pathlib import Path
 
 from ..explore.catalog import find_scenario
-from ..explore.finding import expected
+from ..explore.finding import make_empty_tally
 from ..explore.generate import check_nemesis, generate
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Outcome
@@ -121,7 +121,7 @@ def _format_report(record: Record, folder: Path | None, scenario: type[Scenario]
 
 
 def _document(record: Record, folder: Path | None) -> dict[str, object]:
-    tally = expected(find_scenario(record.schedule.scenario))
+    tally = make_empty_tally(find_scenario(record.schedule.scenario))
     tally.add(record)
     return {
         "scenario": record.schedule.scenario,

@@ -10,7 +10,7 @@ from collections.abc import Callable
 from rich.progress import Progress
 
 from ..explore import shrink
-from ..explore.finding import found, limit, next_step
+from ..explore.finding import next_step, read_shrink_limit, shrink_and_save
 from ..explore.shrink.shrinker import Shrinker
 from ..report.formatting import format_count
 from ..report.text import action_text
@@ -48,7 +48,7 @@ def run(options: Namespace) -> int:
         shrinker = shrinker_with_progress(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)
         name = options.file.stem.rpartition("-")[0] or options.file.stem
         try:
-            finding = found(loaded.scenario, shrinker, folder=options.file.parent, name=name)
+            finding = shrink_and_save(loaded.scenario, shrinker, folder=options.file.parent, name=name)
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved beside {options.file}: {error.strerror}") from None
     show(finding.lines())
@@ -72,7 +72,7 @@ def shrinker_with_progress(
         UsageError: The limit in the environment is not a number of seconds.
     """
     try:
-        seconds = limit()
+        seconds = read_shrink_limit()
     except ValueError as error:
         raise UsageError(str(error)) from None
     task = progress.add_task("seconds of shrinking", total=seconds, told="")

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from ..explore.catalog import reference_to
-from ..explore.finding import expected
+from ..explore.finding import make_empty_tally
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current
@@ -127,7 +127,7 @@ class BaseMachine(RuleBasedStateMachine):
     @classmethod
     def expected(cls) -> Tally:
         """Return an empty tally of everything that the test should exercise."""
-        return expected(cls.scenario, cls.mutant, cls.chosen_nemesis())
+        return make_empty_tally(cls.scenario, cls.mutant, cls.chosen_nemesis())
 
     def teardown(self) -> None:
         """End all faults, let the system recover and check every property.  This happens even if an override does not call it."""

@@ -12,7 +12,7 @@ from hypothesis import Phase
 from ..explore.annotated_run import add_contacted_hosts
 from ..explore.explain.crashes import explain_crashes
 from ..explore.ext4_check import ext4_lines
-from ..explore.finding import being_shrunk, compare_with_ext4, file_name, found, save
+from ..explore.finding import compare_with_ext4, file_name, format_saved_notice, save, shrink_and_save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
 from ..explore.shrink.shrinker import Shrinker
 from ..report.crash_report import crash_report_lines
@@ -40,7 +40,9 @@ def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, a
         path = save(record, kind.scenario, options.folder, config.name)
         return report_run(kind, config, record, path, "Not shrunk, because the settings leave out Phase.shrink", again, tried=tried)
     shrinker = Shrinker(kind.scenario, record)
-    finding = found(kind.scenario, shrinker, folder=options.folder, name=config.name, saved=lambda path: options.tell(being_shrunk(path)))
+    finding = shrink_and_save(
+        kind.scenario, shrinker, folder=options.folder, name=config.name, saved=lambda path: options.tell(format_saved_notice(path))
+    )
     lines = [*finding.summary_lines(), *output_lines(finding.record), *_commands(config, finding.path, again, tried)]
     return PropertyFailedError(lines, finding.path, options.replay_command(finding.path), kind.scenario, finding.record)
 

@@ -16,7 +16,7 @@ import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from ..explore.finding import limit
+from ..explore.finding import read_shrink_limit
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.schedule import Schedule
@@ -83,7 +83,7 @@ def explore_stateful(kind: type[BaseMachine], progress: Progress) -> StepsFailur
         skipped = {Phase.explain}
         if state.batch or not config.reuses_database:
             skipped.add(Phase.reuse)
-        if not limit():
+        if not read_shrink_limit():
             skipped.add(Phase.shrink)
         chosen = _settings(config, skipped, max_examples=size, database=config.database)
         seed = keyed_integer(config.seed, "batch", state.batch)
@@ -158,4 +158,4 @@ def _limit_shrinking() -> AbstractContextManager[None]:
     """Apply `KILLPOINT_SHRINKING` to Hypothesis's shrinker if it is set."""
     if not os.environ.get("KILLPOINT_SHRINKING"):
         return nullcontext()
-    return limit_shrinking(limit(), f"Shrinking stopped after {limit():g} s, the limit in KILLPOINT_SHRINKING.")
+    return limit_shrinking(read_shrink_limit(), f"Shrinking stopped after {read_shrink_limit():g} s, the limit in KILLPOINT_SHRINKING.")

@@ -103,7 +103,7 @@ def test_events_are_in_the_graph_on_request() -> None:
 def report(record, folder: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     monkeypatch.setattr(finding, "confirm", lambda path, record: Confirmation(True, "replayed"))
-    return "\n".join(finding.found(Volatile, Shrinker(Volatile, record), folder=folder, name="test").lines())
+    return "\n".join(finding.shrink_and_save(Volatile, Shrinker(Volatile, record), folder=folder, name="test").lines())
 
 
 def test_a_report_says_that_the_graph_confirmed_the_failure(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

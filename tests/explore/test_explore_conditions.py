@@ -5,7 +5,7 @@ from functools import partial
 from killpoint import Scenario, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.conditions import declared_conditions
-from killpoint.explore.finding import expected
+from killpoint.explore.finding import make_empty_tally
 from killpoint.explore.generate import generate
 from killpoint.sim.session import run
 
@@ -50,7 +50,7 @@ def test_only_the_conditions_that_a_scenario_can_reach_are_declared():
 
 
 def test_conditions_that_were_false_or_never_reached_are_reported():
-    tally = expected(Counting)
+    tally = make_empty_tally(Counting)
     search(Counting, seed=1, examples=5, each=lambda _, record: tally.add(record))
     assert tally.never_held == ["huge request", "negative request"]
     assert tally.conditions["request from c1"] > 0

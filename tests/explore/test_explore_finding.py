@@ -12,7 +12,7 @@ from explore_scenarios import Forgetful
 
 from killpoint.explore import finding
 from killpoint.explore.campaign import search
-from killpoint.explore.finding import UNSHRUNK, found, limit
+from killpoint.explore.finding import UNSHRUNK, read_shrink_limit, shrink_and_save
 from killpoint.explore.options import ExploreOptions, use
 from killpoint.explore.shrink import Shrinker
 from killpoint.sim import codec
@@ -45,7 +45,7 @@ def test_the_failure_is_saved_before_during_and_after_shrinking(
         sizes.append(len(filed.schedule.actions))
 
     shrinker = Shrinker(Forgetful, record, budget=60, each=look)
-    done = found(Forgetful, shrinker, folder=tmp_path, name="TestIt", saved=told.append)
+    done = shrink_and_save(Forgetful, shrinker, folder=tmp_path, name="TestIt", saved=told.append)
     assert sizes[0] == len(record.schedule.actions)
     assert sizes == sorted(sizes, reverse=True)
     assert sizes[-1] < sizes[0]
@@ -56,7 +56,7 @@ def test_the_failure_is_saved_before_during_and_after_shrinking(
 def test_the_summary_counts_removed_noise_decisions(tmp_path: Path) -> None:
     slow = tuple(DiskNoise("n1", number, 0.001) for number in (1, 2))
     record = run(failing().schedule.replace(overrides=slow), Forgetful)
-    done = found(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
+    done = shrink_and_save(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
     (line,) = (line for line in done.lines() if line.startswith("Shrunk"))
     assert line.startswith(f"Shrunk from {len(record.schedule.actions)} actions and 2 decisions of noise to {done.shrunk.actions} (")
 
@@ -70,7 +70,7 @@ class NeverStarts(Forgetful):
 
 
 def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
-    done = found(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
+    done = shrink_and_save(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
     assert done.lines()[-3] == "    (no action is needed)"
 
 
@@ -147,15 +147,15 @@ def test_an_interrupted_command_reports_the_best_schedule_so_far(tmp_path: Path)
 def test_shrinking_reports_reaching_its_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     record = failing()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
-    done = found(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
+    done = shrink_and_save(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
     assert done.shrunk.runs == 0
     assert done.record is record
     assert "reached the time limit, continue with `killpoint shrink`" in "".join(done.lines())
     monkeypatch.setenv("KILLPOINT_SHRINKING", "soon")
     with pytest.raises(ValueError, match="KILLPOINT_SHRINKING is 'soon': give the seconds"):
-        limit()
+        read_shrink_limit()
     monkeypatch.delenv("KILLPOINT_SHRINKING")
-    assert limit() == finding.LIMIT
+    assert read_shrink_limit() == finding.LIMIT
 
 
 def test_the_resume_step_applies_only_to_the_saved_run() -> None:

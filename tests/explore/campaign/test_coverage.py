@@ -6,7 +6,7 @@ from explore_scenarios import OneServer
 
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import Novelty, situations
-from killpoint.explore.finding import expected
+from killpoint.explore.finding import make_empty_tally
 from killpoint.report.stats import Tally
 from killpoint.sim.record import Record
 
@@ -44,7 +44,7 @@ def test_a_small_system_soon_shows_nothing_new() -> None:
     novelty = Novelty()
 
     def count(_number: int, record: Record) -> None:
-        alone = expected(OneServer)
+        alone = make_empty_tally(OneServer)
         alone.add(record)
         novelty.add(alone)
 

@@ -12,7 +12,7 @@ from killpoint import Call, Inject, faults, nemeses
 from killpoint.cli import main
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import reference_to, with_faults
-from killpoint.explore.finding import expected
+from killpoint.explore.finding import make_empty_tally
 from killpoint.explore.generate import MAX_ACTIONS, check_nemesis, generate, generate_named
 from killpoint.explore.nemeses.selection import available
 from killpoint.model.civictrust.scenario import CivicTrust
@@ -126,7 +126,7 @@ def test_a_nemesis_that_does_not_apply_is_refused_by_name_and_reported_otherwise
         check_nemesis(OneServer, "leader-churn")
     with pytest.raises(ScenarioError, match="no nemesis 'posson'; did you mean poisson"):
         check_nemesis(OneServer, "posson")
-    tally = expected(NoPartitions)
+    tally = make_empty_tally(NoPartitions)
     search(NoPartitions, seed=1, examples=3, each=lambda _, record: tally.add(record))
     assert [line for line in tally.warnings if "nemesis" in line] == ["The nemesis isolate-then-read drew no schedule."]
 
@@ -196,7 +196,7 @@ def test_a_kill_point_that_a_nemesis_misspells_is_named_in_the_warnings():
     def misspelt(ctx):
         yield ctx.inject(0.0, "cut", boundary="apended")
 
-    tally = expected(ReplicatedRegister)
+    tally = make_empty_tally(ReplicatedRegister)
     for number in range(21):
         tally.add(run(generate(ReplicatedRegister, 0, number, nemesis=misspelt), ReplicatedRegister))
     assert any("kill point apended" in warning for warning in tally.warnings)
