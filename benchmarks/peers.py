@@ -83,7 +83,7 @@ def _run_echo(server: Callable[[Host], object], client: Callable[[Host], object]
     world = _world({"server": server, **{f"c{number}": client for number in range(CLIENTS)}})
     world.advance(200.0)
     assert all(world.machines[f"c{number}"].observed.get("done") for number in range(CLIENTS))
-    world.bury()
+    world.tear_down()
 
 
 def killpoint_asyncio_echo() -> None:
@@ -154,7 +154,7 @@ def killpoint_heartbeats() -> None:
     world = _world(dict.fromkeys(NODES, node))
     world.advance(SECONDS)
     assert world.network.delivered > SECONDS / INTERVAL * 5
-    world.bury()
+    world.tear_down()
 
 
 # -- asyncio ----------------------------------------------------------------------------------------

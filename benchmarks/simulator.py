@@ -64,7 +64,7 @@ def per_message(noise: Noise, *, trace: bool = False, digest: bool = True) -> fl
     world.advance(5.0 if noise else 2.5)
     spent = time.process_time() - began
     delivered = world.network.delivered
-    world.bury()
+    world.tear_down()
     return spent / delivered
 
 
@@ -80,7 +80,7 @@ def per_sleep() -> float:
     began = time.process_time()
     world.advance(10.0)
     spent = time.process_time() - began
-    world.bury()
+    world.tear_down()
     return spent / 10_000
 
 
@@ -109,7 +109,7 @@ def idle_raft(size: int) -> float:
     began = time.process_time()
     world.advance(30.0)
     spent = time.process_time() - began
-    world.bury()
+    world.tear_down()
     return 30.0 / spent
 
 
@@ -131,7 +131,7 @@ def kill_and_restart() -> float:
             world.kill(world.machines["a"])
             world.restart(world.machines["a"])
             world.advance(0.001)
-        world.bury()
+        world.tear_down()
     gc.collect()
     return (time.process_time() - began) / 500
 

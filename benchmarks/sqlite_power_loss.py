@@ -130,7 +130,7 @@ def torture(journal: str, synchronous: str, losses: int, transactions: int) -> C
         count.corrupt += not whole
         count.lost += whole is True and found < acknowledged
         count.transactions += max(acknowledged - found, 0) if whole else 0
-        world.bury()
+        world.tear_down()
     return count
 
 

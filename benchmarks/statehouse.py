@@ -244,7 +244,7 @@ def simulated(engine: type[Engine], clients: int = 50, each: int = 60) -> float:
     while not all(world.machines[name].observed.get("done") for name in names):
         world.advance(0.1)
     spent = time.process_time() - began
-    world.bury()
+    world.tear_down()
     return clients * each / spent
 
 

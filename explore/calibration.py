@@ -22,7 +22,7 @@ from ..properties.history import Observe
 from ..sim.faults import Kill
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
-from ..sim.schedule import Inject
+from ..sim.schedule import UNLIMITED, Inject
 from ..sim.session import Session, run
 
 if TYPE_CHECKING:
@@ -137,18 +137,22 @@ def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
 def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[FailoverMeasurement | None, bool]:
     """Measure one failover.  Also return whether the run was aborted because a host hung or flooded the network."""
     role = scenario.roles[0]
-    session = Session(scenario, seed=seed, budget="unlimited", judge=False, trace=True)
+    session = Session(scenario, seed=seed, budget=UNLIMITED, judge=False, trace=True)
     try:
         session.advance_to(STARTED)
         if sum(machine.observed.get("role") == role for machine in session.world.machines.values()) > 1:
             return None, session.stopped
         session.apply(Inject(STARTED, Kill(target=role)))
         session.advance_to(STARTED + FAILOVER_TIMEOUT)
-        observations = (event for event in session.world.history if isinstance(event, Observe) and event.time > STARTED)
+        observations = (event for event in session.world.event_log.history if isinstance(event, Observe) and event.time > STARTED)
         another = next((event for event in observations if event.values.get("role") == role), None)
         if another is None:
             return None, session.stopped
-        later = [(event, crossing) for event, crossing in injection_point_hits(session.world.trace or (), scenario) if event.time > STARTED]
+        later = [
+            (event, crossing)
+            for event, crossing in injection_point_hits(session.world.event_log.trace or (), scenario)
+            if event.time > STARTED
+        ]
         meanwhile = {crossing for event, crossing in later if event.index < another.index}
         after = {crossing for event, crossing in later if event.index > another.index and crossing.role == role}
         return FailoverMeasurement(another.time - STARTED, tuple(sorted(meanwhile)), tuple(sorted(after))), session.stopped

@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ..sim.base.frames import innermost_user_frame
+from ..sim.fault import FaultMix
 from ..sim.faults import chosen
-from ..sim.mix import FaultMix
 from ..sim.scenario import Scenario
 from .crashes.script import FUNCTIONS, is_script, load_script
 from .states import StateSpace

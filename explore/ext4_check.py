@@ -121,22 +121,22 @@ class _Search:
     def _run(self, schedule: Schedule) -> Record:
         session = Session.under(schedule, self._scenario)
         world, self._losses = session.world, []
-        has_unsynced = world.has_unsynced
+        has_unsynced = world.targeting.has_unsynced
 
         def choose_keep(machine: Machine, keep: str) -> str:
             if world.striking is not None and world.striking.kind() in _REPLACING:
                 return keep
-            self._losses.append((machine.name, world.now, world.index))
+            self._losses.append((machine.name, world.now, world.event_log.index))
             return self._choose(machine) if schedule.persistence == EXT4 else keep
 
         def had_unsynced(machine: Machine) -> bool:
             # ext4 has less that is unsynced.  A fault that waits for that must still strike where it did.
-            key = (machine.name, world.now, world.index), machine.disk_operations, machine.sends
+            key = (machine.name, world.now, world.event_log.index), machine.disk_operations, machine.sends
             if schedule.persistence != EXT4:
                 self._unsynced[key] = has_unsynced(machine)
             return self._unsynced[key] if key in self._unsynced else has_unsynced(machine)
 
-        world.choose_keep, world.has_unsynced = choose_keep, had_unsynced
+        world.choose_keep, world.targeting.has_unsynced = choose_keep, had_unsynced  # type: ignore[method-assign]
         try:
             with world.drive:
                 for action in schedule.actions:

@@ -28,7 +28,7 @@ from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.verdicts import indent_lines
 from ..sim import codec
-from ..sim.mix import draw_from_mix
+from ..sim.fault import draw_from_mix
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .annotated_run import add_contacted_hosts

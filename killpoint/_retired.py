@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Generator, Iterable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from types import SimpleNamespace
 from typing import Any, TextIO, TypeAlias
 
 import msgspec
 import outcome
+from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
 from .explore.campaign.batch import Campaign, run_for_parent
 from .explore.campaign.executors import enter_folder
@@ -26,8 +27,9 @@ from .properties.readers.field_names import TIMES, UnknownFields, normalize_fiel
 from .properties.readers.jepsen import add_operation_map
 from .properties.readers.records import NANOSECONDS, Recording
 from .properties.specification import UnknownFunctionError
+from .sim.runtime.trio_parts import Timer
 
-__all__ = ["Rounds", "advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
+__all__ = ["Bell", "Parking", "Rounds", "advice", "inline_threads", "refuse_other_order", "refuse_unknown"]
 
 Rounds: TypeAlias = FaultPairs | PauseRace | DoubleCrash | LeaderPause | LeaderChurn
 
@@ -43,6 +45,31 @@ class _InlineThreads:
 
 
 inline_threads = _InlineThreads()
+
+
+class Bell(Timer):
+    """A timer of a host's trio runner, which calls `ring` after `seconds`."""
+
+    def __init__(self, runner: Any, seconds: float, ring: Callable[[], None]) -> None:
+        super().__init__()
+        self.ring = ring  # type: ignore[method-assign]
+        runner.deadlines.set(self, runner.clock.current_time() + seconds)
+
+
+class Parking:
+    """An awaitable on which one trio `task` waits until it is rescheduled.  `abort` replaces the default handling of cancellation."""
+
+    def __init__(self, abort: Callable[[Any], Abort] | None = None) -> None:
+        self._abort = abort or self._leave
+        self.task: Task | None = None
+
+    def _leave(self, _: object) -> Abort:
+        self.task = None
+        return Abort.SUCCEEDED
+
+    def __await__(self) -> Generator[Any, Any, Any]:
+        self.task = current_task()
+        return wait_task_rescheduled(self._abort).__await__()  # noqa: ASYNC105  # the caller awaits it
 
 
 @contextmanager

@@ -18,7 +18,7 @@ import trio
 
 from ..properties.history import Value
 from ..sim.apps.entry import AppRunner
-from ..sim.threaded.host import RequestTimeoutError
+from ..sim.threaded.waiter import RequestTimeoutError
 from .control_channel import ControlChannel
 from .host import RealClient, RealHost, RealHostConfig, RealMessage
 

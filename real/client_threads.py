@@ -14,7 +14,7 @@ from math import inf
 import trio
 
 from ..properties.history import INFO, OK, Outcome, Value
-from ..sim.execution.operations import _EXPECTED, _classify, execute_without_trio
+from ..sim.execution.operations import _EXPECTED, _classify, execute_operation
 from ..sim.scenario import OperationSpec, Scenario
 
 __all__ = ["ClientThreads", "needs_threads"]
@@ -41,7 +41,8 @@ class ClientThreads:
         """Run an operation, and return its outcome, result and error text.  A plain operation runs on after its timeout."""
         future: Future[_Ended]
         if inspect.iscoroutinefunction(spec.function):
-            future = asyncio.run_coroutine_threadsafe(execute_without_trio(scenario, spec, client, arguments), self._start_loop())
+            running = execute_operation(scenario, spec, client, arguments, asyncio.timeout, TimeoutError)
+            future = asyncio.run_coroutine_threadsafe(running, self._start_loop())
             timeout = inf  # the loop applies the timeout
         else:
             future, timeout = Future(), spec.timeout

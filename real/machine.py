@@ -51,7 +51,7 @@ class RealMachine:
         self.name = name
         self.role = role
         self.folder = folder
-        self.spoiled = False
+        self.lost_durable_data = False
         self.external_cuts = 0
         self.paused = False
         self.stopping: Callable[[], None] | None = None

@@ -32,7 +32,7 @@ from ..sim.injecting.targeting import ArmedFault
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.recording.monitoring import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
-from ..sim.schedule import Call, Inject, Schedule
+from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule
 from ..sim.session import LINGER
 from .bridge import ThreadedClient, TrioBridge
 from .client_threads import needs_threads
@@ -172,7 +172,7 @@ class _RealRun:
                 self.scenario,
                 nursery,
                 seed=self.schedule.seed,
-                tolerates=self.kind.survives() if self.schedule.budget == "quorum-safe" else None,
+                tolerates=self.kind.survives() if self.schedule.budget == QUORUM_SAFE else None,
             )
             self.world = world
             self.nursery = nursery
@@ -363,7 +363,7 @@ class _RealRun:
         ended = world.now
         events, trace, indices = world.diary.in_order()
         properties = add_no_crash(self.scenario.properties)
-        if self.schedule.budget == "quorum-safe":
+        if self.schedule.budget == QUORUM_SAFE:
             properties += self.scenario.liveness
         counts = world.diary.counts()
         missed = self.missed | dict.fromkeys(self.waiting, ENDED)

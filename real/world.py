@@ -16,10 +16,10 @@ import trio
 
 from ..properties.history import Value
 from ..sim.base.exit_status import CLEAN_STATUSES
-from ..sim.execution.injection import bind_end, inject_fault, outcome_detail
+from ..sim.execution.injection import inject_fault, outcome_detail
 from ..sim.fault import Fault, FaultOutcome
 from ..sim.faults import Flap, Partition, Swizzle
-from ..sim.injecting.fault_ends import FaultEnds
+from ..sim.injecting.fault_ends import FaultEnds, bind_end
 from ..sim.injecting.membership import REMOVED, SPARE, Membership
 from .control_channel import BoundaryHit, HostEvent
 from .event_log import RealEventLog
@@ -54,7 +54,8 @@ class RealWorld(Membership[RealMachine]):
         self.clients = scenario.client_names()
         self.seed = seed
         self.tolerates = tolerates
-        self.scenario: Scenario | None = scenario
+        self.scenario = scenario
+        self.membership = self  # faults reach `Roster` through this name
         self.diary = RealEventLog()
         self.network = RealNetwork(self._cuts_changed)
         self.failed: Exception | None = None

@@ -35,7 +35,7 @@ from dataclasses import dataclass
 
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
-from .formatting import detail_text, event_text, format_count, instant, value_text
+from .formatting import event_text, format_count, instant, kept_text, value_text
 from .messages import Arrow, arrows
 from .segments import segment_of
 
@@ -269,5 +269,5 @@ def _describe_event(event: TraceEvent) -> str:
     if event.kind == "strike":
         words = f"{value_text(event.detail.get('fault'))} {value_text(event.detail.get('target') or '')}"
     elif event.kind == "power-loss":
-        words = detail_text(value_text(event.detail.get("kept", "")))
+        words = kept_text(event.detail)
     return f"{event.kind}  {words}".rstrip()

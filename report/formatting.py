@@ -17,14 +17,15 @@ __all__ = [
     "NAMELESS",
     "call_text",
     "clean",
-    "detail_text",
     "duration",
     "event_text",
     "format_action_time",
     "format_count",
     "idle_text",
     "instant",
+    "kept_text",
     "link_pairs",
+    "loss_text",
     "message_name",
     "result_text",
     "seconds",
@@ -114,10 +115,19 @@ def message_name(body: Value) -> str:
     return type(body).__name__ if name in NAMELESS else name
 
 
-def detail_text(detail: str) -> str:
-    """Reword the simulator's note on a power loss for display.  The note itself is part of run digests, so it cannot change."""
-    detail = re.sub(r"kept 0 of 0 units not yet synced", "nothing was unsynced", detail)
-    return re.sub(r"kept (\d+) of (\d+) units not yet synced", r"kept \1 of \2 unsynced changes", detail)
+def loss_text(kept: int, unsynced: int) -> str:
+    """Describe the effect of a power loss on one disk."""
+    if unsynced == 0:
+        return "nothing was unsynced"
+    return f"kept {kept} of {unsynced} unsynced changes"
+
+
+def kept_text(detail: Mapping[str, Value]) -> str:
+    """Describe the changes that survived a power loss, given the details of its event.  Older files have only the text `kept`."""
+    match detail.get("loss"):
+        case (int(kept), int(unsynced)):
+            return loss_text(kept, unsynced)
+    return value_text(detail.get("kept", ""))
 
 
 def idle_text(effect: str, detail: str = "", *, at_length: bool = False) -> str:
@@ -196,7 +206,7 @@ def _log(detail: Mapping[str, Value]) -> str:
 
 def _kill(detail: Mapping[str, Value]) -> str:
     kept = detail.get("kept")
-    return value_text(detail.get("mode")) + (f", {detail_text(value_text(kept))}" if kept else "")
+    return value_text(detail.get("mode")) + (f", {kept_text(detail)}" if kept else "")
 
 
 def _crash(detail: Mapping[str, Value]) -> str:

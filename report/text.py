@@ -17,7 +17,7 @@ from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
-from .formatting import clean, detail_text, duration, event_text, format_action_time, format_count, idle_text, instant, seconds, value_text
+from .formatting import clean, duration, event_text, format_action_time, format_count, idle_text, instant, loss_text, seconds, value_text
 from .hosts import TracedHostState, states_at
 from .verdicts import columns, indent_lines, operation_lines, verdict_lines
 
@@ -212,7 +212,11 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
         return idle_text(strike.effect, strike.detail, at_length=at_length)
     parts = [(f"injected on {' '.join(strike.hosts)}" if strike.hosts else "injected") + (f" at {seconds(strike.time)}" if when else "")]
     parts += [f"phase {strike.phase}"] if strike.phase else []
-    return clean(", ".join([*parts, *([detail_text(strike.detail)] if strike.detail else [])]), 400 if at_length else 100)
+    if strike.losses:
+        parts.append("; ".join(loss_text(loss.kept, loss.unsynced) for loss in strike.losses))
+    elif strike.detail:
+        parts.append(strike.detail)
+    return clean(", ".join(parts), 400 if at_length else 100)
 
 
 def describe_action_effects(record: Record) -> dict[int, str]:

@@ -2,22 +2,20 @@
 
 `Scenario` describes a system and `Schedule` describes one run of it.  `Session` executes a schedule in a `World` and returns a `Record`.
 
-The package has these layers, lowest first.  At run time a module imports only from its own layer and from lower ones.  A module that is
-listed by its dotted name belongs to that layer, not to the layer of its package.
+The package has these parts, lowest first.  A part imports only from earlier ones, also for type annotations.
 
-1. Basics: `base`, `forwarding`, `host`, `fs.models`, `recording.digest`, `recording.payload`, `recording.trace`.
-2. Data types of a run: `fault`, `mix`, `schedule`, `noise`, `record`, `recording.monitoring`, `injecting`.
-3. Devices: `devices`, `fs`, `disk`.
-4. The operating system and event loop that a program sees: `kernel`, `interpose`, `runtime`, `threaded`, `apps`, `sqlite`.
-   These packages import each other, because a blocking call needs all of them.
-5. One host: `machine`.
-6. Links between hosts: `net`.
-7. Fault kinds and scenarios: `budget`, `control.cpu`, `faults`, `scenario`, `apps.entry`.
-8. All hosts together: `world`, `recording`, `control`, `execution.injection`.
+1. Basics: `base`, `host`, `noise`.
+2. Devices: `devices`, `fs`, `disk`.
+3. The bookkeeping of a run: `recording`, `injecting`.
+4. The engines: `runtime` has the `Engine` protocol and trio's engine, and `threaded` has the other.
+5. One host: `kernel`, `machine`.
+6. What a program calls: `net`, `interpose`, `sqlite`.
+7. All hosts together: `control`, `world`.
+8. The input and output of a run: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `apps`.
 9. Executing and storing schedules: `execution`, `codec`, `session`, `rerun`.
 
-A few annotations name a class of a higher layer, nearly always `World` or `Machine`.  `tests/project/test_sim_layers.py`
-checks the order and lists those type-only imports.
+A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
+`tests/project/test_sim_layers.py` checks the order.
 """
 
 import os

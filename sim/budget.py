@@ -34,7 +34,7 @@ def impaired(world: World) -> frozenset[str]:
         short = machine.slow or machine.memory_limits
         cut_off = reach < majority or machine.external_cuts
         down = not machine.alive or machine.stopping is not None
-        if down or machine.paused or machine.spoiled or short or machine.disk_troubles.there or cut_off:
+        if down or machine.paused or machine.lost_durable_data or short or machine.disk_troubles.there or cut_off:
             found.add(name)
     return frozenset(found)
 

@@ -3,7 +3,7 @@
 ::
 
     {"format": "killpoint.schedule/1",
-     "scenario": "civictrust", "seed": 20261, "mutant": "ack-before-fsync", "budget": "quorum-safe",
+     "scenario": "civictrust", "seed": 20261, "mutant": "ack-before-fsync", "budget": QUORUM_SAFE,
      "uptime": 32768, "persistence": "posix",
      "settings": {"batch": 1}, "noise": {}, "overrides": [],
      "actions": [
@@ -37,7 +37,22 @@ from .execution.schedule_validation import find_unknown_names, operations_of
 from .fault import Fault
 from .faults.installed import INSTALLED, find_kind
 from .fs.models import LEGACY, MODELS
-from .schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
+from .schedule import (
+    BUDGETS,
+    QUORUM_SAFE,
+    Action,
+    Boundary,
+    Call,
+    DiskNoise,
+    Inject,
+    MessageNoise,
+    Noise,
+    Override,
+    PreemptNoise,
+    Schedule,
+    TaskNoise,
+    TcpNoise,
+)
 
 if TYPE_CHECKING:
     from .scenario import OperationSpec, Scenario
@@ -280,14 +295,14 @@ class _Decoder:
             overrides=self._overrides(document),
             settings=self._settings(document),
             mutant=mutant,
-            budget=self._field(document, "budget", str, "quorum-safe"),
+            budget=self._field(document, "budget", str, QUORUM_SAFE),
             uptime=self._field(document, "uptime", int, 0),
             calm_at=self._field(document, "calm_at", float, 0.0),
             persistence=self._field(document, "persistence", str, LEGACY),
         )
         if schedule.persistence not in (*MODELS, LEGACY):
             raise self.fail(f"persistence {schedule.persistence[:40]!r} is neither {' nor '.join(MODELS)}", "persistence")
-        if schedule.budget not in ("quorum-safe", "unlimited"):
+        if schedule.budget not in BUDGETS:
             raise self.fail(f"budget {schedule.budget!r} is neither quorum-safe nor unlimited", "budget")
         if not -(2**63) <= schedule.seed < 2**63:
             raise self.fail("the seed must fit into 64 bits", "seed")

@@ -1,40 +1,50 @@
-"""The base class of faults.  Each kind of fault is a frozen struct.
+"""The base class of faults, and the mixes from which the schedule generator draws them.  Each kind of fault is a frozen struct.
 
 A fault models a real event and ends by itself after its `duration`, so it needs no separate heal action.  A fault that does not apply, such
 as a kill of a dead host, does nothing.  Every subset of a schedule's actions is therefore a valid schedule, which shrinking relies on.
 
 The built-in kinds are in `killpoint.faults`.  A scenario can add its own by subclassing `Fault`.  Files and reports name a kind by its
-class name in kebab case.
+class name in kebab case.  The generator may disable each kind of a mix separately for a schedule.
 """
 
 from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Collection, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self
+from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias
 
 import msgspec
 
-from .base.user_errors import AuthorError
+from .base.frames import defined_at
+from .base.user_errors import FaultError, describe_user_error, format_location
+from .injecting.targeting import ANY
+from .recording.outcomes import UnsyncedLoss
 
 if TYPE_CHECKING:
-    from .mix import Cast, FaultMix
     from .world import World
 
-__all__ = ["ANY", "EFFECTS", "Fault", "FaultError", "FaultOutcome"]
+__all__ = ["ANY", "AT_ONCE", "EFFECTS", "Cast", "Draw", "Fault", "FaultError", "FaultMix", "FaultOutcome"]
+__all__ += ["downtime_of", "draw_from_mix", "duration_of", "target_of"]
 
 EFFECTS = ("struck", "nothing", "over-budget")
 """The possible values of `FaultOutcome.effect`."""
 
 
-ANY = "any"
-"""A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
+AT_ONCE = 0.0005
+"""The downtime of a host that a supervisor restarts immediately, in seconds.  It is shorter than a message's latency."""
 
 
-class FaultError(AuthorError):
-    """A fault raised an error while it was drawn, injected or ended.  The message names the fault and the source line."""
+class Cast(msgspec.Struct, frozen=True):
+    """The names in a scenario that faults can target: system hosts, roles, keys, versions, spares and external hosts."""
+
+    hosts: tuple[str, ...]
+    roles: tuple[str, ...] = ()
+    keys: tuple[str, ...] = ()
+    versions: tuple[str, ...] = ()
+    spares: tuple[str, ...] = ()
+    outsiders: tuple[str, ...] = ()
 
 
 class FaultOutcome(msgspec.Struct, frozen=True):
@@ -44,11 +54,13 @@ class FaultOutcome(msgspec.Struct, frozen=True):
         effect: `struck` if the fault took effect, `nothing` if it did not apply, or `over-budget`.
         hosts: The affected hosts.
         detail: Text for reports, such as "kept 3 of 7 sectors".
+        losses: For a power loss, its effect on the disk of each of `hosts`.  Reports show these in place of `detail`.
     """
 
     effect: str
     hosts: tuple[str, ...] = ()
     detail: str = ""
+    losses: tuple[UnsyncedLoss, ...] = ()
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -99,8 +111,6 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
             random: The source of all random choices.
             cast: The scenario's hosts, roles and keys.
         """
-        from .mix import duration_of, target_of  # noqa: PLC0415  # that module imports this one
-
         target = {"target": target_of(random, cast)} if "target" in cls.__struct_fields__ else {}
         try:
             return cls(**target, duration=duration_of(random))
@@ -111,8 +121,6 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     @classmethod
     def mix(cls) -> FaultMix:
         """Return a mix of just this kind, for a scenario's `faults`."""
-        from .mix import FaultMix  # noqa: PLC0415  # that module imports this one
-
         return FaultMix([(cls.kind(), cls.draw)])
 
     @classmethod
@@ -135,3 +143,63 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the kind and its parameters on one line, without the duration."""
         fields = (f for f in self.__struct_fields__ if f != "duration")
         return " ".join([self.kind(), *(str(value) for f in fields if (value := getattr(self, f)) not in (None, ""))])
+
+
+Draw: TypeAlias = Callable[[Random, Cast], Fault]
+"""A function that draws one fault."""
+
+
+def draw_from_mix(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
+    """Draw one fault from an entry of a mix.
+
+    Raises:
+        FaultError: The draw function raised an exception or did not return a `Fault`.
+    """
+    name, draw = kind
+    try:
+        fault: object = draw(random, cast)
+    except Exception as error:
+        raise FaultError(f"no fault of the kind {name!r} can be drawn: {describe_user_error(error)}") from error
+    if not isinstance(fault, Fault):
+        where = format_location(defined_at(draw))
+        raise FaultError(f"drawing a fault of the kind {name!r} made {fault!r}{where}: it must be a Fault")
+    return fault
+
+
+class FaultMix(tuple[tuple[str, Draw], ...]):
+    """A tuple of (kind name, draw function) pairs.  Join mixes with `|`, as in `kills() | partitions()`."""
+
+    __slots__ = ()
+
+    def __or__(self, other: FaultMix) -> FaultMix:
+        return FaultMix((*self, *other))
+
+    def names(self) -> Iterator[str]:
+        """Yield the kind names in order."""
+        return (name for name, _ in self)
+
+    if not TYPE_CHECKING:  # hidden, so that type checkers still report unknown attributes
+
+        def __getattr__(self, name: str) -> object:
+            """Explain a common mistake: after `faults = faults.kills()` in a class body, `faults` is the mix and not the module."""
+            raise AttributeError(
+                f"a mix of faults has no {name!r}: below `faults = ...` in a class body, `faults` is that mix and not the module; "
+                f"write what needs `faults.{name}` above that line"
+            )
+
+
+def target_of(random: Random, cast: Cast) -> str:
+    """Draw a target.  Prefer roles to host names, and the first role most, because faults at the leader find most bugs."""
+    if cast.roles and random.random() < 0.6:
+        return cast.roles[0] if random.random() < 0.6 else random.choice(cast.roles)
+    return random.choice(cast.hosts)
+
+
+def duration_of(random: Random, *, least: float = 0.02, most: float = 2.0) -> float:
+    """Draw a log-uniform duration in seconds, rounded to milliseconds."""
+    return round(float(least * (most / least) ** random.random()), 3)
+
+
+def downtime_of(random: Random) -> float:
+    """Draw a downtime like `duration_of`.  One in four is an immediate restart, while messages to the host are still in flight."""
+    return AT_ONCE if random.random() < 0.25 else duration_of(random)

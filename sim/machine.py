@@ -14,52 +14,75 @@ import inspect
 import os
 from binascii import crc32
 from collections import Counter, deque
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Coroutine, Mapping, Sequence
 from errno import EIO, ENOSPC, errorcode
-from functools import cached_property, partial
+from functools import cached_property, partial, wraps
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol, TypeVar, cast
 from weakref import proxy
 
 import msgspec
-import trio
-from trio.lowlevel import Abort, Task, cancel_shielded_checkpoint, checkpoint, current_task, wait_task_rescheduled
+from trio.lowlevel import RunVar
 
 from ..properties.history import Value
-from .apps.process import Process, ProcessEngine
 from .base.exit_status import is_clean_exit
 from .devices.clock import MachineClock
 from .devices.entropy import Entropy
 from .devices.memory import MemoryLimits
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
-from .interpose.trio_sockets import hooks
+from .kernel.interface import KernelWorld, Links
 from .kernel.stack import NetworkStack
 from .noise import keyed_integer
+from .recording.outcomes import UnsyncedLoss
 from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
+from .runtime.engine import TIMED_OUT, AppProcess, Engine, Waiter
 from .runtime.process_state import state_of
-from .runtime.trio_driver import Engine, HostClock
-from .runtime.trio_parts import ENDLESS, Parking, ResumeValue, TimedWait
-from .runtime.trio_signals import interrupt_main_task
+from .runtime.trio_driver import ProcessEngine, TrioEngine
 from .threaded.engine import ThreadEngine
-from .threaded.host import use_threads, use_trio
-from .threaded.main_thread import interrupt_main_thread
 
 if TYPE_CHECKING:
+    from .injecting.membership import Hooks, Roster
     from .injecting.targeting import ArmedFault
-    from .interpose.host_files import HostFiles
-    from .interpose.host_signals import Signals
-    from .interpose.logs import Loggers
-    from .world import World
+    from .recording.event_log import EventLog
 
-__all__ = ["SEGMENT", "Delivery", "Machine", "SimDisk", "SimHost", "UnknownHost"]
+__all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "SimDisk", "SimHost", "UnknownHost"]
 
 GROWING = ("write", "append", "truncate")  # operations that may need more room
 
 
 class UnknownHost(LookupError):  # noqa: N818  # what resolvers call it
     """A message was sent to a name that no host of this world has."""
+
+
+class _Network(Links, Protocol):
+    def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
+
+
+class MachineWorld(KernelWorld, Protocol):
+    """The members of `World` that a host's handle and its replaced library calls use.  `World` documents them."""
+
+    seed: int
+    uptime: int
+    persistence: str
+    system: tuple[str, ...]
+    settings: dict[str, Value]
+    event_log: EventLog
+    membership: Roster[Machine]
+    scenario: Hooks | None
+    running: Machine | None
+    unretrieved: Any
+    """An `Unretrieved`, which only `interpose/` uses."""
+
+    @property
+    def machines(self) -> Mapping[str, Machine]: ...  # noqa: D102
+    @property
+    def network(self) -> _Network: ...  # noqa: D102
+    def pause(self, machine: Machine, cause: int | None = None) -> None: ...  # noqa: D102
+    def retire(self, machine: Machine, engine: Engine) -> None: ...  # noqa: D102
+    def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None: ...  # noqa: D102
+    def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None: ...  # noqa: D102
 
 
 class Machine:
@@ -71,7 +94,7 @@ class Machine:
     )
     """Attributes that every message reads are slots, for speed."""
 
-    def __init__(self, world: World, name: str, index: int, role: str, program: Callable[[SimHost], object]) -> None:
+    def __init__(self, world: MachineWorld, name: str, index: int, role: str, program: Callable[[SimHost], object]) -> None:
         self.world = world
         self.name = name
         self.index = index
@@ -82,25 +105,27 @@ class Machine:
         self.handle_type: type[SimHost] = SimHost
         self.disk: DiskImage = DiskImage(world.persistence)
         self.disk_troubles = ActiveDiskEffects()
-        self.spoiled = False  # whether a fault has destroyed data that was, or seemed, durable
+        self.lost_durable_data = False  # whether a fault has destroyed data that was, or seemed, durable
+        self.last_loss = UnsyncedLoss(0, 0)  # the effect of the latest power loss
         self.external_cuts = 0  # how many active partitions cut it off from outsiders or clients
         self.slow = 0.0  # seconds that the machine pauses after each slice
         self.memory_limits = MemoryLimits()
         self.clock = MachineClock(self)
         self.last_uuid = 0
-        self.files: HostFiles | None = None
-        self.loggers: Loggers | None = None
-        self._trio_process: Process | None = None
-        self._trio_caller: ThreadEngine | None = None
-        self.signals: Signals | None = None
+        # `interpose/` creates these three on first use, and has a typed accessor for each.
+        self.files: Any = None
+        self.loggers: Any = None
+        self.signals: Any = None
+        self._threads: ThreadEngine | None = None
+        """The thread engine of this incarnation, while it runs or waits for the end of `trio.run`."""
+        self._process: AppProcess | None = None
         self.stack: NetworkStack | None = None
         self.powered = True
-        self.sockets = hooks(self)
+        self.trio_variables: Mapping[RunVar[Any], Any] = {}
+        """The initial run variables of a trio engine, which point trio's sockets at the simulated ones."""
         self.incarnation = 0
         self.handle: SimHost | None = None
-        self.engine: Engine | ThreadEngine | None = None
-        self.interrupt_main: Callable[[Callable[[], None]], None] | None = None
-        """Has the running engine call a signal handler in the main thread."""
+        self.engine: Engine | None = None
         self.stopping: Callable[[], None] | None = None
         """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""
         self.paused = False
@@ -137,7 +162,7 @@ class Machine:
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
-        self._trio_caller = None
+        self._threads = self._process = None
         self.batches = 0
         self.bound = -inf
         self.began = self.clock.timestamp()
@@ -149,69 +174,72 @@ class Machine:
         if self.world.loop == "trio" and inspect.iscoroutinefunction(self.program):
             self._start_trio(main)
         else:
-            use_threads(handle)
-            self._use_thread_engine(ThreadEngine(self, main, self.world.loop))
+            self._threads = ThreadEngine(self, main, self.world.loop)
+            self._use(self._threads)
 
-    def _use_thread_engine(self, engine: ThreadEngine) -> None:
-        self.engine = engine
-        self.interrupt_main = partial(interrupt_main_thread, engine)
+    def _use(self, engine: Engine) -> None:
+        assert self.handle is not None
+        self.engine = self.handle.engine = engine
 
-    def _start_trio(self, main: Callable[[], Any], process: Process | None = None) -> None:
-        self._trio_process = process
-        clock = HostClock(self.world, self.clock)
-        self.engine = Engine(main, clock) if process is None else ProcessEngine(main, clock, process)
-        self.engine.equip(self.sockets)
-        self.interrupt_main = partial(interrupt_main_task, self.engine)
+    def _start_trio(self, main: Callable[[], Any]) -> None:
+        if self._process is None:
+            self._use(TrioEngine(self, main, self.trio_variables))
+        else:
+            self._use(ProcessEngine(self, main, self.trio_variables, self._process))
 
-    def continue_on_trio(self) -> bool:
-        """Switch engines if the finished one has a successor, and return True if so.
+    def switch_engine(self) -> bool:
+        """Replace the finished engine with its successor.  Return False if it has none, because the program has ended.
 
-        The trio engine takes over when a plain function calls `trio.run` or returns a coroutine.  It hands back when `trio.run` ends.
+        The trio engine takes over when a plain function calls `trio.run` or returns a coroutine.  The thread engine takes over when
+        `trio.run` ends, and to run the `atexit` hooks of a trio program.
         """
-        engine = self.engine
-        if not isinstance(engine, ThreadEngine):
-            caller = self._trio_caller
-            if engine is None or not self.is_normal_end(engine.error()):
-                return False
-            caller = caller or self._create_exit_engine()
-            if caller is None:
-                return False
-            self.world.retire(self, engine)
-            self._use_thread_engine(caller)
-            self._trio_caller = None
-            caller.end_trio_run()
-            use_threads(self.handle)
-            return True
-        if engine.trio_main is None:
+        assert self.engine is not None
+        if self._threads is self.engine:
+            return self._switch_to_trio(self._threads)
+        return self._switch_to_threads(self.engine)
+
+    def _switch_to_trio(self, threads: ThreadEngine) -> bool:
+        start, threads.trio_main = threads.trio_main, None
+        if start is None:
             return False
-        start, engine.trio_main = engine.trio_main, None
-        if engine.in_trio_run:
-            self._trio_caller = engine
-            self.world.retire(self, engine)
+        if threads.in_trio_run:
+            self.world.retire(self, threads)
+        else:
+            self._threads = None
 
         async def main() -> None:
             await start()
 
-        use_trio(self.handle)
-        self._start_trio(main, engine.process)
+        self._process = threads.process
+        self._start_trio(main)
+        return True
+
+    def _switch_to_threads(self, finished: Engine) -> bool:
+        if not self.is_normal_end(finished.error()):
+            return False
+        if self._threads is None:
+            if not state_of(self).exit_hooks:
+                return False
+            self._threads = ThreadEngine(self, lambda: None, self.world.loop)
+            self._threads.process = self._process
+        self.world.retire(self, finished)
+        self._threads.end_trio_run()
+        self._use(self._threads)
         return True
 
     def is_normal_end(self, error: BaseException | None) -> bool:
         """Return True if a program that ended with `error` returned, or exited cleanly after a fault's SIGTERM."""
         return error is None or (self.stopping is not None and is_clean_exit(error))
 
-    def _create_exit_engine(self) -> ThreadEngine | None:
-        """Return an engine that only runs the `atexit` hooks of a trio program, or None if it has none."""
-        if not state_of(self).exit_hooks:
-            return None
-        engine = ThreadEngine(self, lambda: None, self.world.loop)
-        engine.process = self._trio_process
-        return engine
+    def suspend(self) -> None:
+        """End the current slice early, if a program runs here."""
+        if self.engine is not None:
+            self.engine.suspend()
 
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
-        self.handle = self.files = self.loggers = self.signals = self.stack = self._trio_caller = None
-        self.interrupt_main = self.stopping = self._trio_process = None
+        self.handle = self.files = self.loggers = self.signals = self.stack = None
+        self.stopping = self._threads = self._process = None
         self.held.clear()
         self.armed.clear()
 
@@ -219,7 +247,7 @@ class Machine:
         """Break the reference cycles to itself and its world.  See `World.dissolve`."""
         self.world = proxy(self.world)
         self.clock._machine = proxy(self)
-        self.sockets = {}
+        self.trio_variables = {}
         vars(self).pop("entropy", None)
 
     def kernel(self) -> NetworkStack:
@@ -244,7 +272,7 @@ class Machine:
             if not waiting:
                 del self.armed[armed.event]
 
-    def count(self, event: str) -> None:
+    def count_hit(self, event: str) -> None:
         """Count a crossing of a named boundary (kill points and disk operations by name)."""
         self.crossings[event] = self.crossings.get(event, 0) + 1
 
@@ -279,31 +307,26 @@ class Delivery(msgspec.Struct):
         return f"<message {self.sender} -> {self.to}: {self.body!r}>"
 
 
-async def _never() -> None:
-    """Block a killed program's task forever."""
-    await wait_task_rescheduled(lambda _: Abort.FAILED)
-
-
 class SimHost:
-    """The Host protocol over a simulated machine, for one incarnation."""
+    """The Host protocol over a simulated machine, for one incarnation.
 
-    __slots__ = (
-        *("_first", "_inbox", "_machine", "_replies", "_requests", "_unused", "_waiting"),
-        *("disk", "incarnation", "name", "peers", "world"),
-    )
+    A method that waits is awaited in a trio or asyncio task, and is an ordinary blocking call in a thread.  `engine` decides which.
+    """
+
+    __slots__ = ("_inbox", "_machine", "_receivers", "_replies", "_requests", "disk", "engine", "incarnation", "name", "peers", "world")
+
+    engine: Engine
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self.world = machine.world
         self.name = machine.name
         self.incarnation = machine.incarnation
-        self.peers = tuple(name for name in machine.world.members if name != machine.name)
+        self.peers = tuple(name for name in machine.world.membership.members if name != machine.name)
         self.disk: SimDisk = SimDisk(self, machine)
         self._inbox: deque[Delivery] = deque()
-        self._first = Parking()  # the task that has waited longest; `_waiting` holds the others in order
-        self._waiting: deque[Task] = deque()
-        self._replies: dict[int, TimedWait] = {}
-        self._unused: list[TimedWait] = []
+        self._receivers: deque[Waiter] = deque()
+        self._replies: dict[int, Waiter] = {}
         self._requests = machine.incarnation << 32
 
     @property
@@ -347,62 +370,63 @@ class SimHost:
     send = transmit
     """Send a plain message.  This is an alias, because a wrapper call would add 5% to the cost of a message."""
 
-    async def receive(self) -> Delivery:
+    def receive(self) -> Coroutine[Any, Any, Delivery]:
         """Wait for the next message; see the Host protocol."""
-        if self._inbox and self._machine.handle is self:
-            await checkpoint()
-            if self._inbox:
-                return self._inbox.popleft()
-        waiting = self._waiting
-        if self._first.task is None and not waiting:
-            return await self._first  # type: ignore[no-any-return]  # `arrive` wakes it with a Delivery
-        task = current_task()
-        waiting.append(task)
+        return self.engine.call(self._receive())
 
-        def abort(_: object) -> Abort:
-            waiting.remove(task)
-            return Abort.SUCCEEDED
-
-        return await wait_task_rescheduled(abort)  # type: ignore[no-any-return]  # as above
+    async def _receive(self) -> Delivery:
+        inbox, receivers = self._inbox, self._receivers
+        if inbox and not self.fenced:
+            await self.engine.checkpoint()
+        while not inbox or self.fenced:
+            waiter = self.engine.create_waiter()
+            receivers.append(waiter)
+            try:
+                message: Delivery | None = await waiter.wait()
+            except BaseException:
+                if waiter in receivers:
+                    receivers.remove(waiter)
+                raise
+            if message is not None:
+                return message
+        return inbox.popleft()
 
     def arrive(self, message: Delivery) -> bool:
-        """Deliver a message to this incarnation.  Return True if a task was waiting for it."""
+        """Deliver a message to this incarnation.  Return True if a task or thread was waiting for it."""
         message.receiver = self
-        engine = self._machine.engine
-        assert engine is not None
         if message.form == REPLY:
             reply = self._replies.pop(message.request, None)
-            return reply is not None and reply.give(ResumeValue(message.body))
-        first = self._first
-        if first.task is not None:
-            engine.reschedule(first.task, ResumeValue(message))
-            first.task = None
-            return True
-        if self._waiting:
-            engine.reschedule(self._waiting.popleft(), ResumeValue(message))
-            return True
+            return reply is not None and reply.give(message.body)
+        receivers = self._receivers
+        if self.engine.hands_over:
+            while receivers:
+                if receivers.popleft().give(message):
+                    return True
         self._inbox.append(message)
-        return False
+        # Wake all receivers.  If only the first were woken, its cancellation would leave the message unread.
+        waited = bool(receivers)
+        while receivers:
+            receivers.popleft().give(None)
+        return waited
 
-    async def request(self, to: str, body: Value, *, timeout: float) -> Value:
+    def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Value]:
         """Send and wait for the reply; see the Host protocol."""
-        if not 0.0 < timeout < inf:
-            with trio.fail_after(timeout):  # trio validates the timeout
-                return await self.request(to, body, timeout=ENDLESS)
-        engine, unused = self._machine.engine, self._unused
-        assert isinstance(engine, Engine)
+        if not timeout >= 0:
+            raise ValueError("timeout must be non-negative")
+        return self.engine.call(self._request(to, body, timeout))
+
+    async def _request(self, to: str, body: Value, timeout: float) -> Value:
         self._requests += 1
         number = self._requests
-        reply = unused.pop() if unused else engine.awaited()
-        reply.within(timeout)
+        waiter = self._replies[number] = self.engine.create_waiter()
         try:
             self.transmit(to, body, REQUEST, number)
-            self._replies[number] = reply
-            return await reply
+            reply: Value = await waiter.wait(None if timeout == inf else timeout)
         finally:
             self._replies.pop(number, None)
-            reply.deadline = inf  # disables its timer
-            unused.append(reply)
+        if reply is TIMED_OUT:
+            raise self.engine.create_timeout(f"{to} did not reply within {timeout:g} s")
+        return reply
 
     # -- observations and kill points -------------------------------------------------------------
 
@@ -421,21 +445,37 @@ class SimHost:
             conditions = self.world.event_log.conditions
             conditions[name] = bool(condition) or conditions.get(name, False)
 
-    async def killpoint(self, name: str) -> None:
+    def killpoint(self, name: str) -> Coroutine[Any, Any, None]:
         """Pass a named injection point; see the Host protocol."""
+        return self.engine.call_at_once(self._pass_killpoint(name))
+
+    async def _pass_killpoint(self, name: str) -> None:
         machine = self._machine
         if machine.handle is self:
-            machine.count(name)
+            machine.count_hit(name)
             machine.world.event_log.passed_killpoint(machine, name)
             if machine.armed:
                 machine.world.targeting.cross(machine, name)
                 if machine.paused:
-                    await cancel_shielded_checkpoint()  # the task waits here until the machine resumes
+                    await self.engine.halt(forever=False)
         if machine.handle is not self:
-            await _never()
+            await self.engine.halt(forever=True)
 
     def __repr__(self) -> str:
         return f"<host {self.name}, incarnation {self.incarnation}{', dead' if self.fenced else ''}>"
+
+
+_Method = TypeVar("_Method", bound=Callable[..., Coroutine[Any, Any, Any]])
+
+
+def _run_by_engine(method: _Method) -> _Method:
+    """Make a coroutine method of `SimDisk` a blocking call in a thread.  A task still awaits it."""
+
+    @wraps(method)
+    def call(self: SimDisk, *args: Any, **kwargs: Any) -> Any:
+        return self._host.engine.call(method(self, *args, **kwargs))
+
+    return cast("_Method", call)
 
 
 class SimDisk:
@@ -459,14 +499,14 @@ class SimDisk:
         if machine.handle is host:
             latency = self.latency()
             if latency > 0.0:
-                await self._sleep(latency)
+                await host.engine.create_waiter().wait(latency)
             else:
-                await checkpoint()
+                await host.engine.checkpoint()
         self._boundary(operation)
         if machine.paused and machine.handle is host:
-            await cancel_shielded_checkpoint()
+            await host.engine.halt(forever=False)
         if machine.handle is not host:
-            await _never()
+            await host.engine.halt(forever=True)
         return self._attempt(operation, path, data, offset)
 
     def latency(self) -> float:
@@ -476,18 +516,6 @@ class SimDisk:
         if machine.disk_troubles.slow:
             machine.affected["slow-disk"] += 1
         return machine.world.noise.disk(machine.name, machine.disk_begun) + machine.disk_troubles.slow
-
-    async def _sleep(self, seconds: float) -> None:
-        """Sleep for `seconds` by the host's clock, like `trio.sleep`."""
-        engine, task = self._machine.engine, current_task()
-        assert isinstance(engine, Engine)
-        bell = engine.bell(seconds, lambda: engine.reschedule(task, ResumeValue(None)))
-
-        def abort(_: object) -> Abort:
-            bell.silence()
-            return Abort.SUCCEEDED
-
-        await wait_task_rescheduled(abort)
 
     def _boundary(self, operation: str) -> None:
         machine = self._machine
@@ -561,30 +589,33 @@ class SimDisk:
         return fits
 
     @property
-    def astray(self) -> int:
+    def write_offset(self) -> int:
         """The offset in bytes that a misdirected-write fault adds to each write."""
-        return self._machine.disk_troubles.astray
+        return self._machine.disk_troubles.write_offset
 
     @property
     def lies(self) -> bool:
         """True while a fault makes `fsync` succeed without syncing."""
         return self._machine.disk_troubles.lies
 
+    @_run_by_engine
     async def read(self, path: str) -> bytes:
         """Return the whole content of a file."""
         await self._cross("read", path)
         return self._image.read(path)
 
+    @_run_by_engine
     async def write(self, path: str, data: bytes, offset: int = 0) -> None:
         """Write `data` at `offset`."""
         fits = await self._cross("write", path, data, offset)
-        self._image.write(path, offset + self.astray, data[:fits])
+        self._image.write(path, offset + self.write_offset, data[:fits])
         self._all_written(path, data, fits)
 
+    @_run_by_engine
     async def append(self, path: str, data: bytes) -> None:
         """Write `data` at the end of a file."""
         fits = await self._cross("append", path, data)
-        end = self._image.size(path) + self.astray if self.astray and self._image.exists(path) else None
+        end = self._image.size(path) + self.write_offset if self.write_offset and self._image.exists(path) else None
         self._image.write(path, end, data[:fits])
         self._all_written(path, data, fits)
 
@@ -593,38 +624,45 @@ class SimDisk:
         if fits < len(data):
             raise OSError(ENOSPC, os.strerror(ENOSPC), path)
 
+    @_run_by_engine
     async def truncate(self, path: str, size: int) -> None:
         """Cut or extend a file to `size` bytes."""
         await self._cross("truncate", path, offset=size)
         self._image.truncate(path, size)
 
+    @_run_by_engine
     async def fsync(self, path: str) -> None:
         """Make content durable."""
         await self._cross("fsync", path)
         if not self.lies:
             self._image.fsync(path)
 
+    @_run_by_engine
     async def fsync_directory(self, path: str = "") -> None:
         """Make names durable."""
         await self._cross("fsync_directory", path)
         if not self.lies:
             self._image.fsync_directory(path)
 
+    @_run_by_engine
     async def rename(self, source: str, target: str) -> None:
         """Rename a file atomically."""
         await self._cross("rename", f"{source} -> {target}")
         self._image.rename(source, target)
 
+    @_run_by_engine
     async def remove(self, path: str) -> None:
         """Remove a file."""
         await self._cross("remove", path)
         self._image.remove(path)
 
+    @_run_by_engine
     async def exists(self, path: str) -> bool:
         """Return True if the file exists."""
         await self._cross("exists", path)
         return self._image.exists(path)
 
+    @_run_by_engine
     async def list(self, path: str = "") -> Sequence[str]:
         """Return the sorted names in a directory."""
         await self._cross("list", path)

@@ -19,7 +19,7 @@ from hashlib import blake2b
 from math import log
 from typing import TypeAlias
 
-from .schedule import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
 
 __all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 

@@ -7,13 +7,13 @@ record with methods for inspecting it.
 from __future__ import annotations
 
 from collections.abc import Mapping
-from enum import StrEnum
 
 import msgspec
 
 from ..properties.history import History, Value
 from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
+from .recording.outcomes import HandledError, Handling, LogLine, Strike
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
 
@@ -21,71 +21,6 @@ __all__ = ["ENDED", "HandledError", "Handling", "LogLine", "Record", "Statistics
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""
-
-
-class Strike(msgspec.Struct, frozen=True):
-    """The outcome of one fault action.
-
-    Attributes:
-        action: The position of the action in the schedule.
-        effect: `struck`, `nothing` (the fault did not apply), `over-budget`, or `never-reached` (its boundary was not hit).
-        time: When the fault was injected, in virtual seconds.
-        phase: The phase that the first affected host had last observed.
-        hosts: The affected hosts.
-        ended: When the fault ended.  It equals `time` for an instantaneous fault, such as a flipped bit.  It is None if the fault did
-            nothing or was still active when the run stopped.
-        effective: False if the fault was injected but changed nothing, such as a partition that held back no message.
-    """
-
-    action: int
-    fault: str
-    effect: str
-    time: float
-    index: int
-    phase: str = ""
-    hosts: tuple[str, ...] = ()
-    detail: str = ""
-    ended: float | None = None
-    effective: bool = True
-
-    @property
-    def struck(self) -> bool:
-        """True if the fault took effect."""
-        return self.effect == "struck"
-
-
-class LogLine(msgspec.Struct, frozen=True):
-    """One line that a host printed or logged, at its virtual time (seconds)."""
-
-    index: int
-    time: float
-    host: str
-    level: str
-    text: str
-
-
-class Handling(StrEnum):
-    """What became of an exception that did not end a host's program."""
-
-    LOGGED = "logged"
-    """The program caught it and logged it."""
-    TOLERATED = "tolerated"
-    """It ended an asyncio task or callback, and its type is among the scenario's `tolerated_errors`."""
-    UNRETRIEVED = "unretrieved"
-    """It ended a task or an executor job, and no code retrieved it."""
-    REFUSED = "refused"
-    """The simulator raised it for a call that it cannot simulate."""
-    ESCAPED = "escaped"
-    """The simulator raised it for a call that would have reached the real system."""
-
-
-class HandledError(msgspec.Struct, frozen=True):
-    """The exceptions of one type from one source line that did not end a program.  `where` is `file:line in function`."""
-
-    handling: Handling
-    error: str
-    where: str
-    times: int
 
 
 class Statistics(msgspec.Struct, frozen=True):

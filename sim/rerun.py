@@ -51,7 +51,7 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> R
     session = Session.under(schedule, scenario, trace=True)
     world = session.world
     try:
-        world.trace = _ObservedTrace(world.trace or (), world, observer)
+        world.event_log.trace = _ObservedTrace(world.event_log.trace or (), world, observer)
         with world.drive:
             _notify(world, observer.begin)
             for action in schedule.actions:

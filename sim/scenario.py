@@ -41,9 +41,9 @@ from ..properties.history import Value
 from ..properties.verdict import Property
 from .base.frames import defined_at
 from .base.user_errors import format_location
+from .fault import Cast, FaultMix
 from .fs.models import POSIX
 from .machine import SimHost
-from .mix import Cast, FaultMix
 from .noise import keyed_integer
 from .runtime.host_errors import NETWORK_ERRORS
 

@@ -14,10 +14,8 @@ import gc
 import inspect
 import weakref
 from collections.abc import Callable, Iterable, Mapping, Sequence
-from typing import Any
 
 from msgspec.structs import replace
-from trio.lowlevel import Abort, current_task, wait_task_rescheduled
 
 from ..properties.history import INFO, OK, Complete, History, Invoke, Outcome, Value
 from ..properties.invariants.safety import add_no_crash
@@ -31,7 +29,7 @@ from .execution.cancelling import Canceller
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
-from .execution.operations import execute_operation, execute_without_trio
+from .execution.operations import execute_in_thread, execute_operation
 from .execution.validation import first_scenario_problem
 from .fault import ANY, FaultOutcome
 from .faults.cancellation import Cancellation
@@ -40,16 +38,13 @@ from .injecting.targeting import ArmedFault
 from .machine import Machine
 from .noise import NoiseSource
 from .record import ENDED, Record, Statistics, Strike
+from .recording.digest import Tag
 from .recording.monitoring import count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
 from .recording.payload import copy_values, encode_recorded
 from .recording.trace import TraceEvent
-from .runtime.trio_deadlocks import check_trio_tasks
-from .runtime.trio_parts import Parking, ResumeValue, TimeLimit
+from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
-from .schedule import Action, Call, Inject, Noise, Override, Schedule
-from .threaded.deadlocks import check_at_end
-from .threaded.engine import ThreadEngine
-from .threaded.waiter import Waiter, call_or_await
+from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
 from .world import World
 
 __all__ = ["LINGER", "Session", "run"]
@@ -64,13 +59,13 @@ _collecting = True
 
 
 class _ClientState:
-    """The state of one client: its idle task, its open operation and its process name in the history."""
+    """The state of one client: its waiter, its open operation and its process name in the history."""
 
     def __init__(self, machine: Machine) -> None:
         self.machine = machine
         self.processes = 1
         self.process = machine.name
-        self.task: Any = None  # the trio task to wake, or the function that wakes a threaded client
+        self.waiter: Waiter | None = None  # set while the client waits for a call
         self.open: Invoke | None = None
 
 
@@ -107,7 +102,7 @@ class Session:
         overrides: Iterable[Override] = (),
         settings: Mapping[str, Value] | None = None,
         mutant: str | None = None,
-        budget: str = "quorum-safe",
+        budget: str = QUORUM_SAFE,
         uptime: int = UPTIME,
         calm_at: float = 0.0,
         reference: str | None = None,
@@ -126,6 +121,7 @@ class Session:
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         self.scenario = kind()
         self.operations = kind.operations()
+        self._blocking = {name for name, spec in self.operations.items() if not inspect.iscoroutinefunction(spec.function)}
         noise = noise or Noise()
         usual = {name: values[0] for name, values in kind.settings.items()}
         chosen = copy_values(usual | dict(settings or {}))
@@ -170,35 +166,36 @@ class Session:
             seed=seed,
             noise=NoiseSource(seed, noise, self._header.overrides, keep=keep_noise),
             settings=chosen,
-            tolerates=kind.survives() if budget == "quorum-safe" else None,
+            tolerates=kind.survives() if budget == QUORUM_SAFE else None,
             uptime=uptime,
             persistence=persistence,
             trace=trace,
             loop=kind.loop,
         )
         self.world.scenario = self.scenario
+        self.world.preemption = kind.preemption
         self.world.on_death = self._died
-        self._desks: dict[str, _ClientState] = {}
+        self._clients: dict[str, _ClientState] = {}
         for name in kind.client_names():
             machine = self.world.machines[name]
             machine.handle_type = Client
-            self._desks[name] = _ClientState(machine)
+            self._clients[name] = _ClientState(machine)
         self.world.errors.tolerated = self.scenario.tolerated_errors
         self.properties: list[Property] = add_no_crash(self.scenario.properties)
-        if budget == "quorum-safe":
+        if budget == QUORUM_SAFE:
             self.properties += self.scenario.liveness
         if not judge:
             self.properties = []
-        self.world.properties = self.properties
-        self.world.monitors = [start_monitor(prop) for prop in self.properties]
+        self.world.event_log.properties = self.properties
+        self.world.event_log.monitors = [start_monitor(prop) for prop in self.properties]
         self.world.boot()
         self._begin()
 
     def _begin(self) -> None:
         """Let clients start, so that a call at time 0 finds its client ready."""
         with self.world.drive:
-            for desk in self._desks.values():
-                self.world.run_now(desk.machine)
+            for client in self._clients.values():
+                self.world.run_now(client.machine)
 
     @classmethod
     def under(
@@ -258,8 +255,8 @@ class Session:
 
     def is_idle(self, client: str) -> bool:
         """Return True if the client can begin an operation now."""
-        desk = self._desks[client]
-        return desk.task is not None and not desk.machine.paused
+        state = self._clients[client]
+        return state.waiter is not None and not state.machine.paused
 
     def end_faults_at(self, calm_at: float) -> None:
         """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
@@ -292,7 +289,7 @@ class Session:
             self._missed[number] = ENDED
         elif isinstance(action, Call):
             if not self._call(action):
-                self._missed[number] = self._skip_reason(self._desks[action.client])
+                self._missed[number] = self._skip_reason(self._clients[action.client])
         elif action.boundary is None:
             self._strike(number, action)
         else:
@@ -301,16 +298,16 @@ class Session:
     def _call(self, action: Call) -> bool:
         """Start an operation on a client.  Return False if the client is busy, paused or down."""
         spec = self.operations.get(action.operation)
-        desk = self._desks.get(action.client)
-        if spec is None or desk is None:
+        client = self._clients.get(action.client)
+        if spec is None or client is None:
             what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
-            have = ", ".join(self.operations if spec is None else self._desks)
+            have = ", ".join(self.operations if spec is None else self._clients)
             raise ScenarioError(f"{self._header.scenario} has no {what}; it has {have}")
         arguments = action.arguments
         if (arguments or spec.arguments) and arguments.keys() != spec.arguments.keys():
             raise ScenarioError(f"operation {spec.name} takes {', '.join(spec.arguments) or 'no arguments'}, not {arguments}")
-        machine = desk.machine
-        if desk.task is None or machine.paused:
+        machine = client.machine
+        if client.waiter is None or machine.paused:
             self._busy += 1
             return False
         world = self.world
@@ -320,30 +317,34 @@ class Session:
         self._operations += 1
         log = world.event_log
         log.index = index = log.index + 1
-        invoke = desk.open = Invoke(index, world.now, desk.process, self._operations, spec.name, argument)
+        invoke = client.open = Invoke(index, world.now, client.process, self._operations, spec.name, argument)
         try:
             code = encode_recorded(argument, "operation %s is called with", "draw a tuple (of a strategy: .map(tuple))", spec.name)
         except TypeError as error:
             raise ScenarioError(f"{self._header.scenario}: {error}") from None
-        world.note((10, world.now, desk.process, spec.name, code))
+        world.note((Tag.INVOKE, world.now, client.process, spec.name, code))
         if log.trace is not None:
-            detail = {"process": desk.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
+            detail = {"process": client.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
             log.traced(index, "invoke", machine.name, None, detail)
         log.record(invoke)
         if self._canceller.waiting:
             spec = self._canceller.wrap(spec, self.scenario.loop)
-        task, desk.task = desk.task, None
-        assert machine.engine is not None
-        machine.engine.reschedule(task, ResumeValue((spec, action, invoke)))
+        waiter, client.waiter = client.waiter, None
+        waiter.give((spec, action, invoke))
         world.run(machine)
         return True
 
     @staticmethod
-    def _skip_reason(desk: _ClientState) -> str:
+    def _skip_reason(client: _ClientState) -> str:
         """Return the reason why a client cannot start an operation now."""
-        machine = desk.machine
-        state = "down" if not machine.alive else "paused" if machine.paused else "busy" if desk.open is not None else "starting"
-        return f"{machine.name} was {state}"
+        machine = client.machine
+        if not machine.alive:
+            return f"{machine.name} was down"
+        if machine.paused:
+            return f"{machine.name} was paused"
+        if client.open is not None:
+            return f"{machine.name} was busy"
+        return f"{machine.name} was starting"
 
     def _strike(self, number: int, action: Inject, delivered: FaultOutcome | None = None) -> None:
         """Inject a fault now and record its outcome.  A cancellation waits for its await, and then comes back as `delivered`."""
@@ -369,8 +370,9 @@ class Session:
         if result.effect == "struck":
             world.injected[number] = fault, result.hosts
         phase = phases[result.hosts[0]] if result.hosts else ""
-        self._strikes.append(Strike(number, fault.kind(), result.effect, world.now, index, phase, result.hosts, result.detail))
-        world.note((11, world.now, number, result.effect, result.detail))
+        strike = Strike(number, fault.kind(), result.effect, world.now, index, phase, result.hosts, result.detail, losses=result.losses)
+        self._strikes.append(strike)
+        world.note((Tag.FAULT, world.now, number, result.effect, result.detail))
 
     def _arm(self, number: int, action: Inject) -> None:
         """Arm a fault at a boundary: on the named host, or on all system hosts if the boundary names a role or `any`."""
@@ -392,79 +394,68 @@ class Session:
     # -- clients ----------------------------------------------------------------------------------
 
     async def _serve(self, host: Client) -> None:
-        """Run a client host: wait for a call, execute it and record its outcome, forever."""
-        desk = self._desks[host.name]
-        called, limit = Parking(lambda _: Abort.FAILED), TimeLimit()
-        task = current_task()
-        while True:
-            desk.task = task
-            spec, action, invoke = await called
-            host.begin(invoke.time)
-            ended, result, error = await execute_operation(self.scenario, spec, host, copy_values(action.arguments), limit)
-            if desk.machine.handle is not host:  # the client was killed
-                return
-            if not self._finish_call(desk, spec, invoke, ended, result, error):
-                await wait_task_rescheduled(lambda _: Abort.FAILED)
+        """Run a client host: wait for a call, execute it and record its outcome, forever.
 
-    async def _serve_without_trio(self, host: Client) -> None:
-        """Run a client host like `_serve`, in an asyncio loop or a plain thread.  One loop serves all calls, so connection pools last."""
-        desk = self._desks[host.name]
+        One event loop serves all calls, so connection pools last.
+        """
+        client, engine = self._clients[host.name], host.engine
+        limit = engine.create_limiter()
         while True:
-            called = Waiter()
-            desk.task = called.give
-            await called.wait()
-            spec, action, invoke = called.value.unwrap()
+            client.waiter = engine.create_waiter()
+            spec, action, invoke = await client.waiter.wait()
             host.begin(invoke.time)
-            ended = await execute_without_trio(self.scenario, spec, host, copy_values(action.arguments))
-            if desk.machine.handle is not host:
+            arguments = copy_values(action.arguments)
+            if spec.name in self._blocking:
+                ended = await execute_in_thread(self.scenario, spec, host, arguments)
+            else:
+                ended = await execute_operation(self.scenario, spec, host, arguments, limit, engine.timeout_type)
+            if client.machine.handle is not host:  # the client was killed
                 return
-            if not self._finish_call(desk, spec, invoke, *ended):
-                await Waiter().wait()
+            if not self._finish_call(client, spec, invoke, *ended):
+                await engine.create_waiter().wait()
 
     def _client_program(self) -> Callable[[Client], object]:
-        """Return the program that suits the scenario's operations."""
-        if self.scenario.loop == "asyncio":
-            return self._serve_without_trio
-        if all(inspect.iscoroutinefunction(spec.function) for spec in self.operations.values()):
-            return self._serve
-        return lambda host: call_or_await(self._serve_without_trio(host))
+        """Return the clients' program.  Blocking operations without asyncio need a plain function, which gets the thread engine."""
+        if self._blocking and self.scenario.loop == "trio":
+            return lambda host: host.engine.call(self._serve(host))
+        return self._serve
 
     def _finish_call(
-        self, desk: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
+        self, client: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
     ) -> bool:
         """Record the outcome of an operation.  Return False if its result cannot be recorded, which ends the run."""
         try:
             code = encode_recorded(result, "operation %s returned", "return a tuple", spec.name)
         except TypeError as unfit:
             # The operation has returned, so a traceback would not show it.  Report a crash at its definition.
-            self.world.crash(desk.machine, "TypeError", str(unfit), defined_at(spec.function), ())
+            self.world.crash(client.machine, "TypeError", str(unfit), defined_at(spec.function), ())
             return False
-        self._complete(desk, invoke, ended, result, error, code)
+        self._complete(client, invoke, ended, result, error, code)
         return True
 
-    def _complete(self, desk: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
+    def _complete(self, client: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
         world = self.world
         log = world.event_log
         log.index = index = log.index + 1
-        desk.open = None
-        world.note((12, world.now, invoke.operation, _ENDED[ended], code))
+        client.open = None
+        world.note((Tag.COMPLETE, world.now, invoke.operation, _ENDED[ended], code))
         if log.trace is not None:
             detail = {"process": invoke.process, "operation": invoke.operation, "outcome": str(ended), "result": result, "error": error}
-            log.traced(index, "complete", desk.machine.name, invoke.index, detail)
+            log.traced(index, "complete", client.machine.name, invoke.index, detail)
         if ended is not OK:
             self._last_unanswered = world.now
         if ended is INFO:
-            desk.processes += 1
-            desk.process = f"{desk.machine.name}.{desk.processes}"
+            client.processes += 1
+            client.process = f"{client.machine.name}.{client.processes}"
         log.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
 
     def _died(self, machine: Machine) -> None:
         """Complete the open operation of a killed client as `info`."""
-        desk = self._desks.get(machine.name)
-        if desk is not None:
-            desk.task = None
-            if desk.open is not None:
-                self._complete(desk, desk.open, Outcome.INFO, None, "the client died", encode_recorded(None, "", ""))
+        client = self._clients.get(machine.name)
+        if client is not None:
+            client.waiter = None
+            if client.open is not None:
+                self._complete(client, client.open, Outcome.INFO, None, "the client died", encode_recorded(None, "", ""))
 
     # -- ending -----------------------------------------------------------------------------------
 
@@ -484,15 +475,15 @@ class Session:
 
     def close(self) -> None:
         """Free the world without a verdict."""
-        self._bury()
+        self._tear_down()
         self._release()
 
-    def _bury(self) -> None:
+    def _tear_down(self) -> None:
         if self._cut_short is None:
             self._cut_short = self.world.stopped
-        for desk in self._desks.values():
-            desk.task = None  # the task would keep its whole host alive
-        self.world.bury()
+        for client in self._clients.values():
+            client.waiter = None  # the task would keep its whole host alive
+        self.world.tear_down()
 
     def calm(self) -> None:
         """Run the recovery phase and the final operations, like `finish`, but keep the world available for inspection."""
@@ -516,7 +507,7 @@ class Session:
         for machine in world.machines.values():
             machine.armed.clear()
         for number, action in self._waiting.items():
-            self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.index))
+            self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.event_log.index))
         self._waiting.clear()
         self._canceller.waiting.clear()
         if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
@@ -534,7 +525,7 @@ class Session:
         world.advance(self.scenario.calm)
         self.scenario._prolong_phase(world)
         self._check_deadlocks()
-        client = next(iter(self._desks.values()), None)
+        client = next(iter(self._clients.values()), None)
         if client is not None and client.open is not None:
             # The final operations run on this client, so wait until it is idle.
             world.run_until(lambda: client.open is None, within=max(spec.timeout for spec in self.operations.values()))
@@ -547,7 +538,7 @@ class Session:
             self._waits = describe_waits(world.machines.values())
 
     def _has_open_call(self) -> bool:
-        return any(desk.open is not None for desk in self._desks.values())
+        return any(client.open is not None for client in self._clients.values())
 
     def _may_hang(self) -> bool:
         """Return True if a call did not succeed although no fault was injected and no message was lost."""
@@ -569,43 +560,39 @@ class Session:
 
     def _check_deadlocks(self) -> None:
         for machine in self.world.machines.values():
-            if self.stopped or machine.engine is None:
-                continue
-            if isinstance(machine.engine, ThreadEngine):
-                check_at_end(machine.engine)
-            else:
-                check_trio_tasks(machine, machine.engine)
+            if machine.engine is not None and not self.stopped:
+                machine.engine.check_deadlocks()
 
-    def _final(self, desk: _ClientState, spec: OperationSpec) -> None:
-        if self._call(Call(self.world.now, desk.machine.name, spec.name)):
-            self.world.run_until(lambda: desk.open is None, within=spec.timeout + 1.0)
+    def _final(self, client: _ClientState, spec: OperationSpec) -> None:
+        if self._call(Call(self.world.now, client.machine.name, spec.name)):
+            self.world.run_until(lambda: client.open is None, within=spec.timeout + 1.0)
 
     def _owes_liveness(self) -> bool:
         """Return True if this is an unlimited run that must check liveness.  Quorum-safe runs monitor liveness from the start."""
-        return self.scenario.survives_outages and self._header.budget != "quorum-safe"
+        return self.scenario.survives_outages and self._header.budget != QUORUM_SAFE
 
     def _collect_verdicts(self) -> tuple[list[Verdict], dict[str, Judged]]:
         """Return the verdicts of the run, and what each property judged."""
         world = self.world
         cut_short = world.stopped if self._cut_short is None else self._cut_short
         # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
-        verdicts = [world.verdict] if world.verdict is not None and not self.properties else []
-        monitors = list(zip(self.properties, world.monitors, strict=True))
+        verdicts = [world.event_log.verdict] if world.event_log.verdict is not None and not self.properties else []
+        monitors = list(zip(self.properties, world.event_log.monitors, strict=True))
         for prop, monitor in monitors:
-            if world.verdict is not None and monitor is world.violated:
-                verdicts.append(world.verdict)
+            if world.event_log.verdict is not None and monitor is world.event_log.violated:
+                verdicts.append(world.event_log.verdict)
             elif cut_short:
                 verdicts.append(verdict_after_stop(prop, monitor))
             else:
-                verdicts.append(finish_monitor(prop, monitor, world.history))
+                verdicts.append(finish_monitor(prop, monitor, world.event_log.history))
         if self.properties and self._survived and not cut_short and self._owes_liveness():
             for prop in self.scenario.liveness:
                 monitor = start_monitor(prop)
                 monitors.append((prop, monitor))
-                verdicts.append(replay_events(prop, monitor, world.history))
+                verdicts.append(replay_events(prop, monitor, world.event_log.history))
         if self.properties and not cut_short and (escape := world.errors.check_escapes()) is not None:
             verdicts.append(escape)
-        return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.history)
+        return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.event_log.history)
 
     def _make_record(self) -> Record:
         world = self.world
@@ -621,29 +608,31 @@ class Session:
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)
         return Record(
             schedule=self.schedule,
-            digest=world.digest.hexdigest(),
+            digest=world.event_log.digest.hexdigest(),
             ended=world.now,
-            history=History.simulated(world.history),
+            history=History.simulated(world.event_log.history),
             verdicts=tuple(verdicts),
             strikes=world.fault_ends.annotate(self._strikes),
             statistics=Statistics(
-                events=world.index,
+                events=world.event_log.index,
                 messages_sent=network.sent,
                 messages_delivered=network.delivered,
                 messages_dropped=network.dropped,
                 disk_operations=boundaries["disk"],
                 busy=self._busy,
                 boundaries=boundaries,
-                conditions=dict(world.conditions),
+                conditions=dict(world.event_log.conditions),
             ),
-            logs=tuple(world.logs),
+            logs=tuple(world.event_log.logs),
             hosts=tuple(world.machines),
             noise=tuple(world.noise.kept),
-            trace=tuple(world.trace) if world.trace is not None else None,
+            trace=tuple(world.event_log.trace) if world.event_log.trace is not None else None,
             calmed=self._calmed,
             changed=self._changed,
             missed=missed,
-            asked=find_call_targets(self._actions, missed, world.trace, world.system) if world.trace is not None else {},
+            asked=find_call_targets(self._actions, missed, world.event_log.trace, world.system)
+            if world.event_log.trace is not None
+            else {},
             judged=judged,
             errors=world.errors.summarize(),
         )
@@ -680,8 +669,8 @@ def run(
     """
     session = _BatchSession.under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
     if trace_to is not None:
-        trace_to.extend(session.world.trace or ())
-        session.world.trace = trace_to
+        trace_to.extend(session.world.event_log.trace or ())
+        session.world.event_log.trace = trace_to
     try:
         with session.world.drive:  # entering once, not per action, halves the time of a run with many short actions
             Session._begin(session)
@@ -689,12 +678,12 @@ def run(
                 session._apply(action)
             session.calm()
             if not session._may_hang():
-                session._bury()  # teardown also needs the drive
+                session._tear_down()  # teardown also needs the drive
         record = session.finish()
     finally:
         session.close()
     session.world.dissolve()
-    session._desks.clear()  # breaks the cycle through the clients' programs
+    session._clients.clear()  # breaks the cycle through the clients' programs
     del session.world
     return record
 

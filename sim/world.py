@@ -22,49 +22,41 @@ from __future__ import annotations
 
 import signal
 import weakref
-from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import nullcontext
 from functools import partial
-from heapq import heapify, heappop, heappush
+from heapq import heappop, heappush
 from math import inf
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-from ..properties.history import Event, Value
-from ..properties.verdict import Monitor, Property, Verdict
+from ..properties.history import Value
+from .base.decisions import Noise
 from .base.exit_status import CLEAN_STATUSES
 from .control.activation import Drive
 from .control.cpu import stall_machine
 from .control.task_order import arrange
 from .control.teardown import collect, open_worlds, tear_down_programs
 from .devices.clock import UPTIME
-from .execution.injection import bind_end
-from .forwarding import Forward
 from .fs.models import POSIX
-from .injecting.fault_ends import FaultEnds
-from .injecting.membership import REMOVED, SPARE, Roster
+from .injecting.fault_ends import Described, FaultEnds, bind_end
+from .injecting.membership import REMOVED, SPARE, Hooks, Roster
 from .injecting.targeting import Targeting
 from .interpose.host_signals import HostInterrupt, send_signal
 from .interpose.threaded.background_errors import Unretrieved
+from .interpose.trio_sockets import hooks
 from .machine import Delivery, Machine
 from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
-from .record import LogLine
-from .recording.digest import BLOCK, Digest
+from .recording.digest import BLOCK, Tag
 from .recording.event_log import EventLog
+from .recording.outcomes import UnsyncedLoss
 from .recording.payload import encode
-from .recording.trace import TraceEvent
+from .runtime.engine import Engine, LivelockError
 from .runtime.finalizers import FinalizerTracker
 from .runtime.host_errors import ErrorLog, unwrap_group
-from .runtime.trio_driver import Engine, LivelockError, TaskTrap
+from .runtime.trio_driver import TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
-from .schedule import Noise
 from .threaded.context import stop_if_halted
-from .threaded.engine import ThreadEngine
-
-if TYPE_CHECKING:
-    from .fault import Fault
-    from .scenario import Scenario
 
 __all__ = ["World"]
 
@@ -79,13 +71,14 @@ COLLECT_EVERY = 2048
 _WITHIN = "a world cannot be stepped from within one of its own hosts"
 
 Entry = tuple[float, int, int, float, Callable[[Any], None], Any]
+"""An event: its time, kind, source and sequence number, and then a function and its argument.  A plain tuple is fastest in a heap."""
 
 
 class World:
     """A simulated network of machines with a virtual clock.
 
-    A world holds three helpers and forwards their attributes under the same names.  `event_log` records events and feeds monitors.
-    `targeting` resolves fault targets and injects armed faults.  `membership` adds, removes and upgrades hosts.
+    `event_log` records events and feeds monitors.  `targeting` resolves fault targets and injects armed faults.  `membership` adds, removes
+    and upgrades hosts.
 
     Args:
         programs: The program of each system host, by name.
@@ -107,41 +100,6 @@ class World:
 
     __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped")
     """Attributes that every event reads are slots, for speed."""
-
-    index = Forward[int]("event_log")
-    history = Forward[list[Event]]("event_log")
-    trace = Forward[list[TraceEvent] | None]("event_log")
-    digest = Forward[Digest]("event_log")
-    logs = Forward[list[LogLine]]("event_log")
-    conditions = Forward[dict[str, bool]]("event_log")
-    properties = Forward[list[Property]]("event_log")
-    monitors = Forward[list[Monitor]]("event_log")
-    verdict = Forward[Verdict | None]("event_log")
-    violated = Forward[Monitor | None]("event_log")
-    failed = Forward[Exception | None]("event_log")
-    looks = Forward[Counter[int]]("event_log")
-    next_index = Forward[Callable[[], int]]("event_log")
-    last_checksum = Forward[Callable[[], int]]("event_log")
-    record = Forward[Callable[..., None]]("event_log")
-    traced = Forward[Callable[..., None]]("event_log")
-    amend = Forward[Callable[..., None]]("event_log")
-    escaped = Forward[Callable[..., None]]("event_log")
-    observed = Forward[Callable[..., None]]("event_log")
-    disk_operation = Forward[Callable[..., None]]("event_log")
-    passed_killpoint = Forward[Callable[..., None]]("event_log")
-    log = Forward[Callable[..., None]]("event_log")
-
-    crossing = Forward[Machine | None]("targeting")
-    cross = Forward[Callable[..., None]]("targeting")
-    has_unsynced = Forward[Callable[[Machine], bool]]("targeting")
-
-    members = Forward[tuple[str, ...]]("membership")
-    spare = Forward[Callable[..., Machine | None]]("membership")
-    add = Forward[Callable[..., None]]("membership")
-    remove = Forward[Callable[..., None]]("membership")
-    install = Forward[Callable[[Machine, str], None]]("membership")
-    compromise = Forward[Callable[[str], tuple[str, ...]]]("membership")
-    notice = Forward[Callable[[str], None]]("membership")
 
     def __init__(
         self,
@@ -166,7 +124,8 @@ class World:
         """The machine whose slice is running."""
         self.stopped: bool = False
         self.machines: dict[str, Machine] = {}
-        self.scenario: Scenario | None = None
+        self.scenario: Hooks | None = None
+        self.preemption = True
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.errors = ErrorLog()
@@ -186,16 +145,16 @@ class World:
         self.slices = self.collections = 0
         self.heap: list[Entry] = []
         """The pending events."""
-        self._dead: list[tuple[Machine, Engine | ThreadEngine]] = []
-        self._buried = False
-        self.estate: FinalizerTracker = FinalizerTracker()
+        self._dead: list[tuple[Machine, Engine]] = []
+        self._torn_down = False
+        self.finalizers: FinalizerTracker = FinalizerTracker()
         self.trap = TaskTrap(partial(arrange, self))
         self.drive = Drive(self, self.trap)
         self._ends = 0
         self._looks = 0
         self._timers = 0
         self._at_calm: list[tuple[int, Callable[[], None]]] = []
-        self.injected: dict[int, tuple[Fault, tuple[str, ...]]] = {}
+        self.injected: dict[int, tuple[Any, tuple[str, ...]]] = {}
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.fault_ends = FaultEnds()
         self.on_death: Callable[[Machine], None] = lambda _machine: None
@@ -203,12 +162,13 @@ class World:
         """Returns the `keep` that a power loss uses.  A search over disk states replaces it."""
         self.strike_index: int | None = None
         self.strike_action = 0
-        self.striking: Fault | None = None
+        self.striking: Described | None = None
         for role, group in (("system", programs), ("client", clients or {}), ("outsider", outsiders or {}), (SPARE, spares or {})):
             for name, program in group.items():
                 if name in self.machines:
                     raise ValueError(f"two hosts are called {name!r}: names are addresses and must differ")
-                self.machines[name] = Machine(self, name, len(self.machines), role, program)
+                machine = self.machines[name] = Machine(self, name, len(self.machines), role, program)
+                machine.trio_variables = hooks(machine)
         open_worlds.add(self)
 
     def boot(self) -> None:
@@ -267,7 +227,7 @@ class World:
 
     def settle(self, *, within: float = 60.0) -> bool:
         """Process events until no message is in flight and all hosts are waiting.  Return False if `within` seconds pass first."""
-        return self.run_until(lambda: not any(entry[1] == ARRIVAL or entry[0] <= self.now for entry in self.heap), within=within)
+        return self.run_until(lambda: not any(kind == ARRIVAL or time <= self.now for time, kind, *_ in self.heap), within=within)
 
     def run_to(self, until: float, *, last: bool = False) -> None:
         """Process every event before `until`, then set the clock to it.  The caller must have entered `drive`.
@@ -279,11 +239,10 @@ class World:
         heap, entries = self.heap, self.event_log.digest.entries
         while heap and not self.stopped:
             time = heap[0][0]
-            if time >= until and (time > until or not last):
+            if time > until or (time == until and not last):
                 break
-            entry = heappop(heap)
-            self.now = time
-            entry[4](entry[5])
+            self.now, _, _, _, call, argument = heappop(heap)
+            call(argument)
             if len(entries) >= BLOCK:
                 self._flush_digest()
         if until > self.now and not self.stopped:
@@ -295,9 +254,8 @@ class World:
             return False
         if self.running is not None:
             raise RuntimeError(_WITHIN)
-        entry = heappop(heap)
-        self.now = entry[0]
-        entry[4](entry[5])
+        self.now, _, _, _, call, argument = heappop(heap)
+        call(argument)
         if len(self.event_log.digest.entries) >= BLOCK:
             self._flush_digest()
         return True
@@ -356,7 +314,7 @@ class World:
         machine = self.machines[host]
         self._ends += 1
         message = Delivery("world", host, body, 0, 0, self.event_log.index, self.now)
-        self.note((13, self.now, machine.index, encode(body, "world", host)))
+        self.note((Tag.TELL, self.now, machine.index, encode(body, "world", host)))
         self.schedule_delivery(self.now, -1, self._ends, message, machine)
 
     def _end(self, end: Callable[[], None]) -> None:
@@ -365,7 +323,7 @@ class World:
     @property
     def troubled(self) -> bool:
         """True while any fault is active."""
-        return bool(self._at_calm) or self._is_any_stopping() or any(entry[1] == FAULT_ENDS for entry in self.heap)
+        return bool(self._at_calm) or self._is_any_stopping() or any(kind == FAULT_ENDS for _, kind, *_ in self.heap)
 
     def end_faults(self) -> None:
         """End all active faults now, in their scheduled order, including any later stages that they schedule.
@@ -385,35 +343,42 @@ class World:
 
     def _end_timed_faults(self) -> bool:
         """Call the scheduled ends of faults, and return True if there were any."""
-        ending = sorted(entry for entry in self.heap if entry[1] == FAULT_ENDS)
-        if not ending:
-            return False
-        self.heap[:] = [entry for entry in self.heap if entry[1] != FAULT_ENDS]
-        heapify(self.heap)
-        for entry in ending:
-            entry[4](entry[5])
-        return True
+        ends = self._take_timed_ends(lambda _action: True)
+        for _action, end in ends:
+            end()
+        return bool(ends)
+
+    def _take_timed_ends(self, selects: Callable[[int], bool]) -> list[tuple[int, Callable[[], None]]]:
+        """Remove the ends of the selected actions from the heap.  Return each with its action, in their scheduled order."""
+        kept, ends = [], []
+        for entry in sorted(self.heap):
+            _, kind, action, _, _, end = entry
+            if kind == FAULT_ENDS and selects(action):
+                ends.append((action, end))
+            else:
+                kept.append(entry)
+        self.heap[:] = kept  # a sorted list is a heap
+        return ends
 
     def _end_untimed_faults(self) -> None:
         for _action, end in self._at_calm:
             end()
         self._at_calm.clear()
 
-    def end_early(self, selects: Callable[[Fault, tuple[str, ...]], bool]) -> tuple[str, ...]:
+    def end_early(self, selects: Callable[[Any, tuple[str, ...]], bool]) -> tuple[str, ...]:
         """End now each lasting fault for which `selects(fault, hosts)` is true.  Return the hosts that those faults had hit."""
         selected = {action for action, (fault, hosts) in self.injected.items() if selects(fault, hosts)}
         selected.add(self.strike_action)  # a fault that ends in stages registers the later ones under the current action
-        ended: list[int] = []
+        hosts: dict[str, None] = {}
         while True:
-            timed = sorted(entry for entry in self.heap if entry[1] == FAULT_ENDS and entry[2] in selected)
-            ends = [*((entry[2], entry[5]) for entry in timed), *(each for each in self._at_calm if each[0] in selected)]
+            ends = self._take_timed_ends(selected.__contains__)
+            ends += [(action, end) for action, end in self._at_calm if action in selected]
             if not ends:
-                return tuple(dict.fromkeys(host for action in ended if action in self.injected for host in self.injected[action][1]))
-            self.heap[:] = [entry for entry in self.heap if entry[1] != FAULT_ENDS or entry[2] not in selected]
-            heapify(self.heap)
-            self._at_calm[:] = [each for each in self._at_calm if each[0] not in selected]
+                return tuple(hosts)
+            self._at_calm[:] = [(action, end) for action, end in self._at_calm if action not in selected]
             for action, end in ends:
-                ended.append(action)
+                if action in self.injected:
+                    hosts.update(dict.fromkeys(self.injected[action][1]))
                 end()
 
     # -- slices -----------------------------------------------------------------------------------
@@ -456,7 +421,7 @@ class World:
         if clock.blocked or machine.slow:
             stall_machine(self, machine)
         if engine.finished:
-            if machine.continue_on_trio():
+            if machine.switch_engine():
                 self.run(machine)
             else:
                 self._on_exit(machine, engine.error())
@@ -480,7 +445,7 @@ class World:
             self.crash(machine, error, message, where, lines)
             self._stop(machine)
 
-    def _handle_slice_error(self, machine: Machine, engine: Engine | ThreadEngine, error: BaseException) -> None:
+    def _handle_slice_error(self, machine: Machine, engine: Engine, error: BaseException) -> None:
         """Handle a slice that raised: a livelock, a watchdog timeout, an interrupt, or a damaged event loop."""
         self.running = None
         cause = unwrap_group(error.__cause__ or error)
@@ -516,7 +481,7 @@ class World:
             if deadline > self.now:
                 self.wake(machine, deadline)
                 return
-        self.note((4, self.now, machine.index))
+        self.note((Tag.WAKE, self.now, machine.index))
         self.run(machine)
 
     # -- starting and stopping hosts --------------------------------------------------------------
@@ -540,16 +505,15 @@ class World:
             A description of the surviving changes for reports, or "" if there was no power loss.
         """
         assert machine.alive
-        kept = ""
-        if keep is not None:
-            survived, pending = machine.disk.power_loss(self.choose_keep(machine, keep))
-            kept = f"kept {survived} of {pending} units not yet synced"
-        kind = "kill" if keep is None else "power-loss"
-        self.event_log.emit(kind, machine.name, cause, {"mode": "process" if keep is None else "power", "kept": kept})
-        if keep is not None:
-            machine.powered, machine.stack = False, None
+        if keep is None:
+            self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
+            self._stop(machine)
+            return ""
+        loss = machine.last_loss = UnsyncedLoss(*machine.disk.power_loss(self.choose_keep(machine, keep)))
+        self.event_log.emit("power-loss", machine.name, cause, {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced)})
+        machine.powered, machine.stack = False, None
         self._stop(machine)
-        return kept
+        return loss.note
 
     def terminate(self, machine: Machine, cause: int | None = None) -> None:
         """Send SIGTERM to a live host's process.  Without a handler it dies like a killed one."""
@@ -560,7 +524,7 @@ class World:
         engine, handle = machine.engine, machine.handle
         assert engine is not None
         assert handle is not None
-        machine.engine = machine.handle = machine.interrupt_main = None
+        machine.engine = machine.handle = None
         machine.paused = False
         machine.held.clear()
         if machine.disk.mappings:
@@ -570,14 +534,14 @@ class World:
         if machine.stack is not None:
             machine.stack.process_killed()
         if self.running is machine:
-            engine.poison(self.trap)
+            engine.poison()
         self._dead.append((machine, engine))
         self.on_death(machine)
         stopped, machine.stopping = machine.stopping, None
         if stopped is not None:
             stopped()
 
-    def retire(self, machine: Machine, engine: Engine | ThreadEngine) -> None:
+    def retire(self, machine: Machine, engine: Engine) -> None:
         """Keep an engine that another has replaced, to tear it down after the run."""
         self._dead.append((machine, engine))
 
@@ -591,8 +555,8 @@ class World:
     def pause(self, machine: Machine, cause: int | None = None) -> None:
         """Pause a host like SIGSTOP.  Its clocks keep running, and messages to it are queued."""
         machine.paused = True
-        if self.running is machine and machine.engine is not None:
-            machine.engine.suspend(self.trap)
+        if self.running is machine:
+            machine.suspend()
             machine.affected["delayed"] += 1
         self.event_log.emit("pause", machine.name, cause, {})
 
@@ -624,18 +588,18 @@ class World:
         """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
         self.incident("crash", machine.name, error=error, message=message, where=where, traceback=tuple(lines))
 
-    def bury(self) -> None:
+    def tear_down(self) -> None:
         """Tear down the programs of all hosts, dead or alive.  The world cannot be stepped afterwards."""
-        if self._buried:
+        if self._torn_down:
             return
         self.stopped = True
         for machine in self.machines.values():
             if machine.engine is not None:
                 self._dead.append((machine, machine.engine))
-                machine.engine = machine.handle = machine.interrupt_main = machine.stopping = None
+                machine.engine = machine.handle = machine.stopping = None
         tear_down_programs(self, self._dead)
         self.heap.clear()
-        self._buried = True
+        self._torn_down = True
 
     def dissolve(self) -> None:
         """Break the reference cycles of a world after `tear_down_programs`, so that it is freed without a garbage collection."""
@@ -652,4 +616,4 @@ class World:
         # Tear down a dropped world before its programs are freed, so that their cleanup code is fenced.  This works because the collector
         # finalizes older objects first.
         if self._dead or any(machine.engine is not None for machine in self.machines.values()):
-            self.bury()
+            self.tear_down()

@@ -28,7 +28,7 @@ def pytest_configure(config: pytest.Config) -> None:
         os.environ.pop("PYTHONDONTWRITEBYTECODE", None)
 
 
-def _buried() -> Iterator[None]:
+def _torn_down() -> Iterator[None]:
     """Tear down the worlds that the block creates, before the garbage collector finalizes them at an arbitrary time."""
     module = sys.modules.get("killpoint.sim.world")
     if module is None:
@@ -47,7 +47,7 @@ def _buried() -> Iterator[None]:
     for reference in made:
         world = reference()
         if world is not None:
-            world.bury()
+            world.tear_down()
 
 
 @pytest.fixture(scope="session", autouse=True)
@@ -59,15 +59,15 @@ def hypothesis_has_run() -> None:
 
 
 @pytest.fixture(scope="module", autouse=True)
-def worlds_of_a_module_are_buried() -> Iterator[None]:
+def worlds_of_a_module_are_torn_down() -> Iterator[None]:
     """Tear down the worlds that a module's fixtures created."""
-    yield from _buried()
+    yield from _torn_down()
 
 
 @pytest.fixture(autouse=True)
-def worlds_of_a_test_are_buried() -> Iterator[None]:
+def worlds_of_a_test_are_torn_down() -> Iterator[None]:
     """Tear down a test's open worlds.  Otherwise their cleanup code could run while another test drives a world."""
-    yield from _buried()
+    yield from _torn_down()
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker

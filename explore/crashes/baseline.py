@@ -116,7 +116,7 @@ class BaselineRun(Session):
             self.world.advance(self.scenario.calm)
             self.scenario._prolong_phase(self.world)
             self._call_final_operations()
-        history = self.world.history
+        history = self.world.event_log.history
         verdicts = tuple(check_events(each, history) for each in self.properties)
         return msgspec.structs.replace(record, history=History.simulated(history), verdicts=verdicts)
 
@@ -141,18 +141,18 @@ class BaselineRun(Session):
         end, seen, since = world.now + within, (-1, -1), world.now
         while world.now < end and not self.stopped:
             world.advance(LOOK)
-            state = len(world.history), sum(machine.disk_operations for machine in world.machines.values())
+            state = len(world.event_log.history), sum(machine.disk_operations for machine in world.machines.values())
             if state != seen:
                 seen, since = state, world.now
-            elif world.now - since >= QUIET and all(desk.open is None for desk in self._desks.values()):
+            elif world.now - since >= QUIET and all(client.open is None for client in self._clients.values()):
                 return
 
     def _call_final_operations(self) -> None:
         """Call the scenario's final operations."""
-        desk = next(iter(self._desks.values()), None)
+        client = next(iter(self._clients.values()), None)
         for spec in self.operations.values():
-            if spec.final and desk is not None and not self.stopped:
-                self._final(desk, spec)
+            if spec.final and client is not None and not self.stopped:
+                self._final(client, spec)
 
 
 class _ArmedEverywhere(dict[str, Any]):

@@ -123,7 +123,7 @@ class CoveredStates:
         name, disk = machine.name, self._disks[machine.name]
         sent = self._sent[name]
         self._sent[name] += event == "send"  # the message leaves just after this boundary
-        printed = len(machine.world.logs)
+        printed = len(machine.world.event_log.logs)
         promised = self._promises.of(machine, event, disk.written), printed
         alike = machine.program, machine.observed.get("role"), printed
         found = []

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 import msgspec
 
-from ...sim.fault import Fault
+from ...sim.fault import AT_ONCE, Fault
 from ...sim.faults import Kill, PowerLoss
-from ...sim.mix import AT_ONCE
 from ...sim.schedule import Boundary, Inject
 
 __all__ = ["KILL", "KINDS", "POWER_LOSS", "Crash", "CrashOutcome", "Point", "crash_action"]

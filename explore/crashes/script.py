@@ -191,7 +191,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
             return begin()[functions[0]]()
         scenario = _scenario_of(host)
         if scenario.printed is None:
-            scenario.printed = tuple(line.text for line in host.world.logs if line.level == "print")
+            scenario.printed = tuple(line.text for line in host.world.event_log.logs if line.level == "print")
         check = begin()[functions[1]]
         return check(*([list(scenario.printed)] if inspect.signature(check).parameters else []))
 

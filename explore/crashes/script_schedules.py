@@ -13,12 +13,11 @@ from weakref import WeakKeyDictionary
 import msgspec
 
 from ...sim.devices.clock import UPTIME
-from ...sim.fault import Fault
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
-from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
-from ...sim.schedule import Boundary, Inject, Schedule
+from ...sim.schedule import QUORUM_SAFE, Boundary, Inject, Schedule
 from .baseline import BaselineRun
 from .points import Point
 from .script_engine import MAX_EVENTS
@@ -64,7 +63,7 @@ def draw_schedule(script: type[Scenario], seed: int, number: int, budget: str | 
     """Return schedule `number` of a seed.  It has one or two of the script's `faults`."""
     random = Random(keyed_integer(seed, "schedule", script.label(), number))
     noise_seed = keyed_integer(seed, "noise", number) >> 1
-    header = Schedule(script.label(), noise_seed, budget=budget or "quorum-safe", uptime=UPTIME, persistence=script.persistence)
+    header = Schedule(script.label(), noise_seed, budget=budget or QUORUM_SAFE, uptime=UPTIME, persistence=script.persistence)
     points = find_points(script)
     if not points or not script.faults:
         return header

@@ -14,7 +14,7 @@ from ...properties.history import Complete, Event, Invoke, Value
 from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
-from ...sim.schedule import Call, Noise, Schedule
+from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import draw_argument
 from .baseline import BaselineRun
@@ -78,7 +78,7 @@ def workload(
     specs = [spec for spec in kind.operations().values() if spec.weight > 0]
     # A system that cannot tolerate these crashes need not make progress, but it must still keep its data safe.
     safe = kind.survives() >= (len(kind.hosts) if together else 1)
-    header = Schedule(reference or scenario.label(), seed, budget="quorum-safe" if safe else "unlimited", mutant=mutant)
+    header = Schedule(reference or scenario.label(), seed, budget=QUORUM_SAFE if safe else UNLIMITED, mutant=mutant)
     random = Random(keyed_integer(seed, "crashes", scenario.label()))
     # Seed 0 starts from the first value of each setting.  Other seeds draw the values at random.
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}
@@ -135,7 +135,7 @@ def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[Operat
     busy: set[str] = set()
     seen = drawn = 0
     time = 0.0
-    history: list[Event] = session.world.history
+    history: list[Event] = session.world.event_log.history
     while len(calls) < operations and not session.stopped:
         time = round(time + random.choice(GAPS), 4)
         while True:

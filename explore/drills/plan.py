@@ -191,12 +191,14 @@ def _find_injection_point(drill: Drill, scenario: type[Scenario], schedule: Sche
         if holder is None:
             return Boundary(target, "send")
         main = main_operation(drill, scenario.mutant(schedule.mutant)).name
-        calls = [event for event in world.history if isinstance(event, Invoke) and event.time == injected]
+        calls = [event for event in world.event_log.history if isinstance(event, Invoke) and event.time == injected]
         begun = {event.operation for event in calls if event.function == main}
-        known = len(world.history)
-        world.run_until(lambda: _first_answered_client(world.history[known:], begun) is not None, within=1.0)
-        client = _first_answered_client(world.history[known:], begun)
-        sends = [event for event in world.trace or () if event.kind == "send" and event.host == holder.name and event.time >= injected]
+        known = len(world.event_log.history)
+        world.run_until(lambda: _first_answered_client(world.event_log.history[known:], begun) is not None, within=1.0)
+        client = _first_answered_client(world.event_log.history[known:], begun)
+        sends = [
+            event for event in world.event_log.trace or () if event.kind == "send" and event.host == holder.name and event.time >= injected
+        ]
         answers = [place for place, event in enumerate(sends, 1) if event.detail["to"] == client]
         return Boundary(target, "send", answers[-1] if answers else max(len(sends), 1))
     finally:

@@ -15,6 +15,7 @@ from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.recording.monitoring import PropertyError, check_events
 from ...sim.scenario import Scenario
+from ...sim.schedule import QUORUM_SAFE
 
 __all__ = ["verdicts_of"]
 
@@ -29,7 +30,7 @@ def verdicts_of(scenario: type[Scenario], record: Record) -> tuple[Verdict, ...]
         PropertyError: A property raised an exception.
     """
     properties: list[Property] = add_no_crash(scenario.properties)
-    if record.schedule.budget == "quorum-safe":
+    if record.schedule.budget == QUORUM_SAFE:
         properties += scenario.liveness
     return (*record.verdicts, *(_check_property(prop, record) for prop in properties))
 

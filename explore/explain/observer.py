@@ -8,7 +8,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, NamedTuple, cast
 
 from ...report.crash_report import DiskCall, SourceLine
 from ...sim.disk import DiskImage
@@ -192,7 +192,7 @@ class CrashObserver(Observer):
                     last.change, last.node = change, change.node
 
     def _add_crash(self, machine: Machine, kind: str) -> ObservedCrash:
-        world, name, files = machine.world, machine.name, machine.files
+        world, name, files = cast("World", machine.world), machine.name, machine.files
         self._attach_change(machine)
         crash = ObservedCrash(
             number=len(self.crashes),
@@ -201,7 +201,7 @@ class CrashObserver(Observer):
             time=world.now,
             action=world.strike_action,
             incarnation=machine.incarnation,
-            interrupted=self._current_operation(machine, world.index),
+            interrupted=self._current_operation(machine, world.event_log.index),
             operations=list(self._operations[name]),
             outputs=list(self._outputs[name]),
             writing=[file.node for file in files.open.values() if file.writable] if files is not None and files.alive else [],
@@ -212,7 +212,7 @@ class CrashObserver(Observer):
         return crash
 
     def _before_power_loss(self, machine: Machine, keep: str) -> str:
-        if _replaces_disk(machine.world):
+        if _replaces_disk(cast("World", machine.world)):
             return keep
         machine.disk.absorb_stores(unmap=True)  # as the power loss is about to, so that the places of the units are the same
         crash = self._add_crash(machine, "power-loss")

@@ -15,9 +15,9 @@ import trio
 
 from ...report.crash_report import SourceLine
 from ...sim.base.frames import is_program
-from ...sim.runtime import host_threads as threads
 from ...sim.runtime.stacks import running_stack
-from ...sim.runtime.trio_driver import Engine
+from ...sim.runtime.trio_driver import TrioEngine
+from ...sim.threaded import blocking as threads
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
@@ -63,11 +63,11 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
 
 def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
     """Return the frames of the task that waits for this thread.  Some threads, such as `trio.Path`'s, run no line of the program."""
-    if threads.current() is None or not isinstance(machine.engine, Engine):
+    if threads.current() is None or not isinstance(machine.engine, TrioEngine):
         return []
     # Until the thread first blocks, its task is still on the stack of the thread that drives the world.
     driving = (frame for frame, _ in traceback.walk_stack(sys._current_frames()[driver]))
-    stacks = [list(takewhile(lambda frame: frame.f_code is not Engine.slice.__code__, driving))[::-1]]
+    stacks = [list(takewhile(lambda frame: frame.f_code is not TrioEngine.slice.__code__, driving))[::-1]]
     if not any(map(_is_users, stacks[0])):
         stacks = [[frame for frame, _ in task.iter_await_frames()] for task in machine.engine.tasks()]
         stacks = [frames for frames in stacks if any(frame.f_code is _RUN_SYNC for frame in frames)]

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable, Mapping, Sequence
 
 from ...properties.verdict import Status
+from ...sim.fault import AT_ONCE
 from ...sim.faults import Kill
-from ...sim.mix import AT_ONCE
 from ...sim.record import Record
 from ...sim.rerun import rerun
 from ...sim.scenario import Scenario

@@ -13,10 +13,9 @@ from random import Random
 
 import msgspec
 
-from ...sim.fault import Fault
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults.packet import Delay
 from ...sim.faults.partition import Partition
-from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.net.network import LATENCY
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform

@@ -11,11 +11,10 @@ import msgspec
 from ...properties.history import Value
 from ...sim.devices.clock import UPTIME
 from ...sim.execution.validation import first_scenario_problem
-from ...sim.fault import Fault
-from ...sim.mix import FaultMix, draw_from_mix
+from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
-from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
+from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Schedule
 from ..calibration import FailoverMeasurement, InjectionPoint
 from .calls import Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
@@ -89,7 +88,7 @@ class Context:
             noise=add_tcp_noise(draw_noise(random), Random(keyed_integer(seed, "tcp"))),
             settings={name: random.choice(list(values)) if len(values) > 1 else values[0] for name, values in scenario.settings.items()},
             mutant=mutant,
-            budget=budget or ("quorum-safe" if random.random() < 0.6 else "unlimited"),
+            budget=budget or (QUORUM_SAFE if random.random() < 0.6 else UNLIMITED),
             uptime=UPTIME,
             persistence=scenario.persistence,
         )
@@ -194,7 +193,7 @@ class Context:
     def unlimited(self) -> None:
         """Let this schedule impair any number of hosts, unless the user has asked for a budget."""
         if self.budget_is_free:
-            self.header = self.header.replace(budget="unlimited")
+            self.header = self.header.replace(budget=UNLIMITED)
 
     # -- for the built-in nemeses -----------------------------------------------------------------
 

@@ -15,9 +15,9 @@ from random import Random
 
 import msgspec
 
+from ...sim.fault import AT_ONCE, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
 from ...sim.injecting.targeting import UNSYNCED
-from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
 from ..calibration import log_uniform
 from .base import REWRITE, built_in

@@ -20,8 +20,7 @@ from random import Random
 
 import msgspec
 
-from ...sim.fault import Fault
-from ...sim.mix import AT_ONCE, Cast, draw_from_mix, target_of
+from ...sim.fault import AT_ONCE, Cast, Fault, draw_from_mix, target_of
 from ...sim.schedule import Action, Call, Inject
 from ..calibration import log_uniform
 from .base import built_in

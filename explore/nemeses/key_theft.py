@@ -8,7 +8,7 @@ from __future__ import annotations
 from bisect import bisect_right
 from collections.abc import Sequence
 
-from ...sim.mix import draw_from_mix
+from ...sim.fault import draw_from_mix
 from ...sim.schedule import Action, Inject
 from .base import REWRITE, built_in
 from .context import MAX_ACTIONS, Context

@@ -8,9 +8,8 @@ from typing import TypeAlias
 
 import msgspec
 
-from ...sim.fault import Fault
+from ...sim.fault import Cast, Draw, Fault, draw_from_mix
 from ...sim.faults import Partition
-from ...sim.mix import Cast, Draw, draw_from_mix
 
 __all__ = ["Kind", "aim", "cut_from_peers", "tags_of", "with_tag"]
 

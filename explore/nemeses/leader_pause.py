@@ -10,8 +10,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from random import Random
 
-from ...sim.fault import Fault
-from ...sim.mix import Cast, draw_from_mix
+from ...sim.fault import Cast, Fault, draw_from_mix
 from ...sim.schedule import Action, Boundary, Call, Inject
 from ..calibration import InjectionPoint, choose, log_uniform
 from .base import built_in

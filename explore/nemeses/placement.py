@@ -6,10 +6,9 @@ from random import Random
 
 import msgspec
 
-from ...sim.fault import ANY, Fault
+from ...sim.fault import ANY, Cast, Fault
 from ...sim.faults import Pause, PowerLoss
 from ...sim.injecting.targeting import UNSYNCED
-from ...sim.mix import Cast
 from ...sim.schedule import Boundary, Inject
 from ..calibration import choose
 from .swarm import Swarm

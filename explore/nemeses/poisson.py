@@ -6,9 +6,8 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from ...sim.fault import Fault
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import CompromiseKey
-from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.schedule import Action
 from ..calibration import choose, log_uniform
 from .base import built_in

@@ -19,9 +19,8 @@ from random import Random
 
 import msgspec
 
-from ...sim.fault import ANY, Fault
+from ...sim.fault import ANY, Cast, Fault, draw_from_mix
 from ...sim.faults import Partition
-from ...sim.mix import Cast, draw_from_mix
 from ...sim.schedule import Action, Boundary, Inject
 from ..calibration import FailoverMeasurement, log_uniform
 from .base import built_in

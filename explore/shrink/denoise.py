@@ -22,12 +22,11 @@ from random import Random
 
 import msgspec
 
-from ...sim.fault import ANY, Fault
+from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, Pause
 from ...sim.faults.disk import SlowDisk
 from ...sim.faults.packet import Delay, Duplicate, Loss, Reorder
 from ...sim.faults.partition import Partition
-from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.net.network import LATENCY
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario

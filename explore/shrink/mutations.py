@@ -15,8 +15,7 @@ from random import Random
 from msgspec.structs import replace
 
 from ...properties.history import Value
-from ...sim.fault import ANY
-from ...sim.mix import AT_ONCE, draw_from_mix
+from ...sim.fault import ANY, AT_ONCE, draw_from_mix
 from ...sim.record import Record
 from ...sim.scenario import Scenario, unique
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule

@@ -15,9 +15,8 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.fault import ANY
+from ...sim.fault import ANY, draw_from_mix
 from ...sim.injecting.targeting import UNSYNCED
-from ...sim.mix import draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule

@@ -25,10 +25,9 @@ from random import Random
 
 import msgspec
 
-from ...sim.fault import Fault
+from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
 from ...sim.injecting.targeting import UNSYNCED
-from ...sim.mix import AT_ONCE, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario

@@ -14,8 +14,7 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.fault import ANY, Fault
-from ...sim.mix import AT_ONCE, draw_from_mix
+from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule

@@ -13,7 +13,7 @@ from random import Random
 import msgspec
 
 from ...properties.history import Value
-from ...sim.mix import draw_from_mix
+from ...sim.fault import draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, unique
 from ...sim.schedule import Action, Call, Inject, Schedule

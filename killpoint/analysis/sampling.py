@@ -12,6 +12,7 @@ from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
 from ..sim.execution.validation import first_scenario_problem
 from ..sim.scenario import Scenario, ScenarioError
+from ..sim.schedule import QUORUM_SAFE, UNLIMITED
 from .execution import can_fork, execute, interruptible
 from .frames import require
 from .load import Load
@@ -21,7 +22,7 @@ from .result import Sample
 
 __all__ = ["sample"]
 
-BUDGETS = (None, "quorum-safe", "unlimited")
+BUDGETS = (None, QUORUM_SAFE, UNLIMITED)
 
 
 def sample(

@@ -11,6 +11,7 @@ from typing import NoReturn
 
 from .. import __version__
 from ..errors import BAD_INPUT, BROKEN_PIPE, FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
+from ..sim.schedule import BUDGETS
 
 __all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "build_parser", "parse"]
 
@@ -96,7 +97,7 @@ def _add_explore_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("--examples", type=_count, metavar="N", help="stop before schedule N (default: run for a minute)")
     command.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
-    command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help=_BUDGET)
+    command.add_argument("--budget", choices=BUDGETS, help=_BUDGET)
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
@@ -121,7 +122,7 @@ def _add_run_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("--seed", type=_integer, metavar="N", help="the campaign's seed (default 0)")
     command.add_argument("--number", type=_count, metavar="N", help="run schedule N of the seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
-    command.add_argument("--budget", choices=("quorum-safe", "unlimited"), help=_BUDGET)
+    command.add_argument("--budget", choices=BUDGETS, help=_BUDGET)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--html", type=Path, metavar="OUT", help="write the space-time diagram as an HTML page")
 

@@ -15,7 +15,7 @@ from functools import partial
 from inspect import CO_COROUTINE
 from opcode import opname
 from types import FrameType, TracebackType
-from typing import Any, NamedTuple
+from typing import Any, NamedTuple, cast
 
 from ..report.formatting import clean, event_text, instant
 from ..report.segments import is_bare, segment_of
@@ -169,7 +169,8 @@ def host_breakpoints() -> Iterator[None]:
         if machine is None:
             debugger = pdb.Pdb()
         elif machine.alive:
-            debugger = debuggers[machine.world] = debuggers.get(machine.world) or _HostPdb(machine.world)
+            world = cast("World", machine.world)
+            debugger = debuggers[world] = debuggers.get(world) or _HostPdb(world)
         else:
             return
         if header is not None:

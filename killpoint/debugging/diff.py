@@ -41,7 +41,7 @@ class _Checksums(Observer):
 
     def event(self, world: World, event: TraceEvent) -> None:
         if event.kind == "disk" and event.detail["size"]:
-            self.checksums[event.index] = world.last_checksum()
+            self.checksums[event.index] = world.event_log.last_checksum()
 
 
 class _StackAt(Observer):

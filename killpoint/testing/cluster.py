@@ -30,7 +30,7 @@ from ..sim.fs.models import MODELS
 from ..sim.record import Record, Strike
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
-from ..sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .script_gaps import warn_about_gaps
@@ -56,7 +56,7 @@ class PendingCall:
     def __init__(self, cluster: Cluster, call: Call, position: int, timeout: float) -> None:
         self.client, self.operation, self.arguments = call.client, call.operation, call.arguments
         self._cluster = cluster
-        self._history = cluster._session.world.history
+        self._history = cluster._session.world.event_log.history
         self._invoke = next((event for event in self._history[position:] if isinstance(event, Invoke)), None)
         self._position = position
         self._complete: Complete | None = None
@@ -112,7 +112,7 @@ class Cluster:
         mutant: The name of a planted bug.
         settings: Values for the scenario's `settings`.  Each defaults to its first value.
         noise: Random delays, losses and duplicates.  There are none by default.
-        budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
+        budget: With `QUORUM_SAFE`, a fault that would impair too many hosts is refused.  With `UNLIMITED`, liveness is checked only if
             the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
         check: If False, a violation ends the run without raising, and later steps do nothing.
         persistence: What a power loss can do to a disk, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.
@@ -135,13 +135,13 @@ class Cluster:
     ) -> None:
         if persistence not in (None, *MODELS):
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
-        if budget not in (None, "quorum-safe", "unlimited"):
+        if budget not in (None, QUORUM_SAFE, UNLIMITED):
             raise ScenarioError(f"budget {budget!r} is neither quorum-safe nor unlimited")
         if not isinstance(noise, Noise | None):
             raise ScenarioError(f"noise is {noise!r}; pass a killpoint.Noise, such as Noise(latency=5.0, loss=0.01)")
         if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
-        reference, limit = _reference(scenario, Path.cwd()), budget or "unlimited"
+        reference, limit = _reference(scenario, Path.cwd()), budget or UNLIMITED
         session = Session(
             scenario, seed=seed, mutant=mutant, settings=settings, noise=noise, budget=limit, reference=reference, persistence=persistence
         )
@@ -258,7 +258,7 @@ class Cluster:
             raise ClusterError(f"{operation} cannot start, because {' and '.join(clients)} stayed busy, down or paused")
         action = Call(self.now, next(filter(session.is_idle, clients), clients[0]), operation, given)
         self._reserve_unique(action)
-        position = len(session.world.history)
+        position = len(session.world.event_log.history)
         self._apply(action)
         return PendingCall(self, action, position, session.operations[operation].timeout)
 
@@ -446,7 +446,7 @@ class Cluster:
     @property
     def hosts(self) -> tuple[str, ...]:
         """The names of the system's hosts."""
-        return self._session.world.members
+        return self._session.world.membership.members
 
     @property
     def clients(self) -> tuple[str, ...]:
@@ -495,7 +495,7 @@ class Cluster:
     @property
     def history(self) -> History:
         """A copy of the history so far.  Its `operations` are the calls and their results."""
-        return History.simulated(list(self._session.world.history))
+        return History.simulated(list(self._session.world.event_log.history))
 
     @property
     def schedule(self) -> Schedule:
@@ -585,7 +585,7 @@ class Cluster:
             if self._infer_budget and session.scenario.liveness and record.failure is None:
                 # Liveness is owed only within the budget.  If the budget would have held nothing back, the run is the same under it.
                 with ignoring_breakpoints():
-                    safe = run(record.schedule.replace(budget="quorum-safe"), self.scenario)
+                    safe = run(record.schedule.replace(budget=QUORUM_SAFE), self.scenario)
                 record = record if any(strike.effect == "over-budget" for strike in safe.strikes) else safe
             self._record = record
             if self._saves and record.status is Status.UNKNOWN:
@@ -636,10 +636,8 @@ class Cluster:
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 
-@lru_cache(maxsize=32)
-def _reference(scenario: Any, _folder: Path) -> str:
-    """Return `reference_to(scenario)`, which takes milliseconds and depends on the working folder."""
-    return reference_to(scenario)
+_reference: Callable[[Any, Path], str] = lru_cache(maxsize=32)(lambda scenario, _folder: reference_to(scenario))
+"""`reference_to`, cached by working folder, because it takes milliseconds."""
 
 
 def _duration(seconds: float) -> float:

@@ -16,10 +16,9 @@ from ..explore.options import current
 from ..properties.history import Value
 from ..report.stats import Tally
 from ..sim import faults
-from ..sim.fault import ANY, Fault
-from ..sim.mix import FaultMix, draw_from_mix
+from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, unique
-from ..sim.schedule import Boundary, Noise
+from ..sim.schedule import BUDGETS, QUORUM_SAFE, Boundary, Noise
 from ..strategies import uniform_integers
 from .cluster import Cluster
 from .machine import BaseMachine
@@ -88,12 +87,12 @@ class ClusterMachine(BaseMachine):
         return tally
 
     def start(
-        self, budget: str = "quorum-safe", noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0
+        self, budget: str = QUORUM_SAFE, noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0
     ) -> None:
         """Start the cluster.  Hypothesis calls this once, before the other rules.
 
         Args:
-            budget: `"quorum-safe"` or `"unlimited"`, as for `Cluster`.
+            budget: `QUORUM_SAFE` or `UNLIMITED`, as for `Cluster`.
             noisy: Add random delays, and lose, duplicate and reorder some messages.
             settings: Values for the scenario's `settings`.
             variant: The seed for the random choices of hosts and of the noise.
@@ -218,7 +217,7 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     mix = fault_mix(scenario, cls.mutant)
     kinds = set(mix.names())
     hosts = st.sampled_from([*scenario.hosts, *scenario.roles])
-    budgets = st.sampled_from([cls.budget] if cls.budget else ["quorum-safe", "unlimited"])
+    budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
     settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in scenario.settings.items()})
     rules = [
         initialize(budget=budgets, noisy=st.booleans(), settings=settings, variant=uniform_integers())(base.start),

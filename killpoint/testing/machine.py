@@ -24,7 +24,7 @@ from ..report.stats import Tally
 from ..sim.execution.validation import first_scenario_problem
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
-from ..sim.schedule import Action, Schedule
+from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Schedule
 from ..strategies import GeneratedSchedules
 from .case import MachineTestCase
 from .cluster import Cluster
@@ -45,7 +45,7 @@ class BaseMachine(RuleBasedStateMachine):
     Attributes:
         scenario: The scenario class.
         mutant: The name of a planted bug.
-        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one if this is None.
+        budget: `QUORUM_SAFE` or `UNLIMITED`.  Each run draws one if this is None.
         examples: The number of schedules, instead of the profile's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
         fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
@@ -85,7 +85,7 @@ class BaseMachine(RuleBasedStateMachine):
         if not (isinstance(cls.scenario, type) and issubclass(cls.scenario, Scenario)):
             raise ScenarioError(f"{cls.__name__}.scenario must be a Scenario class, not {cls.scenario!r}")
         refuse_misplaced_checks(cls, cls.__name__, cls.scenario)
-        if cls.budget not in (None, "quorum-safe", "unlimited"):
+        if cls.budget not in (None, QUORUM_SAFE, UNLIMITED):
             raise ScenarioError(f"budget {cls.budget!r} is neither quorum-safe nor unlimited")
         problem = first_scenario_problem(cls.scenario.mutant(cls.mutant))
         if problem is not None:
@@ -305,7 +305,7 @@ def machine(
     Args:
         scenario: The scenario class.
         mutant: The name of a planted bug.
-        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one by default.
+        budget: `QUORUM_SAFE` or `UNLIMITED`.  Each run draws one by default.
         examples: The number of schedules, instead of the profile's.
         nemesis: A nemesis, or names separated by commas, instead of the scenario's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.

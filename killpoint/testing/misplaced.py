@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from ..sim.execution.validation import list_properties_in
-from ..sim.mix import FaultMix
+from ..sim.fault import FaultMix
 from ..sim.scenario import Scenario, ScenarioError
 
 __all__ = ["refuse_misplaced_checks"]

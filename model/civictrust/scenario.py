@@ -16,9 +16,8 @@ from ...properties.linearizability.checker import Linearizable
 from ...properties.models.ledger import IssuanceLedger
 from ...properties.raft import ElectionSafety, LeaderCompleteness, LogMatching, PersistentState, StateMachineSafety
 from ...sim import faults
-from ...sim.fault import Fault
+from ...sim.fault import Cast, Fault, FaultMix, downtime_of
 from ...sim.host import Program
-from ...sim.mix import Cast, FaultMix, downtime_of
 from ...sim.scenario import Client, Failed, Scenario, Unknown, operation, planted, unique
 from ..transparency import KILLPOINTS as LOG_KILLPOINTS
 from ..transparency import Receipt, TransparencyLog, public_key, transparency_log, verify_receipt

@@ -7,9 +7,8 @@ from random import Random
 from typing import ClassVar
 
 from ...sim.disk import DiskImage
-from ...sim.fault import Fault
+from ...sim.fault import Cast, Fault, FaultMix, target_of
 from ...sim.faults.disk import Scar
-from ...sim.mix import Cast, FaultMix, target_of
 
 __all__ = ["MissingFile", "missing_files"]
 

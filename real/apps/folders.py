@@ -9,8 +9,8 @@ import sys
 from contextlib import suppress
 from itertools import accumulate
 
-from ...sim.apps.folders import SourceFolders
 from ...sim.apps.imports import user_folders
+from ...sim.interpose.source_folders import SourceFolders
 
 __all__ = ["ProcessSourceFolders"]
 

@@ -15,6 +15,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
+from ..interpose.current import machine_of
 from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
 from ..threaded.engine import ThreadEngine
@@ -185,7 +186,7 @@ class App:
         return Launch((program, *self._args), env, path, self._packages, self._files, self._digest)
 
     def _start_simulated(self, engine: ThreadEngine, launch: Launch) -> None:
-        machine = engine.machine
+        machine = machine_of(engine)
         engine.may_be_trio = False
         installed = _installed.setdefault(machine, set())
         if launch.digest not in installed:

@@ -23,8 +23,8 @@ from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any
 
 from ..interpose import current as running
+from ..interpose.source_folders import SourceFolders
 from ..threaded.context import as_real_thread, here
-from .folders import SourceFolders
 
 __all__ = ["HostModules", "Swap", "is_user_path", "user_folders"]
 

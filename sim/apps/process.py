@@ -9,23 +9,22 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib import import_module
 from types import ModuleType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from ..base.frames import ADVICE, is_installed, is_program
 from ..interpose import current as running
 from ..interpose.host_files import files_of
-from ..runtime.trio_driver import Engine, HostClock
 from ..threaded.context import here
 from .imports import HostModules, Swap, is_user_path
 
-__all__ = ["Process", "ProcessEngine"]
+__all__ = ["Process"]
 
 if TYPE_CHECKING:
-    from ..world import World
+    from ..machine import MachineWorld
 
 
 _HOOKS = tuple(
@@ -64,7 +63,9 @@ class Process:
         packages: Installed top-level packages that are executed anew, like the user's modules.
     """
 
-    def __init__(self, world: World, argv: Sequence[str], env: Mapping[str, str], path: Sequence[str], packages: frozenset[str]) -> None:
+    def __init__(
+        self, world: MachineWorld, argv: Sequence[str], env: Mapping[str, str], path: Sequence[str], packages: frozenset[str]
+    ) -> None:
         self._world = world
         self._modules = HostModules(packages, self._outside)
         self._packages = packages
@@ -138,28 +139,3 @@ class Process:
             _exchange(self._hooks)
             _exchange(self._identity)
             (world.running, here.thread), self._is_outside = before, False
-
-
-class ProcessEngine(Engine):
-    """The trio engine for an app with an `async def` entry point."""
-
-    __slots__ = ("_process",)
-
-    def __init__(self, program: Callable[[], Awaitable[None]], clock: HostClock, process: Process) -> None:
-        super().__init__(program, clock)
-        self._process = process
-
-    def _inside(self, call: Callable[[], Any]) -> Any:
-        self._process.enter()
-        try:
-            return call()
-        finally:
-            self._process.leave()
-
-    def slice(self) -> float | None:
-        """Run a slice with the app's state in place."""
-        return self._inside(super().slice)  # type: ignore[no-any-return]
-
-    def bury(self) -> None:
-        """Close the tasks with the app's state in place, because their cleanup code may change it."""
-        self._inside(super().bury)

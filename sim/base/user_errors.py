@@ -9,7 +9,7 @@ from __future__ import annotations
 from ...properties.history import HistoryError
 from .frames import innermost_user_frame, is_checker
 
-__all__ = ["AuthorError", "SimulatorError", "describe_user_error", "format_location"]
+__all__ = ["AuthorError", "FaultError", "SimulatorError", "describe_user_error", "format_location"]
 
 
 class AuthorError(ValueError):
@@ -39,3 +39,7 @@ def describe_user_error(error: Exception) -> str:
 def format_location(where: str) -> str:
     """Return ` (where)`, or "" if `where` is empty."""
     return f" ({where})" if where else ""
+
+
+class FaultError(AuthorError):
+    """A fault raised an error while it was drawn, injected or ended.  The message names the fault and the source line."""

@@ -27,7 +27,7 @@ from .capture import HostLogs, HostOutput, HostWarnings
 from .patching import Interposition
 
 if TYPE_CHECKING:
-    from ..world import World
+    from .interface import ControlledWorld
 
 __all__ = ["Drive"]
 
@@ -39,7 +39,7 @@ _STREAMS = {"stdout": "print", "stderr": "stderr", "__stdout__": "print", "__std
 class Drive:
     """A reentrant context manager, one per world."""
 
-    def __init__(self, world: World, trap: TaskTrap) -> None:
+    def __init__(self, world: ControlledWorld, trap: TaskTrap) -> None:
         self._world = world
         self._trap = trap
         self._depth = 0
@@ -77,7 +77,7 @@ class Drive:
         if self._threaded:
             self.use_threads()
         if self.collecting:
-            self._world.estate.begin()
+            self._world.finalizers.begin()
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> bool:
         self._depth -= 1
@@ -100,7 +100,7 @@ class Drive:
         self._level = root.level  # as the hosts have set it
         root.setLevel(self._root)
         if self.collecting:
-            self._world.estate.note()
+            self._world.finalizers.note()
             gc.enable()
         self._trio.__exit__(kind, error, trace)
         if self._aborted is not None:

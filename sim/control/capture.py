@@ -22,11 +22,11 @@ from typing import TYPE_CHECKING, Any, TextIO
 
 from ..base.frames import defined_at, is_program
 from ..interpose import current as running
-from ..runtime.trio_driver import Engine
+from ..runtime.trio_driver import TrioEngine
 from ..threaded.context import here
 
 if TYPE_CHECKING:
-    from ..world import World
+    from .interface import ControlledWorld
 
 __all__ = ["HostLogs", "HostOutput", "HostWarnings"]
 
@@ -39,7 +39,7 @@ class HostOutput(io.TextIOBase):
 
     real: TextIO
 
-    def __init__(self, world: World, level: str) -> None:
+    def __init__(self, world: ControlledWorld, level: str) -> None:
         self._world = world
         self._level = level
         self._unfinished: dict[str, tuple[int, str]] = {}
@@ -118,7 +118,7 @@ class _Bytes(io.BufferedIOBase):
 class HostLogs(logging.Handler):
     """The handler that captures the hosts' log records at the root logger."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: ControlledWorld) -> None:
         super().__init__()
         self._world = world
 
@@ -136,7 +136,7 @@ class HostLogs(logging.Handler):
 class HostWarnings:
     """A context manager that captures the hosts' warnings and passes other warnings on."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: ControlledWorld) -> None:
         self._world = world
         self._seen: set[tuple[str, int, type[Warning], str, str, int]] = set()
 
@@ -187,7 +187,7 @@ class HostWarnings:
 def _find_drop_site(frame: FrameType | None) -> tuple[str, bool]:
     """Return `file:line in function` of the running user code, and whether that line discards a value that it just created."""
     innermost = frame
-    while frame is not None and frame.f_code is not Engine.slice.__code__:
+    while frame is not None and frame.f_code is not TrioEngine.slice.__code__:
         code = frame.f_code
         if is_program(code.co_filename):
             thrown_away = frame is innermost and code.co_code[frame.f_lasti] == opmap["POP_TOP"]

@@ -60,7 +60,7 @@ from ..sqlite import interception
 
 if TYPE_CHECKING:
     from ..machine import Machine
-    from ..world import World
+    from .interface import ControlledWorld
 
 __all__ = ["Interposition", "rebind_imported_names"]
 
@@ -233,7 +233,7 @@ class Interposition:
 
     __slots__ = ("_handlers", "_logs", "_of_classes", "_of_modules", "_settings", "_world", "_zone")
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: ControlledWorld) -> None:
         self._world = world
         self._settings = interpreter.SharedSettings()
 

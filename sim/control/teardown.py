@@ -23,35 +23,34 @@ from ..runtime.process_state import forget_state
 from ..runtime.watchdog import NeverYieldsError, watchdog
 
 if TYPE_CHECKING:
-    from ..runtime.trio_driver import Engine
-    from ..threaded.engine import ThreadEngine
-    from ..world import World
+    from ..runtime.engine import Engine
+    from .interface import ControlledWorld
 
 __all__ = ["collect", "open_worlds", "tear_down_programs"]
 
-open_worlds: WeakSet[World] = WeakSet()
+open_worlds: WeakSet[ControlledWorld] = WeakSet()
 """The worlds that have not been torn down."""
 
 
-def tear_down_programs(world: World, dead: list[tuple[Machine, Engine | ThreadEngine]]) -> None:
+def tear_down_programs(world: ControlledWorld, dead: list[tuple[Machine, Engine]]) -> None:
     """Tear down the programs in `dead`.  The list is emptied, because the last references must be dropped while everything is fenced."""
     if dead:
         with world.drive:
             with _silenced():
                 for machine, engine in dead:
-                    _bury(world, machine, engine)
+                    _tear_down(world, machine, engine)
             with _fenced(world):
                 del machine, engine
                 dead.clear()
                 for machine in world.machines.values():
                     machine.forget()
                     forget_state(machine)
-                world.estate.settle()
+                world.finalizers.settle()
     logs.forget(world)
     open_worlds.discard(world)
 
 
-def collect(world: World) -> None:
+def collect(world: ControlledWorld) -> None:
     """Collect garbage during a run.  Finalizers run fenced, as code of a dead host."""
     with _fenced(world):
         gc.collect()
@@ -72,7 +71,7 @@ def _silenced() -> Iterator[None]:
 
 
 @contextmanager
-def _fenced(world: World) -> Iterator[None]:
+def _fenced(world: ControlledWorld) -> Iterator[None]:
     """Run the block as a dead placeholder machine, so that its code has no effect and no output."""
     placeholder = Machine(world, "nobody", -1, "outsider", _nothing)
     before, world.running = world.running, placeholder
@@ -88,12 +87,12 @@ async def _nothing(_host: object) -> None:
     """Do nothing.  This is the placeholder machine's program."""
 
 
-def _bury(world: World, machine: Machine, engine: Engine | ThreadEngine) -> None:
+def _tear_down(world: ControlledWorld, machine: Machine, engine: Engine) -> None:
     # Run the cleanup code as the dead host, so that its output is discarded.
     world.running = machine
     world.slices += 1
     try:
-        engine.bury()
+        engine.tear_down()
     except NeverYieldsError:
         pass  # a late exception from the watchdog
     finally:
@@ -107,22 +106,22 @@ def _on_collection(phase: str, _info: object) -> None:
     driven = running.driven()
     for world in list(open_worlds):
         if phase == "stop":
-            world.estate.unmark()
+            world.finalizers.unmark()
         elif driven or not gc.isenabled():
-            world.estate.note()
+            world.finalizers.note()
         if phase == "start" and not driven:
-            world.estate.mark()
+            world.finalizers.mark()
 
 
 gc.callbacks.append(_on_collection)
 
 
-def _bury_all() -> None:
+def _tear_down_all() -> None:
     """Tear down the worlds that are still open at interpreter exit."""
     for world in list(open_worlds):
-        world.bury()
+        world.tear_down()
 
 
 # atexit runs hooks in reverse order, so this makes teardown run before the `weakref.finalize` callbacks.
 finalizers.run_at_exit()
-atexit.register(_bury_all)
+atexit.register(_tear_down_all)

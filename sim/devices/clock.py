@@ -18,10 +18,7 @@ computed from the monotonic clock therefore always advances time.
 from __future__ import annotations
 
 from math import floor, inf, nextafter, ulp
-from typing import TYPE_CHECKING
-
-if TYPE_CHECKING:
-    from ..machine import Machine
+from typing import Protocol
 
 __all__ = ["EPOCH", "UPTIME", "MachineClock"]
 
@@ -38,6 +35,28 @@ _BY_HOST, _BY_NUMBER, _BY_SEED = 0x9E3779B9, 0x6A09E667, 0x9E3779B97F4A7C15
 """Fractional parts of irrational numbers.  Their multiples spread evenly, which keeps clock origins apart."""
 
 
+class _World(Protocol):
+    now: float
+    seed: int
+    uptime: int
+
+
+class _Disk(Protocol):
+    @property
+    def legacy(self) -> bool: ...
+
+
+class _Host(Protocol):
+    index: int
+    incarnation: int
+
+    @property
+    def world(self) -> _World: ...
+    @property
+    def disk(self) -> _Disk: ...
+    def suspend(self) -> None: ...
+
+
 class MachineClock:
     """The clocks of one machine.
 
@@ -52,7 +71,7 @@ class MachineClock:
         *("ahead", "blocked", "drifts", "offset", "rate", "true", "wall_readings"),
     )
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: _Host) -> None:
         self._machine = machine
         self._since = 0.0
         self._wrong = 0.0
@@ -161,9 +180,8 @@ class MachineClock:
 
     def block(self, seconds: float) -> None:
         """Account for a blocking call of `seconds` by the host's clock.  The host's other tasks run only after that time."""
-        engine = self._machine.engine
-        if self._start and engine is not None:
-            engine.suspend(self._machine.world.trap)
+        if self._start:
+            self._machine.suspend()
         self.blocked += seconds
         self._stray += seconds
         self.ahead = self._stray + self._start

@@ -28,25 +28,25 @@ class DiskEffect(msgspec.Struct, frozen=True):
         slow: Extra seconds per operation.
         fails: The kind of failure: `full`, `read`, `write`, `fsync`, or "" for none.
         lies: Whether `fsync` succeeds without syncing.
-        astray: The offset in bytes that is added to each write.
+        write_offset: The offset in bytes that is added to each write.
     """
 
     slow: float = 0.0
     fails: str = ""
     lies: bool = False
-    astray: int = 0
+    write_offset: int = 0
 
 
 class ActiveDiskEffects:
     """The combined effect of the active faults on one disk.  `there` is True while any is active."""
 
-    __slots__ = ("_fails", "_troubles", "astray", "full", "lies", "refused", "slow", "there")
+    __slots__ = ("_fails", "_troubles", "full", "lies", "refused", "slow", "there", "write_offset")
 
     def __init__(self) -> None:
         self._troubles: list[DiskEffect] = []
         self._fails: set[str] = set()
         self.there = self.full = self.lies = False
-        self.slow, self.astray = 0.0, 0
+        self.slow, self.write_offset = 0.0, 0
         self.refused: set[int] = set()
         """The numbers of the files that have run out of space since the disk became full."""
 
@@ -74,5 +74,5 @@ class ActiveDiskEffects:
         self.full = "full" in self._fails
         if not self.full:
             self.refused.clear()
-        self.astray = max((trouble.astray for trouble in self._troubles), default=0)
+        self.write_offset = max((trouble.write_offset for trouble in self._troubles), default=0)
         self.lies = any(trouble.lies for trouble in self._troubles)

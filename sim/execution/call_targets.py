@@ -6,16 +6,12 @@ message that it sends between an invocation and its completion belongs to that o
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
-from ..recording.trace import TraceEvent
+from ..recording.trace import TracedSegment, TraceEvent
 from ..schedule import Action, Call
 
 __all__ = ["ClientSendTrace", "find_call_targets"]
-
-_SEGMENT = re.compile(r"(syn-ack|syn|ack|data|fin|rst|unreachable) \d+ > \d+(, encrypted)?")
-"""Matches the trace text of a TCP segment."""
 
 
 class ClientSendTrace(list[TraceEvent]):
@@ -49,7 +45,7 @@ def find_call_targets(
             begun.setdefault(action.client, []).append(place)
     found: dict[int, dict[str, None]] = {}
     now: dict[str | None, dict[str, None]] = {}
-    segments: set[tuple[str | None, str, str]] = set()
+    segments: set[tuple[str | None, str, TracedSegment]] = set()
     for event in trace:
         if event.kind == "invoke":
             left = begun.get(event.host or "")
@@ -57,21 +53,21 @@ def find_call_targets(
         elif event.kind == "complete":
             now.pop(event.host, None)
         elif event.kind == "send" and event.host in now:
-            to, body = str(event.detail["to"]), event.detail["body"]
-            if to in system and (not isinstance(body, str) or _is_new_request(body, event.host, to, segments)):
+            to = str(event.detail["to"])
+            if to in system and _is_new_request(event, to, segments):
                 now[event.host][to] = None
     return {place: tuple(hosts) for place, hosts in found.items() if hosts}
 
 
-def _is_new_request(body: str, client: str | None, to: str, known: set[tuple[str | None, str, str]]) -> bool:
-    """Return True for a plain message, or for a SYN or data segment that is not a known retransmission."""
-    segment = _SEGMENT.match(body)
-    if segment is None:
+def _is_new_request(send: TraceEvent, to: str, known: set[tuple[str | None, str, TracedSegment]]) -> bool:
+    """Return True for a message or datagram, or for a SYN or data segment that is not a known retransmission."""
+    segment = send.detail.get("segment")
+    if not isinstance(segment, TracedSegment) or segment.kind == "datagram":
         return True
-    if segment[1] not in ("syn", "data"):
+    if segment.kind not in ("syn", "data"):
         return False
-    if segment[2]:
+    if segment.encrypted:
         return True
-    again = (client, to, body) in known
-    known.add((client, to, body))
+    again = (send.host, to, segment) in known
+    known.add((send.host, to, segment))
     return not again

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import TYPE_CHECKING
 
 from ...properties.history import Value
@@ -12,11 +11,10 @@ from ..fault import EFFECTS, Fault, FaultError, FaultOutcome
 from ..injecting.membership import REMOVED, SPARE
 
 if TYPE_CHECKING:
-    from collections.abc import Callable
 
     from ..world import World
 
-__all__ = ["bind_end", "end", "has_active_faults", "inject_fault", "outcome_detail"]
+__all__ = ["has_active_faults", "inject_fault", "outcome_detail"]
 
 
 def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
@@ -52,29 +50,3 @@ def has_active_faults(world: World) -> bool:
     """Return True if the recovery phase has anything to undo: an active fault, a down or paused host, or a cut link."""
     down = any(not (machine.alive or machine.coming_up or machine.role in (SPARE, REMOVED)) for machine in world.machines.values())
     return down or world.troubled or bool(world.network.cuts) or any(machine.paused for machine in world.machines.values())
-
-
-def bind_end(how: Callable[[], None], world: World) -> Callable[[], None]:
-    """Return a function that ends the fault being injected by calling `how`.
-
-    Raises:
-        TypeError: `how` is not callable.
-    """
-    if not callable(how):
-        raise TypeError(f"end_later takes a function, such as `lambda: world.restart(machine)`, and not {how!r}")
-    return partial(end, world.striking, how, world)
-
-
-def end(fault: Fault | None, how: Callable[[], None], world: World) -> None:
-    """End a fault by calling `how`.  `fault` is None if it did not come from an action of the schedule.
-
-    Raises:
-        FaultError: `how` raised an exception.
-    """
-    try:
-        how()
-    except AuthorError:  # raised by a property that saw the fault end
-        raise
-    except Exception as error:
-        which = f"the fault {fault.describe()}" if fault is not None else "a fault"
-        raise FaultError(f"{which} failed to end at {world.now:.6f} s: {describe_user_error(error)}") from error

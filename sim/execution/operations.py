@@ -2,21 +2,29 @@
 
 from __future__ import annotations
 
-import asyncio
-import inspect
-from collections.abc import Callable, Mapping
-from contextlib import AbstractContextManager
+from collections.abc import AsyncIterator, Mapping
+from contextlib import asynccontextmanager
 from typing import Any
 
 import trio
 
 from ...properties.history import FAIL, INFO, OK, Outcome, Value
+from ..runtime.engine import TIMED_OUT, TimeLimiter
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
-from ..threaded.waiter import Waiter, calling_thread
+from ..threaded.waiter import calling_thread
 
-__all__ = ["execute_operation", "execute_without_trio"]
+__all__ = ["Ended", "execute_in_thread", "execute_operation"]
+
+Ended = tuple[Outcome, Value, str | None]
+"""The outcome of an operation, its result, and the reason if it is not `ok`."""
 
 _EXPECTED = (Failed, Unknown, TimeoutError)
+
+
+@asynccontextmanager
+async def _fail_after(seconds: float) -> AsyncIterator[None]:
+    with trio.fail_after(seconds):
+        yield
 
 
 async def execute_operation(
@@ -24,37 +32,25 @@ async def execute_operation(
     spec: OperationSpec,
     client: Any,
     arguments: Mapping[str, Value],
-    within: Callable[[float], AbstractContextManager[object]] = trio.fail_after,
-) -> tuple[Outcome, Value, str | None]:
-    """Run an operation on a client.  Return its outcome, its result, and the reason if it is not `ok`.
-
-    `within` creates the context manager that enforces the timeout.
+    within: TimeLimiter = _fail_after,
+    timeout_type: type[Exception] = trio.TooSlowError,
+) -> Ended:
+    """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises `timeout_type`.
 
     Raises:
         Exception: Any unexpected exception of the operation, which is a bug in the operation.
     """
     try:
-        with within(spec.timeout):
+        async with within(spec.timeout):
             return OK, await spec.function(scenario, client, **arguments), None
-    except (Failed, Unknown, trio.TooSlowError) as error:
+    except (Failed, Unknown, timeout_type) as error:
         return _classify(error)
 
 
-async def execute_without_trio(
-    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value]
-) -> tuple[Outcome, Value, str | None]:
-    """Run an operation on a threaded client, like `execute_operation`.
-
-    An `async def` operation runs in the client's asyncio loop, and is cancelled at its timeout.  A plain one gets a thread.  A thread
-    cannot be cancelled, so after the timeout it runs on and its result is dropped.
-    """
-    if inspect.iscoroutinefunction(spec.function):
-        try:
-            async with asyncio.timeout(spec.timeout):
-                return OK, await spec.function(scenario, client, **arguments), None
-        except _EXPECTED as error:
-            return _classify(error)
-    waiter = Waiter()
+async def execute_in_thread(scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value]) -> Ended:
+    """Run a plain operation in a new thread.  A thread cannot be cancelled, so after the timeout it runs on and its result is dropped."""
+    engine = calling_thread().engine
+    waiter = engine.create_waiter()
 
     def call() -> None:
         try:
@@ -62,11 +58,16 @@ async def execute_without_trio(
         except _EXPECTED as error:
             waiter.give(_classify(error))
 
-    calling_thread().engine.spawn(call)
-    return waiter.value if await waiter.wait(spec.timeout) else (INFO, None, "timed out")
+    engine.spawn(call)
+    ended: Ended = await waiter.wait(spec.timeout)
+    if ended is TIMED_OUT:
+        return INFO, None, "timed out"
+    return ended
 
 
-def _classify(error: Exception) -> tuple[Outcome, Value, str | None]:
+def _classify(error: Exception) -> Ended:
     if isinstance(error, Failed):
         return FAIL, None, str(error) or "failed"
-    return INFO, None, (str(error) or "unknown") if isinstance(error, Unknown) else "timed out"
+    if isinstance(error, Unknown):
+        return INFO, None, str(error) or "unknown"
+    return INFO, None, "timed out"

@@ -13,8 +13,8 @@ from difflib import SequenceMatcher, get_close_matches
 from weakref import WeakSet
 
 from ...properties.verdict import Property
+from ..fault import FaultMix
 from ..fs.models import MODELS
-from ..mix import FaultMix
 from ..scenario import Scenario
 
 __all__ = ["first_scenario_problem", "list_properties_in", "scenario_problems"]

@@ -16,8 +16,7 @@ Example:
 
 from __future__ import annotations
 
-from ..fault import Fault, FaultError, FaultOutcome
-from ..mix import Cast, FaultMix
+from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome
 from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
 from .crash import Kill, PowerLoss, kills, outages, power_losses

@@ -5,8 +5,7 @@ from __future__ import annotations
 from random import Random
 from typing import TYPE_CHECKING, Self
 
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix
+from ..fault import Cast, Fault, FaultMix, FaultOutcome
 
 if TYPE_CHECKING:
     from ..world import World

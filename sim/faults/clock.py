@@ -12,8 +12,7 @@ from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
 from ..control.cpu import set_clock_rate
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
 
 if TYPE_CHECKING:
     from ..machine import Machine

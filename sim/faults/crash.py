@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import strike_hosts
 from ..disk import parse_keep
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, downtime_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -37,7 +36,11 @@ class _Stop(Fault, frozen=True):
             world.end_later(self.duration, partial(world.restart, machine))
             return kept
 
-        return strike_hosts(world, world.resolve_several(self.target, world.strike_action), stop)
+        outcome = strike_hosts(world, world.resolve_several(self.target, world.strike_action), stop)
+        if self._keep() is None:
+            return outcome
+        losses = tuple(world.machines[name].last_loss for name in outcome.hosts)
+        return FaultOutcome(outcome.effect, outcome.hosts, outcome.detail, losses)
 
 
 class Kill(_Stop, frozen=True):

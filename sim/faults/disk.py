@@ -18,8 +18,7 @@ import msgspec
 from ..budget import affords, strike_hosts
 from ..disk import SECTOR, DiskImage
 from ..disk.errors import DiskEffect
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
 from .effects import watch_machine
 
 if TYPE_CHECKING:
@@ -46,7 +45,7 @@ class _Disk(Fault, frozen=True):
         trouble = self.trouble()
 
         def begin(machine: Machine) -> None:
-            machine.spoiled = machine.spoiled or trouble.lies or trouble.fails == "fsync" or trouble.astray > 0
+            machine.lost_durable_data = machine.lost_durable_data or trouble.lies or trouble.fails == "fsync" or trouble.write_offset > 0
             machine.disk_troubles.add(trouble)
             undo = partial(machine.disk_troubles.remove, trouble)
             world.end_later(self.duration, watch_machine(world, machine, self.affects, undo))
@@ -92,7 +91,7 @@ class Scar(Fault, frozen=True):
         if machine is None or not files:
             return FaultOutcome("nothing")
         damaged = self.scar(machine.disk, files)
-        machine.spoiled = True
+        machine.lost_durable_data = True
         return FaultOutcome("struck", (machine.name,), damaged)
 
 
@@ -214,7 +213,7 @@ class MisdirectedWrite(_Disk, frozen=True):
 
     def trouble(self) -> DiskEffect:
         """Return an effect that shifts writes by one sector."""
-        return DiskEffect(astray=SECTOR)
+        return DiskEffect(write_offset=SECTOR)
 
 
 class TruncatedFile(Scar, frozen=True):

@@ -8,8 +8,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING
 
 from ...properties._support.plugins import PluginError, PluginGroup
-from ..fault import Fault, FaultError
-from ..mix import FaultMix
+from ..fault import Fault, FaultError, FaultMix
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint

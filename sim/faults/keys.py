@@ -6,8 +6,7 @@ from collections.abc import Collection
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, duration_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of
 
 if TYPE_CHECKING:
     from ..world import World
@@ -29,10 +28,10 @@ class CompromiseKey(Fault, frozen=True):
 
     def strike(self, world: World) -> FaultOutcome:
         """Call `Scenario.compromise` now, and `Scenario.notice` after `duration` seconds."""
-        victims = world.compromise(self.issuer)
+        victims = world.membership.compromise(self.issuer)
         if not victims:
             return FaultOutcome("nothing")
-        world.end_later(self.duration, lambda: world.notice(self.issuer))
+        world.end_later(self.duration, lambda: world.membership.notice(self.issuer))
         return FaultOutcome("struck", victims)
 
 

@@ -12,8 +12,7 @@ from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import affords
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
 from .shutdown import GRACE, restart_gracefully
 
 if TYPE_CHECKING:
@@ -37,10 +36,10 @@ class AddHost(Fault, frozen=True):
 
     def strike(self, world: World) -> FaultOutcome:
         """Add the spare and start it."""
-        machine = world.spare(self.spare)
+        machine = world.membership.spare(self.spare)
         if machine is None:
             return FaultOutcome("nothing")
-        world.add(machine, world.strike_index)
+        world.membership.add(machine, world.strike_index)
         return FaultOutcome("struck", (machine.name,))
 
 
@@ -56,11 +55,11 @@ class RemoveHost(Fault, frozen=True):
     def strike(self, world: World) -> FaultOutcome:
         """Remove the target, unless it is the last host or the budget forbids it."""
         machine = world.resolve(self.target)
-        if machine is None or machine.name not in world.members or len(world.members) == 1:
+        if machine is None or machine.name not in world.membership.members or len(world.membership.members) == 1:
             return FaultOutcome("nothing")
         if not affords(world, [machine.name]):
             return FaultOutcome("over-budget")
-        world.remove(machine, world.strike_index)
+        world.membership.remove(machine, world.strike_index)
         return FaultOutcome("struck", (machine.name,))
 
 
@@ -101,7 +100,7 @@ class RollingRestart(Fault, frozen=True):
         """Schedule the restart of each host, and the rollback if there is one."""
         if self.version and (world.scenario is None or self.version not in world.scenario.versions):
             return FaultOutcome("nothing", detail=f"there is no version {self.version}")
-        hosts = world.members
+        hosts = world.membership.members
         world.fault_ends.mark_ineffective(world.strike_action)  # until it stops a host
         self._roll(world, hosts, self.version, 0.0)
         if self.duration:
@@ -118,10 +117,10 @@ class RollingRestart(Fault, frozen=True):
         start.
         """
         machine = world.machines[name]
-        if name not in world.members:
+        if name not in world.membership.members:
             return
         if world.scenario is not None:
-            world.install(machine, version)
+            world.membership.install(machine, version)
         if not machine.alive or machine.stopping is not None:
             return
         if affords(world, [name]):

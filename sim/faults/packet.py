@@ -13,8 +13,7 @@ from collections.abc import Collection
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
 from ..net.link_effects import LinkEffect
 from ..net.network import LATENCY, Link
 from ..schedule import Noise

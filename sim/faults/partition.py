@@ -13,8 +13,7 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
 import msgspec
 
 from ..budget import affords
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
 from ..noise import keyed_integer
 
 if TYPE_CHECKING:

@@ -7,8 +7,7 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import strike_hosts
-from ..fault import Fault, FaultOutcome
-from ..mix import FaultMix, duration_of, target_of
+from ..fault import Fault, FaultMix, FaultOutcome, duration_of, target_of
 from .effects import watch_machine
 
 if TYPE_CHECKING:

@@ -9,8 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import affords, strike_hosts
 from ..disk import DiskImage
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, downtime_of, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_of, target_of
 from .effects import watch_machine
 
 if TYPE_CHECKING:
@@ -40,7 +39,7 @@ class _Replaced(Fault, frozen=True):
             detail = f"{len(machine.disk.files())} files gone, {len(disks[machine.name].files())} there now"
             world.kill(machine, keep="none", cause=world.strike_index)
             machine.disk = disks[machine.name]
-            machine.spoiled = True
+            machine.lost_durable_data = True
             world.end_later(self.duration, partial(world.restart, machine))
             return detail
 

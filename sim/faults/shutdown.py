@@ -9,8 +9,7 @@ from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import strike_hosts
-from ..fault import Fault, FaultOutcome
-from ..mix import Cast, FaultMix, downtime_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
 
 if TYPE_CHECKING:
     from ..machine import Machine

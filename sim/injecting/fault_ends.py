@@ -17,16 +17,27 @@ from typing import Protocol
 
 import msgspec
 
-from ..fault import Fault
-from ..record import Strike
+from ..base.user_errors import AuthorError, FaultError, describe_user_error
+from ..recording.outcomes import Strike
 
-__all__ = ["FaultEnds"]
+__all__ = ["Described", "FaultEnds", "bind_end", "end_fault"]
+
+
+class Described(Protocol):
+    """A fault, as far as a world knows it."""
+
+    def kind(self) -> str:
+        """Return the name of the fault's kind."""
+
+    def describe(self) -> str:
+        """Return the kind and its parameters on one line."""
 
 
 class _World(Protocol):
-    striking: Fault | None
     strike_action: int
 
+    @property
+    def striking(self) -> Described | None: ...
     @property
     def now(self) -> float: ...
 
@@ -59,7 +70,7 @@ class FaultEnds:
         self._times: dict[int, float] = {}
         self._watches: dict[int, list[_Watch]] = {}
         self._ineffective: set[int] = set()
-        self._ending: tuple[int | None, Fault | None] = None, None
+        self._ending: tuple[int | None, Described | None] = None, None
         """The action whose callback is running, and the fault that was being injected when the callback began."""
 
     def track(self, world: _World, end: Callable[[], None]) -> Callable[[], None]:
@@ -109,3 +120,29 @@ class FaultEnds:
         if self._pending.get(strike.action):
             return strike
         return msgspec.structs.replace(strike, ended=self._times.get(strike.action, strike.time))
+
+
+def bind_end(how: Callable[[], None], world: _World) -> Callable[[], None]:
+    """Return a function that ends the fault being injected by calling `how`.
+
+    Raises:
+        TypeError: `how` is not callable.
+    """
+    if not callable(how):
+        raise TypeError(f"end_later takes a function, such as `lambda: world.restart(machine)`, and not {how!r}")
+    return partial(end_fault, world.striking, how, world)
+
+
+def end_fault(fault: Described | None, how: Callable[[], None], world: _World) -> None:
+    """End a fault by calling `how`.  `fault` is None if it did not come from an action of the schedule.
+
+    Raises:
+        FaultError: `how` raised an exception.
+    """
+    try:
+        how()
+    except AuthorError:  # raised by a property that saw the fault end
+        raise
+    except Exception as error:
+        which = f"the fault {fault.describe()}" if fault is not None else "a fault"
+        raise FaultError(f"{which} failed to end at {world.now:.6f} s: {describe_user_error(error)}") from error

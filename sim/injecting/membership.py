@@ -9,19 +9,28 @@ announce a change through its own protocol does so in `Scenario.added` and `Scen
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, cast
+from collections.abc import Callable, Mapping
+from typing import Any, Generic, Protocol, TypeVar
 
 from .targeting import Aim, Target
 
-if TYPE_CHECKING:
-    from ..scenario import Scenario
-    from ..world import World
-
-__all__ = ["REMOVED", "SPARE", "Member", "Membership", "Roster"]
+__all__ = ["REMOVED", "SPARE", "Hooks", "Member", "Membership", "Roster"]
 
 SPARE, REMOVED = "spare", "removed"
 """Roles of machines that run no program."""
+
+
+class Hooks(Protocol):
+    """The members of `Scenario` that a world uses.  `Scenario` documents them."""
+
+    hosts: Mapping[str, Callable[[Any], object]]
+    spares: Mapping[str, Callable[[Any], object]]
+    versions: Mapping[str, Mapping[str, Callable[[Any], object]]]
+
+    def added(self, world: Any, host: str) -> None: ...  # noqa: D102
+    def removed(self, world: Any, host: str) -> None: ...  # noqa: D102
+    def compromise(self, world: Any, key: str) -> tuple[str, ...]: ...  # noqa: D102
+    def notice(self, world: Any, key: str) -> None: ...  # noqa: D102
 
 
 class Member(Target, Protocol):
@@ -38,7 +47,7 @@ _Machine = TypeVar("_Machine", bound=Member)
 class _World(Protocol[_Machine]):
     machines: dict[str, _Machine]
     system: tuple[str, ...]
-    scenario: Scenario | None
+    scenario: Hooks | None
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Any) -> int: ...
     def start(self, machine: _Machine) -> None: ...
@@ -68,7 +77,7 @@ class Roster(Generic[_Machine]):
         self.owner.incident("add", machine.name, cause)
         self.owner.start(machine)
         if self.owner.scenario is not None:
-            self.owner.scenario.added(self._as_world(), machine.name)
+            self.owner.scenario.added(self.owner, machine.name)
 
     def remove(self, machine: _Machine, cause: int | None = None) -> None:
         """Kill a machine and remove it from the system permanently."""
@@ -76,7 +85,7 @@ class Roster(Generic[_Machine]):
         machine.role = REMOVED
         self.owner.incident("remove", machine.name, cause)
         if self.owner.scenario is not None:
-            self.owner.scenario.removed(self._as_world(), machine.name)
+            self.owner.scenario.removed(self.owner, machine.name)
 
     def install(self, machine: _Machine, version: str) -> None:
         """Select the scenario version that a machine runs at its next start.  An empty `version` selects the original program."""
@@ -88,15 +97,12 @@ class Roster(Generic[_Machine]):
 
     def compromise(self, key: str) -> tuple[str, ...]:
         """Call `Scenario.compromise` for a stolen key and return the affected hosts."""
-        return self.owner.scenario.compromise(self._as_world(), key) if self.owner.scenario is not None else ()
+        return self.owner.scenario.compromise(self.owner, key) if self.owner.scenario is not None else ()
 
     def notice(self, key: str) -> None:
         """Call `Scenario.notice` to report that the theft of a key was detected."""
         if self.owner.scenario is not None:
-            self.owner.scenario.notice(self._as_world(), key)
-
-    def _as_world(self) -> World:
-        return cast("World", self.owner)
+            self.owner.scenario.notice(self.owner, key)
 
 
 class Membership(Roster[_Machine], Aim[_Machine]):
@@ -109,7 +115,7 @@ class Membership(Roster[_Machine], Aim[_Machine]):
         Aim.__init__(self)
         Roster.__init__(self, self)
         self.system: tuple[str, ...] = ()
-        self.scenario: Scenario | None = None
+        self.scenario: Hooks | None = None
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Any) -> int:
         """Record an incident and return its index."""

@@ -6,10 +6,12 @@ from collections.abc import Callable
 from typing import Generic, Protocol, TypeVar
 
 from ...properties.history import Value
-from ..fault import ANY
 from ..noise import keyed_integer
 
-__all__ = ["UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+__all__ = ["ANY", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+
+ANY = "any"
+"""A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
 
 UNSYNCED = "disk:unsynced"
 """A boundary event that matches any boundary at which the host's disk holds unsynced changes.

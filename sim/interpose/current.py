@@ -1,131 +1,31 @@
-"""Track which world each thread is driving, and which host's code is running.
-
-A debugger that has stopped a host is not part of that host.  It gets the real files, clocks, sockets and streams (see `tracing.py`).
-"""
+"""The functions of `runtime/driving.py`, with the types that code above `Machine` needs."""
 
 from __future__ import annotations
 
-import sys
-from collections.abc import Iterator
-from contextlib import contextmanager
-from threading import get_ident, main_thread
-from types import FrameType
-from typing import TYPE_CHECKING
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Protocol, cast
 
-from ..base.tracing import Probe
+from ..runtime import driving
+from ..runtime.driving import begin, driven, end, in_debugger, in_main_thread, in_thread, nested, outside, stopped_by_debugger
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from ..base.tracing import Probe
+    from ..machine import Machine, MachineWorld
+    from ..threaded.engine import ThreadEngine
 
 __all__ = ["begin", "current", "driven", "end", "in_debugger", "in_main_thread", "in_thread", "machine", "nested", "outside"]
-__all__ += ["stopped_by_debugger"]
-
-_driven: list[tuple[World | None, int, Probe]] = []
-"""The open blocks of all threads.  A signal handler in the main thread can open one while a host's real thread runs."""
+__all__ += ["machine_of", "stopped_by_debugger"]
 
 
-def begin(world: World) -> None:
-    """Mark this thread as driving `world`.  Calls may nest."""
-    _driven.append((world, get_ident(), Probe()))
+class _FindMachine(Protocol):
+    def __call__(self, own_callbacks: int = 0) -> Machine | None: ...
 
 
-def end() -> None:
-    """Undo the latest `begin`."""
-    _driven.pop()
+# These are casts and not wrappers, because every simulated call of the standard library goes through them.
+machine = cast("_FindMachine", driving.machine)
+current = cast("Callable[[], tuple[MachineWorld, Probe] | None]", driving.current)
 
 
-def driven() -> bool:
-    """True if some world is being driven."""
-    return bool(_driven)
-
-
-def in_main_thread() -> bool:
-    """True in the thread that handles signals."""
-    return get_ident() == main_thread().ident
-
-
-def nested() -> bool:
-    """Return True if the current world is being driven from inside another world."""
-    return len(_driven) > 1
-
-
-def machine(own_callbacks: int = 0) -> Machine | None:
-    """Return the machine whose program is calling, or None if the caller is not a host's program.
-
-    An audit hook must pass `own_callbacks=1`, because CPython counts it like a debugger's callback.
-    """
-    if not _driven:
-        return None
-    try:
-        world, thread, probe = _driven[-1]
-    except IndexError:  # another thread has just stopped driving
-        return None
-    if thread != get_ident():
-        found = current()
-        if found is None:
-            return None
-        world, probe = found
-    if world is None:
-        return None
-    if probe.depth.value != probe.idle:
-        if probe.is_active(sys._getframe(), own_callbacks=own_callbacks):
-            return None
-        probe.reset()
-    return world.running
-
-
-def current() -> tuple[World, Probe] | None:
-    """Return the world that this thread works for, and the thread's probe.  Return None if there is no such world."""
-    here = get_ident()
-    for world, thread, probe in _driven[::-1]:
-        if thread == here:
-            return None if world is None else (world, probe)
-    return None
-
-
-def in_debugger() -> bool:
-    """Return True if the caller is a debugger that has stopped a world in this thread."""
-    try:
-        _, thread, probe = _driven[-1]
-    except IndexError:
-        return False
-    if probe.depth.value == probe.idle and thread == get_ident():
-        return False
-    found = current()
-    return found is not None and found[1].is_active(sys._getframe())
-
-
-def stopped_by_debugger(world: World | None = None) -> bool:
-    """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may call this."""
-    suspects = [(thread, probe) for owner, thread, probe in _driven[:] if world in (None, owner) and probe.depth.value != probe.idle]
-    tops = [(sys._current_frames().get(thread), probe) for thread, probe in suspects]
-    return any(probe.is_active(top, own_callbacks=_is_preempting(top)) for top, probe in tops)
-
-
-def _is_preempting(top: FrameType | None) -> bool:
-    """Return True if the innermost frame belongs to the callback that preempts threads, which must not pass for a debugger."""
-    return top is not None and top.f_code.co_filename.endswith(("threaded/line_events.py", "threaded/preemption.py", "sim/noise.py"))
-
-
-@contextmanager
-def in_thread(thread: int, probe: Probe) -> Iterator[None]:
-    """Attribute `thread` to the current world inside the block, while the caller waits for it.  `probe` must belong to that thread."""
-    found = current()
-    entry = None if found is None else found[0], thread, probe
-    _driven.append(entry)
-    try:
-        yield
-    finally:
-        _driven.remove(entry)
-
-
-@contextmanager
-def outside() -> Iterator[None]:
-    """Treat the code inside the block as outside every host, so that it gets the real standard library."""
-    entry = None, get_ident(), Probe()
-    _driven.append(entry)
-    try:
-        yield
-    finally:
-        _driven.remove(entry)
+def machine_of(engine: ThreadEngine) -> Machine:
+    """Return the machine on which an engine runs."""
+    return cast("Machine", engine.machine)

@@ -19,9 +19,8 @@ from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_installed, is_program, locate_own_code
-from ..record import Handling
+from ..recording.outcomes import Handling
 from ..runtime import debugging
-from ..sqlite.interception import VFS_PREFIX
 from . import current as running
 from .files import FIRST_DESCRIPTOR, is_code
 
@@ -30,10 +29,24 @@ if TYPE_CHECKING:
 
     from ..machine import Machine
 
-__all__ = ["POLICIES", "VARIABLE", "WRITING", "EscapeError", "is_importing_package", "raise_after_c_call", "report", "stop_host", "watch"]
+__all__ = [
+    "POLICIES",
+    "VARIABLE",
+    "VFS_PREFIX",
+    "WRITING",
+    "EscapeError",
+    "is_importing_package",
+    "raise_after_c_call",
+    "report",
+    "stop_host",
+    "watch",
+]
 __all__ += ["is_importing_shared_module"]
 
 POLICIES = ("error", "warn")
+
+VFS_PREFIX = "killpoint-host-"
+"""The start of the name of each incarnation's SQLite VFS."""
 
 VARIABLE = "KILLPOINT_ESCAPES"
 """The environment variable that holds the policy, so that child processes inherit it."""
@@ -162,7 +175,7 @@ def stop_host(machine: Machine, function: str, argument: str, advice: str, calle
     own = next((frame for frame in frames if not is_installed(frame.f_code.co_filename)), caller)
     where = _user_location(own)
     if _is_allowed():
-        machine.world.escaped(machine, function, where)
+        machine.world.event_log.escaped(machine, function, where)
         return False
     error = EscapeError(_explain(machine, f"{function}({repr(argument)[:200] if argument else ''})", f"; {advice}"))
     with running.outside():
@@ -193,7 +206,7 @@ def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> 
     if not _is_allowed():
         machine.world.errors.counts[Handling.ESCAPED, event, locate_own_code(sys._getframe(2))] += 1
         raise EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
-    machine.world.escaped(machine, event, where)
+    machine.world.event_log.escaped(machine, event, where)
 
 
 def _is_allowed() -> bool:

@@ -12,14 +12,14 @@ from ..fs.nodes import Directory, Inode, Node, Symlink
 from ..fs.paths import Location, decode, fail, locate
 from ..kernel.descriptors import check_room
 from ..noise import keyed_integer
-from ..runtime import host_threads as threads
 from ..runtime.process_state import state_of
+from ..threaded import blocking as threads
 from .lock_table import FileLocks
 from .open_file import ACCESS, O_PATH, OpenFile
 
 if TYPE_CHECKING:
-    from ..apps.folders import SourceFolders
     from ..machine import Machine
+    from .source_folders import SourceFolders
 
 __all__ = ["FIRST_DESCRIPTOR", "HostFiles", "files_of"]
 
@@ -218,7 +218,7 @@ class HostFiles:
 
 def files_of(machine: Machine) -> HostFiles:
     """Return the open files of the machine's current program."""
-    files = machine.files
+    files: HostFiles | None = machine.files
     if files is None or files.handle is not machine.handle:
         files = machine.files = HostFiles(machine)
     return files

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 from ..threaded.context import here, stop_if_halted
 from .native import Native
 
@@ -76,9 +76,10 @@ class Signals:
 
 
 def _signals_of(machine: Machine) -> Signals:
-    if machine.signals is None or machine.signals.handle is not machine.handle:
-        machine.signals = Signals(machine.handle)
-    return machine.signals
+    signals: Signals | None = machine.signals
+    if signals is None or signals.handle is not machine.handle:
+        signals = machine.signals = Signals(machine.handle)
+    return signals
 
 
 def _check_signal(number: int) -> int:
@@ -170,9 +171,9 @@ def _handle_in_main_thread(machine: Machine, number: int) -> None:
             _call_handler(machine, number)
 
     def interrupt() -> None:
-        if not pending or machine.handle is not handle or machine.interrupt_main is None:
+        if not pending or machine.handle is not handle or machine.engine is None:
             return
-        machine.interrupt_main(call_once)
+        machine.engine.interrupt_main(call_once)
         world.run(machine)
         if pending:
             world.schedule_timer(world.now + _RETRY_SECONDS, machine, interrupt)
@@ -219,7 +220,7 @@ def _setitimer(machine: Machine, which: int, seconds: float, interval: float = 0
     before = _getitimer(machine, which)
     _signals_of(machine).timers.pop(which, None)
     if seconds and here.thread is not None:
-        _start_timer(machine, which, seconds, interval, here.thread.engine.interrupt_main)
+        _start_timer(machine, which, seconds, interval, here.thread.engine.main.interrupt)
     elif seconds:
         there = trio.lowlevel.current_trio_token
         token = there() if threads.current() is None else trio.from_thread.run_sync(there)

@@ -22,9 +22,9 @@ from ..kernel.errors import check_int, check_socket_timeout, raise_errno, refuse
 from ..kernel.socket import TRUNCATE, Message, SimSocket
 from ..kernel.stack import NetworkStack
 from ..kernel.stream_socket import StreamSocket
+from ..runtime.refused_calls import note_refusal
 from ..threaded.buffered import SharedPair, SharedReader, SharedWriter
 from . import current as running
-from .refused_calls import note_refusal
 
 __all__ = ["REAL_SOCKET", "HostSocket", "SocketHandle", "as_bytes", "create_socket", "make_file", "split_type", "writable_view"]
 

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from ..fs.nodes import Node
 from ..fs.paths import fail
 from ..kernel.waiting import SocketWaiters
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 
 if TYPE_CHECKING:
     from ..machine import Machine

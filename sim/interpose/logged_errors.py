@@ -17,7 +17,7 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
-from ..record import Handling
+from ..recording.outcomes import Handling
 from ..runtime.host_errors import is_among
 from ..runtime.watchdog import watchdog
 from . import current as running

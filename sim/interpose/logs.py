@@ -15,13 +15,12 @@ from functools import wraps
 from typing import TYPE_CHECKING, Any, TypeAlias
 from zlib import crc32
 
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 from . import current as running
 from . import logged_errors
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from ..machine import Machine, MachineWorld
 
 __all__ = ["REFUSED", "REPLACED", "HostHandlers", "Loggers", "forget", "state_of"]
 
@@ -71,9 +70,10 @@ class HostHandlers:
 
 def state_of(machine: Machine) -> dict[object, Any]:
     """Return the logging state of the running incarnation.  The key of a logger's handlers is its name."""
-    if machine.loggers is None or machine.loggers[0] is not machine.handle:
-        machine.loggers = machine.handle, {}
-    return machine.loggers[1]
+    loggers: Loggers | None = machine.loggers
+    if loggers is None or loggers[0] is not machine.handle:
+        loggers = machine.loggers = machine.handle, {}
+    return loggers[1]
 
 
 def _wrap_set_level(real: Callable[..., None]) -> Callable[..., None]:
@@ -114,7 +114,7 @@ REPLACED = (
 REFUSED: tuple[tuple[Any, str, Callable[..., Any]], ...] = ((logging, "shutdown", _shut_down),)
 
 
-def forget(world: World) -> None:
+def forget(world: MachineWorld) -> None:
     """Restore the logger levels that the hosts of `world` changed."""
     levels = world.drive.levels
     while levels:

@@ -14,11 +14,10 @@ from collections import deque
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, NoReturn
 
-import outcome
 import trio
-from trio.lowlevel import Abort, Task, checkpoint, current_task, wait_task_rescheduled
+from trio.lowlevel import checkpoint
 
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 from ..threaded.context import dispatch, here
 from ..threaded.locks import LOCK_METHODS, RLOCK_METHODS
 from ..threaded.timeouts import check_timeout
@@ -26,40 +25,36 @@ from . import current as running
 
 if TYPE_CHECKING:
     from ..machine import Machine
+    from ..runtime.engine import Waiter
 
 __all__ = ["REPLACED", "HostLock", "LockClass", "simple_queue"]
 
 
-class _Waiter:
+class _Turn:
     """A thread's place in the queue of a lock."""
 
-    __slots__ = ("_machine", "_task", "come")
+    __slots__ = ("_machine", "_waiter", "come")
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
-        self._task: Task | None = None
+        self._waiter: Waiter | None = None
         self.come = False
 
     def give(self) -> None:
-        """Grant the lock to this waiter and wake it."""
+        """Grant the lock to this thread and wake it."""
         self.come = True
-        if self._task is not None and self._machine.engine is not None:
-            self._machine.engine.reschedule(self._task, outcome.Value(None))
-            self._task = None
+        if self._waiter is not None and self._machine.engine is not None:
+            self._waiter.give(None)
 
     async def wait(self, seconds: float) -> None:
         """Wait until the lock is granted, for at most `seconds`."""
+        engine = self._machine.engine
         with trio.move_on_after(seconds):
-            if self.come:
+            if self.come or engine is None:
                 await checkpoint()
                 return
-            self._task = current_task()
-
-            def abort(_: object) -> Abort:
-                self._task = None
-                return Abort.SUCCEEDED
-
-            await wait_task_rescheduled(abort)
+            self._waiter = engine.create_waiter()
+            await self._waiter.wait()
 
 
 class HostLock:
@@ -68,7 +63,7 @@ class HostLock:
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
         self._locked = False
-        self._waiters: deque[_Waiter] = deque()
+        self._waiters: deque[_Turn] = deque()
 
     def acquire(self, blocking: bool = True, timeout: float = -1) -> bool:
         """Acquire the lock like `threading.Lock.acquire`, waiting in virtual time.
@@ -91,7 +86,7 @@ class HostLock:
                 raise RuntimeError(f"{what}, which would deadlock: wait in trio.to_thread.run_sync, or use trio's own locks")
             self._machine.clock.block(seconds)
             return False
-        waiter = _Waiter(self._machine)
+        waiter = _Turn(self._machine)
         self._waiters.append(waiter)
         try:
             thread.wait(lambda: waiter.wait(seconds))

@@ -95,7 +95,7 @@ class OpenFile:
         if flags & os.O_APPEND:
             offset = len(inode.cached)  # whatever was asked for; see pwrite(2)
         data = data[: files.disk.at_once("append" if self.flags & os.O_APPEND else "write", self.path, data, offset, inode)]
-        offset += files.disk.astray
+        offset += files.disk.write_offset
         files.image.write_to(inode, offset, data)
         if flags & (_SYNC | _DATA_SYNC) and data:
             self.sync_range(offset, len(data), data_only=flags & _SYNC != _SYNC)

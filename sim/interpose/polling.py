@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any, Self, TypeVar
 
 from ..kernel.description import Deadline, Description, Hold
 from ..kernel.errors import INT_MAX, check_int, check_seconds, raise_errno, refuse
-from ..runtime import host_threads as threads
+from ..runtime.refused_calls import note_refusal
+from ..threaded import blocking as threads
 from ..threaded.context import here
-from .refused_calls import note_refusal
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -18,7 +18,7 @@ from functools import partial
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, TypeAlias
 
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 from ..threaded.timeouts import check_timeout
 from . import current as running
 from .native import Native

@@ -126,7 +126,7 @@ class TrioSocket(_SocketType):
         """Yield to other runnable tasks, if there are any, without checking for cancellation."""
         core = self._handle.core
         machine = core.machine
-        if machine.engine is None or core.fenced or not machine.engine.alone(machine.world.trap):
+        if machine.engine is None or core.fenced or not machine.engine.is_alone():
             await cancel_shielded_checkpoint()
 
     async def accept(self) -> tuple[TrioSocket, Any]:

@@ -22,12 +22,12 @@ from typing import TYPE_CHECKING, Any, NoReturn
 import trio
 
 from ..base.frames import is_installed, is_program
+from ..runtime.refused_calls import note_refusal
 from ..runtime.trio_parts import from_thread_run, from_thread_run_sync
 from ..threaded.context import here
 from . import current as running
 from . import host_signals
 from .host_files import files_of
-from .refused_calls import note_refusal
 
 if TYPE_CHECKING:
     from types import FrameType

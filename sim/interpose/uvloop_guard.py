@@ -10,7 +10,7 @@ import importlib.util
 import sys
 from typing import Any, NoReturn
 
-from .refused_calls import note_refusal
+from ..runtime.refused_calls import note_refusal
 from .unsupported import describe_caller
 
 __all__ = ["UvloopGuard"]

@@ -13,8 +13,7 @@ from operator import index as as_integer
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from .interface import KernelHost, KernelWorld
 
 __all__ = [
     "ANYWHERE",
@@ -71,7 +70,7 @@ def _index(address: str) -> int:
     return int(parsed) - (_V4 if parsed.version == 4 else _V6) - 1
 
 
-def machine_at(world: World, asking: Machine, address: str) -> Machine | None:
+def machine_at(world: KernelWorld, asking: KernelHost, address: str) -> KernelHost | None:
     """Return the machine that `asking` reaches at `address`, or None."""
     if is_loopback(address) or address in ANYWHERE:
         return asking
@@ -80,7 +79,7 @@ def machine_at(world: World, asking: Machine, address: str) -> Machine | None:
     return machines[index] if 0 <= index < len(machines) else None
 
 
-def source_for(machine: Machine, target: str) -> str:
+def source_for(machine: KernelHost, target: str) -> str:
     """Return the source address with which `machine` sends to `target`."""
     v6 = ":" in target
     return LOOPBACK[v6] if is_loopback(target) else addresses_of(machine.index)[v6]
@@ -94,7 +93,7 @@ def format_endpoint(endpoint: Endpoint, family: int) -> tuple[str, int] | tuple[
     return (address if ":" in address else f"::ffff:{address}"), port, 0, 0
 
 
-def resolve(world: World, name: str) -> tuple[str, ...]:
+def resolve(world: KernelWorld, name: str) -> tuple[str, ...]:
     """Return the addresses of the host called `name`, IPv4 first, or an empty tuple."""
     name = name.rstrip(".").lower()
     if name == "localhost":
@@ -103,7 +102,7 @@ def resolve(world: World, name: str) -> tuple[str, ...]:
     return addresses_of(machine.index) if machine is not None else ()
 
 
-def parse(world: World, family: int, address: object) -> Endpoint:
+def parse(world: KernelWorld, family: int, address: object) -> Endpoint:
     """Convert the address argument of `bind` or `connect` to an endpoint.
 
     Raises:
@@ -124,7 +123,7 @@ def parse(world: World, family: int, address: object) -> Endpoint:
     return _find_address(world, host, v6=v6), port
 
 
-def _find_address(world: World, host: str, *, v6: bool) -> str:
+def _find_address(world: KernelWorld, host: str, *, v6: bool) -> str:
     if host == "":
         return ANYWHERE[v6]
     if host == "<broadcast>":

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, TypeAlias
 
 from trio.lowlevel import checkpoint
 
-from ..interpose import current as running
-from ..runtime import host_threads as threads
+from ..runtime import driving as running
+from ..threaded import blocking as threads
 from .errors import raise_errno
 from .tcp import would_block
 from .waiting import SocketWaiters

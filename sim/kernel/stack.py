@@ -7,7 +7,7 @@ from collections.abc import Callable
 from errno import EADDRINUSE, EADDRNOTAVAIL, ECONNREFUSED, ECONNRESET, ENETUNREACH, ETIMEDOUT
 from functools import partial
 from socket import getdefaulttimeout
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from .address import ANYWHERE, Endpoint, addresses_of, is_loopback, machine_at, source_for
 from .descriptors import FIRST_DESCRIPTOR, DescriptorTable
@@ -18,8 +18,8 @@ from .segment import ACK, DATAGRAM, RST, SYN, UNREACHABLE, Segment
 from .tcp import TcpConnection, TcpListener
 
 if TYPE_CHECKING:
-    from ..machine import Delivery, Machine
     from .datagram_socket import DatagramSocket
+    from .interface import KernelHost
     from .socket import SimSocket
 
 __all__ = ["DATAGRAM_BUFFER", "FIRST_DESCRIPTOR", "LOOPBACK", "NetworkStack"]
@@ -34,7 +34,7 @@ LOOPBACK = 0.000_02
 class NetworkStack:
     """The network part of a machine's kernel."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, machine: KernelHost) -> None:
         self.machine = machine
         self.world = machine.world
         self.network = machine.world.network
@@ -47,7 +47,7 @@ class NetworkStack:
         self.sockets = self.descriptors.open
         self.limits: dict[int, tuple[int, int]] = {}
         """The resource limits that the running process has set, other than the one on descriptors."""
-        self.looped: deque[Delivery] = deque()
+        self.looped: deque[Any] = deque()
         """Loopback segments that have been sent but not yet received."""
         self._next_port = FIRST_EPHEMERAL
         self.default_timeout = getdefaulttimeout()
@@ -139,7 +139,7 @@ class NetworkStack:
         """Return True if a segment from `other` could reach this machine now."""
         return other.powered and not self.network.is_cut(other.machine.name, self.machine.name)
 
-    def reaches(self, machine: Machine) -> bool:
+    def reaches(self, machine: KernelHost) -> bool:
         """Return True if `machine` has power and the links in both directions are intact."""
         here, there = self.machine.name, machine.name
         return machine.powered and not self.network.is_cut(here, there) and not self.network.is_cut(there, here)
@@ -155,7 +155,7 @@ class NetworkStack:
             return machine.handle is handle
         return True
 
-    def transmit(self, segment: Segment, target: Machine | None = None) -> None:
+    def transmit(self, segment: Segment, target: KernelHost | None = None) -> None:
         """Send a segment to `target`, by default the machine that has the segment's target address."""
         machine = self.machine
         if machine.stack is not self:

@@ -7,7 +7,7 @@ from errno import EADDRINUSE, EALREADY, ECONNABORTED, ECONNRESET, EINPROGRESS, E
 from select import POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRNORM
 from typing import TYPE_CHECKING, Any
 
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 from .address import ANYWHERE, Endpoint, format_endpoint
 from .description import PEEK, Bytes, Deadline, Hold
 from .errors import raise_errno

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from ..schedule import Noise
+from ..base.decisions import Noise
 
 if TYPE_CHECKING:
     from ..machine import Delivery, Machine

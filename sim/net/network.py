@@ -10,15 +10,16 @@ Without noise or faults, every link has the same latency, loses nothing and pres
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from heapq import heappush
-from typing import TYPE_CHECKING, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
 
 from ...properties.history import Value
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, UnknownHost
 from ..noise import LEAST_REORDERING, keyed_integer
+from ..recording.digest import Tag
 from ..recording.payload import SEGMENT, encode
 from ..recording.trace import TRACED_BYTES, TracedSegment
 from . import broadcasts
@@ -26,9 +27,11 @@ from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
 
 if TYPE_CHECKING:
+    from ..injecting.targeting import Targeting
     from ..kernel.segment import Segment
     from ..machine import Machine
-    from ..world import World
+    from ..noise import NoiseSource
+    from ..recording.event_log import EventLog
 
 __all__ = ["ARRIVAL", "LATENCY", "Network"]
 
@@ -39,6 +42,21 @@ LATENCY = 0.001
 """Base latency of every link, in seconds."""
 
 Link = tuple[str, str]
+
+
+class _World(Protocol):
+    now: float
+    seed: int
+    heap: list[Any]
+    machines: dict[str, Machine]
+    noise: NoiseSource
+    event_log: EventLog
+    targeting: Targeting[Machine]
+
+    @property
+    def note(self) -> Callable[[tuple[object, ...]], None]: ...
+    def run(self, machine: Machine) -> None: ...
+    def schedule_delivery(self, time: float, source: int, sequence: float, message: Delivery, target: Machine) -> None: ...
 
 
 class _Undecided(NamedTuple):
@@ -59,7 +77,7 @@ class _Undecided(NamedTuple):
 class Network:
     """All links between the machines of one world."""
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: _World) -> None:
         self._world = world
         self._arrive = self.arrive  # bound once, and not for every message
         self._cuts: dict[Link, int] = {}
@@ -147,7 +165,7 @@ class Network:
         now = world.now
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((1, now, machine.index, target.index, machine.sends, form, payload))
+        world.note((Tag.SEND, now, machine.index, target.index, machine.sends, form, payload))
         message = Delivery(machine.name, to, body, form, request, index, now)
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": to, "body": body, "boundary": machine.sends})
@@ -162,7 +180,7 @@ class Network:
         self.sent += 1
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((1, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
+        world.note((Tag.SEND, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
         message = Delivery(machine.name, target.name, segment, SEGMENT, 0, index, world.now)
         if log.trace is not None:
             log.traced(index, "send", machine.name, None, {"to": target.name, **_segment_detail(segment), "boundary": machine.sends})
@@ -284,7 +302,7 @@ class Network:
         self.delivered += 1
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((2, world.now, message.index, target.index))
+        world.note((Tag.DELIVER, world.now, message.index, target.index))
         if log.trace is not None:
             detail = {"sender": message.sender, "body": message.body, "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.index, detail)
@@ -315,7 +333,7 @@ class Network:
         self.delivered += 1
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((2, world.now, message.index, target.index))
+        world.note((Tag.DELIVER, world.now, message.index, target.index))
         if log.trace is not None:
             detail = {"sender": message.sender, **_segment_detail(segment), "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.index, detail)
@@ -327,7 +345,7 @@ class Network:
         self._note_affected(why, message)
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((3, world.now, message.index, why))
+        world.note((Tag.DROP, world.now, message.index, why))
         if log.trace is not None:
             content = _segment_detail(message.body) if message.form == SEGMENT else {"body": message.body}
             log.traced(index, "drop", message.to, message.index, {"sender": message.sender, **content, "why": why})

@@ -15,12 +15,30 @@ from hashlib import blake2b
 
 import msgspec
 
-__all__ = ["BLOCK", "Digest", "encode_detail"]
+__all__ = ["BLOCK", "Digest", "Tag", "encode_detail"]
 
 BLOCK = 256
 """Entries per block."""
 
 _encoder = msgspec.msgpack.Encoder(order="deterministic", enc_hook=repr)
+
+
+class Tag:
+    """The first field of each kind of entry.  These are plain integers, because `marshal` refuses an enum."""
+
+    SEND = 1
+    DELIVER = 2
+    DROP = 3
+    WAKE = 4
+    TASK_ORDER = 5
+    DISK = 6
+    INCIDENT = 7
+    OBSERVE = 8
+    KILLPOINT = 9
+    INVOKE = 10
+    FAULT = 11
+    COMPLETE = 12
+    TELL = 13
 
 
 class Digest:

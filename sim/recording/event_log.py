@@ -13,28 +13,37 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
-from typing import TYPE_CHECKING, Protocol
+from typing import Any, Protocol
 
 import msgspec
 
 from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
-from ..record import LogLine
-from .digest import Digest, encode_detail
+from .digest import Digest, Tag, encode_detail
 from .monitoring import InterruptedMonitor, PropertyError, validate_feed_result, wrap_monitor_error
+from .outcomes import LogLine
 from .payload import encode_observed
 from .trace import TraceEvent
-
-if TYPE_CHECKING:
-    from ..machine import Machine
 
 __all__ = ["Chronicle", "EventLog"]
 
 
+_NOT_HASHED = ("message", "traceback", "where", "loss")
+"""The details of incidents that the digest omits.  Crash texts contain paths and addresses that vary, and `loss` repeats `kept`."""
+
+
+class _Host(Protocol):
+    name: str
+    index: int
+    incarnation: int
+    disk_operations: int
+    crossings: dict[str, int]
+
+
 class _World(Protocol):
     now: float
-    running: Machine | None
+    running: Any
     stopped: bool
 
 
@@ -167,9 +176,8 @@ class EventLog:
     def emit(self, kind: str, host: str | None, cause: int | None, detail: Mapping[str, Value]) -> int:
         """Record an incident and return its index."""
         index = self.next_index()
-        # Crash texts contain paths and addresses that vary between identical runs, so the digest omits them.
-        shown = {key: value for key, value in detail.items() if key not in ("message", "traceback", "where")}
-        self.note((7, self.world.now, kind, host, encode_detail(shown)))
+        shown = {key: value for key, value in detail.items() if key not in _NOT_HASHED}
+        self.note((Tag.INCIDENT, self.world.now, kind, host, encode_detail(shown)))
         if self.trace is not None:
             self.traced(index, kind, host, cause, detail)
         self.record(Incident(index, self.world.now, kind, host, detail))
@@ -179,26 +187,26 @@ class EventLog:
         """Record an incident of one host, or of the whole run if `host` is None.  Return its index."""
         return self.emit(kind, host, cause, detail)
 
-    def escaped(self, machine: Machine, what: str, where: str) -> None:
+    def escaped(self, machine: _Host, what: str, where: str) -> None:
         """Record that a program reached the real system through the call `what`, once per incarnation and source line."""
         place = machine.name, machine.incarnation, where
         if place not in self._escapes:
             self._escapes.add(place)
             self.emit("escape", machine.name, None, {"what": what, "where": where})
 
-    def observed(self, machine: Machine, values: Mapping[str, Value]) -> None:
+    def observed(self, machine: _Host, values: Mapping[str, Value]) -> None:
         """Record the values that a host passed to `host.observe`."""
         code = encode_observed(values, machine.name)
         index = self.next_index()
-        self.note((8, self.world.now, machine.index, code))
+        self.note((Tag.OBSERVE, self.world.now, machine.index, code))
         if self.trace is not None:
             self.traced(index, "observe", machine.name, None, values)
         self.record(Observe(index, self.world.now, machine.name, machine.incarnation, values))
 
-    def disk_operation(self, machine: Machine, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
+    def disk_operation(self, machine: _Host, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
         """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
         self.index = index = self.index + 1
-        self.note((6, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
+        self.note((Tag.DISK, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
         if self.trace is not None:
             detail: dict[str, Value] = {"operation": operation, "path": path, "size": size, "boundary": machine.disk_operations}
             if failed:
@@ -208,14 +216,14 @@ class EventLog:
     def last_checksum(self) -> int:
         """Return the CRC-32 of the data of the disk operation that is being traced.  Only the digest records it."""
         kind, *_, checksum = self.digest.entries[-1]
-        assert kind == 6
+        assert kind == Tag.DISK
         assert isinstance(checksum, int)
         return checksum
 
-    def passed_killpoint(self, machine: Machine, name: str) -> None:
+    def passed_killpoint(self, machine: _Host, name: str) -> None:
         """Record that a host reached a kill point."""
         index = self.next_index()
-        self.note((9, self.world.now, machine.index, name))
+        self.note((Tag.KILLPOINT, self.world.now, machine.index, name))
         if self.trace is not None:
             self.traced(index, "killpoint", machine.name, None, {"name": name, "ordinal": machine.crossings[name]})
 
@@ -234,6 +242,6 @@ class Chronicle(EventLog):
 
     def __init__(self, *, trace: bool) -> None:
         self.now = 0.0
-        self.running: Machine | None = None
+        self.running: _Host | None = None
         self.stopped = False
         super().__init__(self, trace=trace)

@@ -62,7 +62,7 @@ class TraceEvent(msgspec.Struct, frozen=True):
     exit          the host's program returned
     crash         `error`, `where` (file:line), `traceback`
     strike        a fault's turn: `action` (its position in the schedule), `fault`, `target`, `effect`, `why` if it did nothing
-    kill          `mode` (process or power), `kept` (what the disk kept); cause: the strike
+    kill          `mode` (process or power), `kept` (what the disk kept), `loss` (its two numbers); cause: the strike
     restart       `incarnation`
     pause resume
     cut heal      `links`: pairs (from, to); cause: the strike

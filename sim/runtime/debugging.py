@@ -18,7 +18,7 @@ from functools import cache
 from types import FrameType, ModuleType
 from typing import Any, TypeVar
 
-from ..interpose import current as running
+from . import driving as running
 
 __all__ = ["EVENTS", "DebuggerQuit", "audit", "call_as_debugger", "guard_streams", "ignoring_breakpoints", "is_traced", "release_streams"]
 __all__ += ["instrument"]

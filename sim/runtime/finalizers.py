@@ -25,7 +25,7 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ..base.frames import is_program
-from ..interpose import current as running
+from . import driving as running
 
 if TYPE_CHECKING:
     from .host_threads import HostThread
@@ -159,7 +159,7 @@ def _wrap_finalize_init(real: Callable[..., None]) -> Callable[..., None]:
         machine = running.machine()
         real(call, thing, function if machine is None else _while_hosts_run(function), *args, **kwargs)
         if machine is not None:
-            machine.world.estate.callbacks.append(call)
+            machine.world.finalizers.callbacks.append(call)
 
     return begin
 

@@ -16,11 +16,11 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...properties.verdict import Status, Verdict
 from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_line
 from ..base.user_errors import SimulatorError
-from ..interpose import current as running
-from ..record import HandledError, Handling
+from ..recording.outcomes import HandledError, Handling
+from . import driving as running
 
 if TYPE_CHECKING:
-    from ..machine import Machine
+    from .engine import EngineHost
 
 __all__ = ["NETWORK_ERRORS", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
 
@@ -90,7 +90,7 @@ class ErrorLog:
                 return Verdict("NoEscape", Status.UNKNOWN, reason)
         return None
 
-    def report(self, machine: Machine, error: BaseException, remark: str = "") -> None:
+    def report(self, machine: EngineHost, error: BaseException, remark: str = "") -> None:
         """Record an exception as a crash of `machine`.  End the run with `SimulatorError` instead if the simulator's code is at fault."""
         error = unwrap_group(error)
         if FOREIGN in vars(error):

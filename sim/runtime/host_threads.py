@@ -16,6 +16,7 @@ import threading
 import traceback
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
+from math import inf
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
@@ -23,16 +24,14 @@ import outcome
 import trio
 
 from ..base.tracing import Probe
-from ..interpose import current as running
-from ..threaded.context import here
+from . import driving as running
+from .engine import Watch, Watched
 from .watchdog import NeverYieldsError, interrupt_thread, watchdog
 
 if TYPE_CHECKING:
-    from ..kernel.waiting import SocketWaiters
-    from ..machine import Machine
-    from ..threaded.thread import SimThread
+    from .engine import EngineHost
 
-__all__ = ["HostThread", "block", "current", "frames_awaited_by", "in_main_thread", "start"]
+__all__ = ["HostThread", "current", "frames_awaited_by", "start", "wait_until_ready"]
 
 Wait = Callable[[], Awaitable[object]]
 
@@ -144,10 +143,8 @@ class HostThread:
             self._ending += 1
             raise _EndedError
 
-    def wait_until(self, ready: Callable[[], bool], several: Iterable[SocketWaiters], seconds: float | None) -> None:
+    def wait_until(self, ready: Callable[[], bool], several: Iterable[Watched], seconds: float | None) -> None:
         """Block until `ready()` is true, for at most `seconds`.  It is checked again after each event on one of `several`."""
-        from ..kernel.waiting import wait_until_ready  # noqa: PLC0415  # it imports this module
-
         self.wait(partial(wait_until_ready, ready, several, seconds))
 
     def sleep(self, seconds: float) -> None:
@@ -155,28 +152,33 @@ class HostThread:
         self.wait(partial(trio.sleep, seconds))
 
 
-def current() -> HostThread | SimThread | None:
-    """Return the calling thread of a trio host or a threaded host, or None for trio's event loop and the world."""
-    return here.thread or getattr(_here, "thread", None)
+def current() -> HostThread | None:
+    """Return the calling thread of a trio host, or None for any other caller."""
+    thread: HostThread | None = getattr(_here, "thread", None)
+    return thread
 
 
-def in_main_thread() -> bool:
-    """Return True in trio's event loop, and in the main thread of a threaded host."""
-    return current() is None or (here.thread is not None and here.thread is here.thread.engine.main)
-
-
-def block(machine: Machine, seconds: float) -> None:
-    """Block for `seconds` of the host's time.  This blocks only the calling host thread, or the whole host if called from the event loop.
-    """
-    thread = current()
-    if thread is None:
-        machine.clock.block(seconds)
-    else:
-        thread.sleep(seconds)
+async def wait_until_ready(ready: Callable[[], bool], several: Iterable[Watched], seconds: float | None) -> None:
+    """Wait in a trio task until `ready()` is true, for at most `seconds`.  It is rechecked after each event on one of `several`."""
+    machine = running.machine()
+    assert machine is not None
+    assert machine.engine is not None
+    engine, lists = machine.engine, [watched.watches for watched in several]
+    with trio.move_on_after(inf if seconds is None else seconds):
+        while not ready():
+            waiter = engine.create_waiter()
+            watch = Watch(waiter.give)
+            for watches in lists:
+                watches.append(watch)
+            try:
+                await waiter.wait()
+            finally:
+                for watches in lists:
+                    watches.remove(watch)
 
 
 def start(
-    machine: Machine, call: Callable[[], object], deliver: Callable[[outcome.Outcome[Any]], object], name: str | None = None
+    machine: EngineHost, call: Callable[[], object], deliver: Callable[[outcome.Outcome[Any]], object], name: str | None = None
 ) -> None:
     """Run `call` in a host thread and pass its outcome to `deliver`.  Call this from the host's event loop."""
     thread = _idle.pop() if _idle else HostThread()
@@ -184,7 +186,7 @@ def start(
     if wait is None:
         deliver(thread.result())
     else:
-        waiting = machine.world.estate.threads
+        waiting = machine.world.finalizers.threads
         waiting[thread] = None
         trio.lowlevel.spawn_system_task(_follow, thread, wait, deliver, waiting, name=name)
 

@@ -6,33 +6,25 @@ a trio lock, so only a cancellation can end such a cycle.  Tasks with a deadline
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from math import inf
-from typing import TYPE_CHECKING
 
 import trio
 from trio.lowlevel import ParkingLot, Task
 
-from .wait_cycles import Wait, find_cycle, report_cycle
+from .wait_cycles import Wait, find_cycle
 
-if TYPE_CHECKING:
-    from ..machine import Machine
-    from .trio_driver import Engine
-
-__all__ = ["check_trio_tasks"]
+__all__ = ["find_task_cycle"]
 
 _ACQUIRE = trio.Lock.acquire.__code__
 _LEAVE_NURSERY = trio.Nursery._nested_child_finished.__code__
 
 
-def check_trio_tasks(machine: Machine, engine: Engine) -> None:
-    """Report a cycle among the tasks of a host, once."""
-    tasks = engine.tasks()
-    if not engine.deadlocked and any(isinstance(task.custom_sleep_data, ParkingLot) for task in tasks):
-        cycle = find_cycle({task: list(_waits(task)) for task in tasks if task._cancel_status.effective_deadline() == inf})
-        if cycle:
-            engine.deadlocked = True
-            report_cycle(machine, cycle)
+def find_task_cycle(tasks: Sequence[Task]) -> list[Wait]:
+    """Return a cycle of waits among the tasks of a host, or an empty list."""
+    if not any(isinstance(task.custom_sleep_data, ParkingLot) for task in tasks):
+        return []
+    return find_cycle({task: list(_waits(task)) for task in tasks if task._cancel_status.effective_deadline() == inf})
 
 
 def _waits(task: Task) -> Iterator[Wait]:

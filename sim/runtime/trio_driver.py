@@ -22,9 +22,10 @@ import ctypes
 import sys
 import weakref
 from _thread import get_ident
-from collections.abc import AsyncGenerator, Awaitable, Callable, Generator, Mapping
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping
 from math import inf
 from random import Random
+from types import FrameType
 from typing import Any, Protocol
 
 import outcome
@@ -38,9 +39,12 @@ from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCorouti
 from trio.lowlevel import RunVar
 
 from ..base.frames import await_chain, innermost_location
+from .engine import AppProcess, EngineHost, LivelockError
 from .finalizers import abandon
+from .host_threads import frames_awaited_by
+from .stacks import TaskStack, list_program_entries, list_running_frames
+from .trio_deadlocks import find_task_cycle
 from .trio_parts import (
-    CallbackTimer,
     FewInstruments,
     HostGenerators,
     HostRunner,
@@ -50,12 +54,15 @@ from .trio_parts import (
     OrderedDeadlines,
     ParkedWakeup,
     ResumeValue,
-    TimedWait,
+    TimeLimit,
+    TrioWaiter,
     host_threads,
 )
+from .trio_signals import interrupt_main_task
+from .wait_cycles import report_cycle
 from .watchdog import call_and_interrupt
 
-__all__ = ["Engine", "HostClock", "TaskTrap", "close_coroutine", "driving"]
+__all__ = ["HostClock", "LivelockError", "ProcessEngine", "TaskTrap", "TrioEngine", "close_coroutine", "driving"]
 
 Batch = list[Task]
 _Hook = Callable[[AsyncGenerator[object, object]], None]
@@ -151,23 +158,26 @@ _FEW = range(100)
 """The most steps that a lone task takes on the fast path before the normal loop, which detects livelocks, takes over."""
 
 
-class LivelockError(Exception):
-    """A host ran too many event loop ticks without waiting for time or a message."""
+class TrioEngine:
+    """The `Engine` of a trio program: one trio runner.
 
-
-class Engine:
-    """One host's trio runner.
-
-    Attributes:
-        halted: Whether the host was stopped during its slice.
-        poisoned: Whether that stop is permanent.
-        finished: Whether the main task has ended.  `error()` returns its exception, if any.
-        deadlocked: Whether a deadlock has been reported.
+    Args:
+        machine: The host.
+        program: The main task.
+        variables: The initial values of trio's run variables.
     """
 
-    __slots__ = ("_deadlines", "_generator", "_idle_at", "_runner", "clock", "deadlocked", "finished", "halted", "poisoned", "started")
+    __slots__ = (
+        *("_deadlines", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused"),
+        *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
+    )
 
-    def __init__(self, program: Callable[[], Awaitable[None]], clock: HostClock) -> None:
+    def __init__(self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any]) -> None:
+        self._machine, self._trap = machine, machine.world.trap
+        self._unused: list[TrioWaiter] = []
+        self.hands_over = True
+        self.timeout_type: type[Exception] = trio.TooSlowError
+        clock = HostClock(machine.world, machine.clock)
         wakeup = ParkedWakeup()
         self._deadlines = OrderedDeadlines()
         self._runner = wakeup.runner = HostRunner(
@@ -183,6 +193,7 @@ class Engine:
             waiting_for_idle=IdleTasks(),
         )
         self._runner.postponed = _postponed
+        self._runner._locals.update(variables)
         self.clock = clock
         self.finished = self.deadlocked = False
         self.poisoned = False
@@ -195,15 +206,7 @@ class Engine:
         self._generator = generator
 
     def slice(self) -> float | None:
-        """Run the host until nothing is runnable.
-
-        Returns:
-            A lower bound on its next deadline by its own clock, or None if it is `halted` or `finished`.  `next_deadline` is exact but
-            slower.
-
-        Raises:
-            LivelockError: The host is still busy after 100,000 ticks at one virtual instant.
-        """
+        """Run the host until nothing is runnable."""
         runner, context = self._runner, host_threads.context
         context["runner"] = runner
         self.halted = False
@@ -307,10 +310,6 @@ class Engine:
         busy = f"the host ran {_MAX_TICKS:,} event loop ticks without virtual time advancing"
         raise LivelockError(f"{busy}: it must sleep or wait for a message")
 
-    def equip(self, hooks: Mapping[RunVar[Any], Any]) -> None:
-        """Set trio run variables for this host."""
-        self._runner._locals.update(hooks)
-
     def next_deadline(self) -> float:
         """Return when the next slice is due by the host's clock, or `-inf` if a task is runnable now."""
         runner = self._runner
@@ -330,29 +329,68 @@ class Engine:
         if "task_scheduled" in runner.instruments:
             runner.instruments.call("task_scheduled", task)
 
-    def bell(self, seconds: float, ring: Callable[[], None]) -> CallbackTimer:
-        """Return a timer that calls `ring` after `seconds` by the host's clock."""
-        return CallbackTimer(self._runner, seconds, ring)
+    def call(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        """Return the coroutine, which the calling task awaits."""
+        return coroutine
 
-    def awaited(self) -> TimedWait:
-        """Return a reusable object on which a task of this host can wait with a timeout."""
-        return TimedWait(self._runner, self.reschedule)
+    call_at_once = call
 
-    def alone(self, trap: TaskTrap) -> bool:
-        """Return True if no other task is runnable, so that yielding would change nothing.  Call this during the host's slice."""
-        return not (trap.batch or self._runner.runq or self.halted)
+    def create_waiter(self) -> TrioWaiter:
+        """Return a waiter, if possible one that was used before."""
+        unused = self._unused
+        return unused.pop() if unused else TrioWaiter(self._runner, self.reschedule, unused)
 
-    def suspend(self, trap: TaskTrap) -> None:
-        """End the host's current slice early.  The other runnable tasks wait for the next slice."""
-        self._runner.runq.extend(reversed(trap.batch))
-        trap.batch.clear()
+    def create_limiter(self) -> TimeLimit:
+        """Return a reusable `trio.fail_after`."""
+        return TimeLimit()
+
+    def create_timeout(self, _message: str) -> Exception:
+        """Return the exception of `trio.fail_after`, which has no message."""
+        return trio.TooSlowError()
+
+    checkpoint = staticmethod(trio.lowlevel.checkpoint)
+
+    async def halt(self, *, forever: bool) -> None:
+        """Yield to the event loop, which runs the task again only when the host is resumed."""
+        if forever:
+            await trio.lowlevel.wait_task_rescheduled(lambda _: trio.lowlevel.Abort.FAILED)
+        else:
+            await trio.lowlevel.cancel_shielded_checkpoint()
+
+    def is_alone(self) -> bool:
+        """Return True if no other task is runnable."""
+        return not (self._trap.batch or self._runner.runq or self.halted)
+
+    def suspend(self) -> None:
+        """End the current slice early.  The other runnable tasks wait for the next slice."""
+        self._runner.runq.extend(reversed(self._trap.batch))
+        self._trap.batch.clear()
         self.halted = True
 
-    def poison(self, trap: TaskTrap) -> None:
-        """End the host's current slice and never run its tasks again."""
+    def poison(self) -> None:
+        """End the current slice and never run the tasks again."""
         self.halted = self.poisoned = True
-        trap.batch.clear()
+        self._trap.batch.clear()
         self._runner.runq.clear()
+
+    def interrupt_main(self, handler: Callable[[], None]) -> None:
+        """Call a signal handler in the event loop."""
+        interrupt_main_task(self, handler)
+
+    def check_deadlocks(self) -> None:
+        """Report a cycle among the tasks, once."""
+        if not self.deadlocked and (cycle := find_task_cycle(self.tasks())):
+            self.deadlocked = True
+            report_cycle(self._machine, cycle)
+
+    def list_stacks(self) -> list[TaskStack]:
+        """Return the stack of each task that runs the program's code."""
+        stacks = []
+        for task in self.tasks():
+            entries = list_program_entries(_list_task_frames(task))
+            if entries:
+                stacks.append(TaskStack(_name_task(task.name, entries[0].frame), entries))
+        return stacks
 
     def error(self) -> BaseException | None:
         """Return the exception that ended the main task, or None."""
@@ -368,11 +406,8 @@ class Engine:
         tasks = sorted(self._runner.tasks, key=lambda task: (task._schedule_points, task._counter))
         return innermost_location(tasks[-1].coro) if tasks else "nowhere"
 
-    def bury(self) -> None:
-        """Free the frames of the host's tasks.
-
-        This runs their cleanup code, so the caller must first fence all handles and silence warnings.
-        """
+    def tear_down(self) -> None:
+        """Free the frames of the host's tasks."""
         context = host_threads.context
         saved = dict(context)
         self.clock.hooks = (None, None)
@@ -405,11 +440,60 @@ class Engine:
             _disown(task)
             GLOBAL_PARKING_LOT_BREAKER.pop(task, None)  # trio keeps a task here while it holds a lock
             _unlink(task)
+        self._unused.clear()
         runner.runq.clear()
         runner.asyncgens.alive.clear()
         runner.init_task = runner.main_task = runner.system_nursery = None
         wakeup: Any = runner.entry_queue.wakeup
         wakeup.begin = None
+
+
+class ProcessEngine(TrioEngine):
+    """The trio engine of an app, whose interpreter state is swapped in whenever its code can run."""
+
+    __slots__ = ("_process",)
+
+    def __init__(
+        self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any], process: AppProcess
+    ) -> None:
+        super().__init__(machine, program, variables)
+        self._process = process
+
+    def slice(self) -> float | None:
+        """Run a slice with the app's state in place."""
+        self._process.enter()
+        try:
+            return super().slice()
+        finally:
+            self._process.leave()
+
+    def tear_down(self) -> None:
+        """Close the tasks with the app's state in place, because their cleanup code may change it."""
+        self._process.enter()
+        try:
+            super().tear_down()
+        finally:
+            self._process.leave()
+
+
+def _name_task(given: str, outermost: FrameType) -> str:
+    """Return the name to show for a task that trio calls `given`."""
+    # The simulator starts clients and some programs, and trio names those tasks after the simulator's functions.
+    if given.startswith(("killpoint.sim.", "<")):
+        return outermost.f_code.co_qualname
+    # trio unwraps only one `partial`, and Python does not always flatten nested ones.  The repr contains an address.
+    if given.startswith("functools.partial("):
+        return f"{outermost.f_globals.get('__name__')}.{outermost.f_code.co_qualname}"
+    return given
+
+
+def _list_task_frames(task: Task) -> Iterator[FrameType]:
+    if getattr(task.coro, "cr_running", False):
+        yield from list_running_frames()
+        return
+    for frame, _line in task.iter_await_frames():
+        yield frame
+        yield from frames_awaited_by(frame)
 
 
 def _disown(task: Task) -> None:

@@ -10,7 +10,7 @@ from heapq import heapify, heappop, heappush, heapreplace
 from itertools import count
 from math import inf, nextafter
 from operator import itemgetter
-from types import FrameType, SimpleNamespace, TracebackType
+from types import FrameType, SimpleNamespace, TracebackType, coroutine
 from typing import Any, ClassVar
 
 import msgspec
@@ -25,12 +25,12 @@ from trio._core._run import DEADLINE_HEAP_MIN_PRUNE_THRESHOLD, GLOBAL_RUN_CONTEX
 from trio._core._traps import WaitTaskRescheduled
 from trio.lowlevel import Abort
 
-from ..interpose import current as running
+from . import driving as running
 from . import host_threads as threads
+from .engine import TIMED_OUT
 
 __all__ = [
     "ENDLESS",
-    "CallbackTimer",
     "FewInstruments",
     "HostGenerators",
     "HostRunner",
@@ -38,9 +38,9 @@ __all__ = [
     "NoIO",
     "NoKI",
     "ResumeValue",
-    "TimedWait",
+    "TrioWaiter",
 ]
-__all__ += ["SLEEPING", "OrderedDeadlines", "ParkedWakeup", "Parking", "TimeLimit", "Timer"]
+__all__ += ["SLEEPING", "OrderedDeadlines", "ParkedWakeup", "TimeLimit", "Timer"]
 __all__ += ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
 
@@ -282,7 +282,7 @@ def ask_from_thread(kind: type[_threads.Run[Any] | _threads.RunSync[Any]], funct
     """Run `function` in the event loop on behalf of a host thread, as `trio.from_thread` does."""
     message = kind(function, args)
     thread = threads.current()
-    if isinstance(thread, threads.HostThread):
+    if thread is not None:
         object.__setattr__(message, "queue", _Answer(thread))
     return _threads._send_message_to_trio(token, message)
 
@@ -397,20 +397,6 @@ class Timer:
         raise NotImplementedError
 
 
-class CallbackTimer(Timer):
-    """A one-shot timer with a callback, at a quarter of the cost of a cancel scope.
-
-    It shares the heap with cancel scopes, so it fires at the same time and in the same order as a scope would.
-    """
-
-    __slots__ = ("ring",)
-
-    def __init__(self, runner: Runner, seconds: float, ring: Callable[[], None]) -> None:
-        super().__init__()
-        self.ring = ring  # type: ignore[method-assign]
-        _deadlines(runner).set(self, runner.clock.current_time() + seconds)
-
-
 class SleepTimer(Timer):
     """An awaitable timer that implements sleeping without trio's cancel scope and exception."""
 
@@ -451,52 +437,58 @@ async def sleep_until(_machine: object, real: Callable[[float], Awaitable[None]]
         await trio.lowlevel.checkpoint_if_cancelled()
 
 
-class TimedWait(Timer):
-    """A reusable wait with a timeout, for one task at a time.  Each use is `within`, `await`, `silence`.
+class TrioWaiter(Timer):
+    """The `Waiter` of a trio task.  After a wait that was not cancelled it returns to `unused`, so most waits allocate nothing."""
 
-    It combines `CallbackTimer` and `Parking` without allocating objects for each wait.
-    """
+    __slots__ = ("_clock", "_deadlines", "_message", "_reschedule", "_task", "_unused")
 
-    __slots__ = ("_clock", "_deadlines", "_message", "_reschedule", "_task")
-
-    def __init__(self, runner: Runner, reschedule: Callable[[Task, Any], None]) -> None:
+    def __init__(self, runner: Runner, reschedule: Callable[[Task, Any], None], unused: list[TrioWaiter]) -> None:
         super().__init__()
         self._clock: Any = runner.clock
         self._deadlines = _deadlines(runner)
         self._reschedule = reschedule
+        self._unused = unused
         self._message = WaitTaskRescheduled(self._leave)
         self._task: Task | None = None
 
-    def within(self, seconds: float) -> None:
-        """Make the wait raise `trio.TooSlowError` after `seconds`, unless `silence` is called first.  `ENDLESS` sets no timeout."""
-        if seconds < ENDLESS:
+    @coroutine
+    def wait(self, seconds: float | None = None) -> Generator[object, Any, Any]:
+        """Wait for `give`, or for `seconds`."""
+        if seconds is not None and seconds < ENDLESS:
             clock = self._clock
             self._deadlines.set(self, clock.world.now + clock.clock.ahead + seconds)  # `current_time`, inlined
-
-    def __await__(self) -> Generator[object, Any, Any]:
         self._task = host_threads.context["task"]
         given = yield self._message
-        return given.value if type(given) is ResumeValue else given.unwrap()
+        self.deadline, self._task = inf, None
+        if type(given) is not ResumeValue:
+            return given.unwrap()  # raises, if the task was cancelled
+        self._unused.append(self)
+        return given.value
 
-    def give(self, value: ResumeValue | outcome.Error) -> bool:
-        """Resume the waiting task with a value or an error.  Return False if no task is waiting."""
+    def give(self, value: object) -> bool:
+        """Resume the waiting task.  Return False if no task is waiting."""
         task, self._task = self._task, None
-        if task is not None:
-            self._reschedule(task, value)
-        return task is not None
+        if task is None:
+            return False
+        self._reschedule(task, ResumeValue(value))
+        return True
+
+    def is_waiting(self) -> bool:
+        """Return True while a task waits."""
+        return self._task is not None
 
     def ring(self) -> None:
-        """Fail the wait with `trio.TooSlowError`."""
-        self.give(outcome.Error(trio.TooSlowError()))
+        """End the wait with `TIMED_OUT`."""
+        self.give(TIMED_OUT)
 
     def _leave(self, _: object) -> Abort:
         """Forget the task because it was cancelled."""
-        self._task = None
+        self.deadline, self._task = inf, None
         return Abort.SUCCEEDED
 
 
 class TimeLimit(Timer):
-    """A reusable `trio.fail_after` for the consecutive operations of one task: `with limit(seconds):`.
+    """A reusable `trio.fail_after` for the consecutive operations of one task: `async with limit(seconds):`.
 
     The operations share one cancel scope until one raises or times out, because a new scope costs a sixth of a short operation.  The scope
     has the deadline for `trio.current_effective_deadline`, but this timer cancels it.
@@ -517,7 +509,7 @@ class TimeLimit(Timer):
         self._seconds = seconds
         return self
 
-    def __enter__(self) -> None:
+    async def __aenter__(self) -> None:
         scope = self._scope
         if scope is None:
             scope = self._scope = trio.CancelScope()
@@ -526,7 +518,7 @@ class TimeLimit(Timer):
         scope._deadline = deadline = clock.world.now + clock.clock.ahead + self._seconds
         self._deadlines.set(self, deadline)
 
-    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+    async def __aexit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         scope = self._scope
         assert scope is not None
         self.deadline = scope._deadline = inf
@@ -559,30 +551,6 @@ class ResumeValue(msgspec.Struct):
 
 
 _WOKEN = ResumeValue(None)
-
-
-class Parking:
-    """A reusable `wait_task_rescheduled` for one task at a time.
-
-    `task` is the waiting task, and the code that reschedules it must set it to None.  `abort` replaces the default handling of
-    cancellation.
-    """
-
-    __slots__ = ("_message", "task")
-
-    def __init__(self, abort: Callable[[object], Abort] | None = None) -> None:
-        self._message = WaitTaskRescheduled(abort or self._leave)
-        self.task: Task | None = None
-
-    def _leave(self, _: object) -> Abort:
-        """Forget the task because it was cancelled."""
-        self.task = None
-        return Abort.SUCCEEDED
-
-    def __await__(self) -> Generator[object, Any, Any]:
-        self.task = host_threads.context["task"]
-        given = yield self._message
-        return given.value if type(given) is ResumeValue else given.unwrap()
 
 
 SLEEPING = ((_timeouts, "sleep_until", sleep_until), (trio, "sleep_until", sleep_until))

@@ -8,18 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from contextlib import suppress
-from typing import NoReturn
+from typing import TYPE_CHECKING, NoReturn
 
 import outcome
 import trio
 from trio.lowlevel import Task
 
-from .trio_driver import Engine
+if TYPE_CHECKING:
+    from .trio_driver import TrioEngine
 
 __all__ = ["interrupt_main_task"]
 
 
-def interrupt_main_task(engine: Engine, handler: Callable[[], None]) -> None:
+def interrupt_main_task(engine: TrioEngine, handler: Callable[[], None]) -> None:
     """Call `handler` in the host's next slice."""
     runner = engine._runner
 

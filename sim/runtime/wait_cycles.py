@@ -16,7 +16,7 @@ import trio
 from ..base.frames import is_program
 
 if TYPE_CHECKING:
-    from ..machine import Machine
+    from .engine import EngineHost
 
 __all__ = ["Wait", "calls_release", "find_cycle", "is_plain_lock", "report_cycle"]
 
@@ -61,7 +61,7 @@ def is_plain_lock(resource: object) -> bool:
     return hasattr(resource, "acquire") and not hasattr(resource, "_is_owned")
 
 
-def report_cycle(machine: Machine, cycle: Sequence[Wait]) -> None:
+def report_cycle(machine: EngineHost, cycle: Sequence[Wait]) -> None:
     """Record a crash whose message has a line for each wait, followed by the waiter's stack."""
     lines = []
     for wait in cycle:

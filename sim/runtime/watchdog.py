@@ -24,11 +24,10 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.frames import is_program
-from ..interpose import current as running
+from . import driving as running
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+    from .engine import EngineHost, EngineWorld
 
 __all__ = ["Alarm", "NeverYieldsError", "Watchdog", "call_and_interrupt", "interrupt_thread", "watchdog"]
 
@@ -46,7 +45,7 @@ class NeverYieldsError(BaseException):
 class Alarm(NamedTuple):
     """The host that the watchdog interrupted, and its source location."""
 
-    machine: Machine
+    machine: EngineHost
     where: str
 
 
@@ -93,7 +92,7 @@ class _Watch:
 
     __slots__ = ("alarm", "slices", "stuck", "thread", "world")
 
-    def __init__(self, world: World) -> None:
+    def __init__(self, world: EngineWorld) -> None:
         self.world = world
         self.thread = get_ident()
         self.slices = -1
@@ -122,11 +121,11 @@ class Watchdog:
         self.alarmed = False
         """True if a slice was interrupted and its alarm has not been claimed."""
         self._lock = threading.Lock()
-        self._watches: dict[World, _Watch] = {}
+        self._watches: dict[EngineWorld, _Watch] = {}
         self._thread: threading.Thread | None = None
         self._never = threading.Event()
 
-    def watch(self, world: World) -> None:
+    def watch(self, world: EngineWorld) -> None:
         """Start watching a world that the current thread drives."""
         if self.limit <= 0:
             return
@@ -137,11 +136,11 @@ class Watchdog:
                 with contextlib.suppress(RuntimeError):  # no thread can start during interpreter shutdown
                     self._thread.start()
 
-    def watches(self, world: World) -> bool:
+    def watches(self, world: EngineWorld) -> bool:
         """True while this world is being watched."""
         return world in self._watches
 
-    def has_interrupted(self, world: World) -> bool:
+    def has_interrupted(self, world: EngineWorld) -> bool:
         """Return True if the world's current slice was interrupted.  Errors in the rest of that slice may be effects of the interrupt."""
         watch = self._watches.get(world)
         return watch is not None and watch.alarm is not None
@@ -159,14 +158,14 @@ class Watchdog:
             for watch in followed:
                 watch.thread = here
 
-    def unwatch(self, world: World) -> Alarm | None:
+    def unwatch(self, world: EngineWorld) -> Alarm | None:
         """Stop watching a world.  Return its unclaimed alarm, or None."""
         alarm = self.claim(world)
         with self._lock:
             self._watches.pop(world, None)
         return alarm
 
-    def claim(self, world: World) -> Alarm | None:
+    def claim(self, world: EngineWorld) -> Alarm | None:
         """Return and clear the alarm of this world's last slice, if any.  No exception for it arrives afterwards."""
         if not self.alarmed:
             return None

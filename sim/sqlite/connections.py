@@ -20,8 +20,8 @@ from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, quote
 
 from ..interpose.host_files import files_of
-from ..interpose.refused_calls import note_refusal
-from ..runtime import host_threads as threads
+from ..runtime.refused_calls import note_refusal
+from ..threaded import blocking as threads
 from ..threaded.context import here
 from .native_vfs import HostVfs, calls
 

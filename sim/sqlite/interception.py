@@ -7,10 +7,7 @@ from typing import Any
 from ..interpose import current as running
 from ..interpose.native import Native
 
-__all__ = ["NATIVES", "VFS_PREFIX"]
-
-VFS_PREFIX = "killpoint-host-"
-"""The start of the name of each incarnation's VFS."""
+__all__ = ["NATIVES"]
 
 
 def _connect(*args: Any, **kwargs: Any) -> Any:

@@ -19,11 +19,11 @@ from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..disk import SECTOR
+from ..interpose.escapes import VFS_PREFIX
 from ..interpose.host_files import files_of
-from ..runtime import host_threads as threads
+from ..threaded import blocking as threads
 from ..threaded.context import here
 from .files import DatabaseFile, delete, full_name, julian_milliseconds, temporary_name
-from .interception import VFS_PREFIX
 from .library import Vfs, load
 from .shared_memory import SharedMemory
 

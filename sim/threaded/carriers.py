@@ -19,7 +19,7 @@ from types import FrameType
 from typing import Any, ClassVar, Protocol
 
 from ..base.tracing import Probe
-from ..interpose import current as running
+from ..runtime import driving as running
 from ..runtime.watchdog import NeverYieldsError, interrupt_thread, watchdog
 from .thread_state import find_slots, release, state_words
 

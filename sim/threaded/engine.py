@@ -1,4 +1,4 @@
-"""Schedule the simulated threads of one incarnation.  `ThreadEngine` has the interface of the trio engine."""
+"""Schedule the simulated threads of one incarnation.  Blocking code and asyncio run on them."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ import inspect
 import sys
 from _thread import get_ident
 from collections import deque
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Coroutine
 from concurrent.futures.thread import _threads_queues
 from functools import partial
 from heapq import heappop
@@ -15,18 +15,22 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
-from ..base.frames import is_program
+from ..base.frames import await_chain, is_program
+from ..runtime.engine import AppProcess, LivelockError, TimeLimiter
 from ..runtime.process_state import state_of
-from ..runtime.trio_driver import LivelockError, close_coroutine
+from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
+from ..runtime.trio_driver import close_coroutine
 from .carriers import GreenletCarrier, choose_carrier
+from .context import here
+from .deadlocks import check_at_end
 from .lost_tasks import TaskCollector
 from .preemption import Preemptor
 from .thread import SimThread
+from .waiter import DONE, RequestTimeoutError, ThreadWaiter, calling_thread, run_to_end
 from .wrappers import advise_async_def
 
 if TYPE_CHECKING:
-    from ..apps.process import Process
-    from ..machine import Machine
+    from ..runtime.engine import EngineHost
     from .locks import Hold
 
 __all__ = ["ThreadEngine"]
@@ -39,7 +43,7 @@ _abandoned: list[object] = []
 
 
 class ThreadEngine:
-    """The threads of one host's process.
+    """The `Engine` of a threaded program: the threads of one host's process.
 
     Args:
         machine: The host.
@@ -47,24 +51,23 @@ class ThreadEngine:
         loop: `trio` or `asyncio`.
 
     Attributes:
-        halted: Whether the host was stopped during its slice.
-        poisoned: Whether that stop is permanent.
-        finished: Whether the process has ended.  `error()` returns the exception that ended it.
         deadlocked: Whether a deadlock has been reported.
         may_be_trio: Whether the program may still turn out to be a wrapper such as `lambda host: serve(host, 1)`.
         trio_main: The main task of such a program.  The machine continues it on the trio engine.
         in_trio_run: Whether the main thread waits in `trio.run` for that task.
         process: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
-        waiters: The threads and tasks that wait for a queue or a message, by the object that they wait for.
+        waiters: The threads that wait for a queue, by that queue.
     """
 
-    def __init__(self, machine: Machine, program: Callable[[], object], loop: str) -> None:
+    def __init__(self, machine: EngineHost, program: Callable[[], object], loop: str) -> None:
         self.machine, self.world, self.clock = machine, machine.world, machine.clock
         self.halted = self.poisoned = self.finished = self.deadlocked = self.in_trio_run = False
+        self.hands_over = False
+        self.timeout_type: type[Exception] = TimeoutError
         self.may_be_trio = loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
-        self.process: Process | None = None
+        self.process: AppProcess | None = None
         self.runnable: deque[SimThread] = deque()
         self.timers: list[tuple[float, int, SimThread, int]] = []
         self.timer_count = 0
@@ -115,9 +118,23 @@ class ThreadEngine:
         return self.may_be_trio or (self.process is not None and self.world.loop == "trio" and len(self.threads) == 1)
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
-        """Run a signal handler in the main thread, interrupting its wait."""
-        self.main.interrupts.append(handler)
-        self.main.wake()
+        """Run a signal handler in the main thread, interrupting its wait.
+
+        A main thread that has returned still runs handlers while it waits for the other threads.  A new thread takes its place for that.
+        """
+        main = self.main
+        if not main.done:
+            main.interrupt(handler)
+            return
+
+        def call_handler() -> None:
+            try:
+                handler()
+            except SystemExit:  # the interpreter stops waiting for the other threads
+                self.finished = self.halted = True
+
+        self.main = self.spawn(call_handler)
+        self.main.ident, self.main.public = main.ident, main.public
 
     @staticmethod
     def keeps_process_alive(thread: SimThread) -> bool:
@@ -165,11 +182,7 @@ class ThreadEngine:
     # -- the interface of an engine ---------------------------------------------------------------
 
     def slice(self) -> float | None:
-        """Run threads until all are parked.  Return the next deadline by the host's clock, or None if the host was stopped.
-
-        Raises:
-            LivelockError: The threads keep waking each other at one instant.
-        """
+        """Run threads until all are parked."""
         if self._os_thread != get_ident():
             if self._os_thread and self._carrier is GreenletCarrier:
                 self.world.drive.abort(RuntimeError(_OTHER_THREAD))
@@ -224,7 +237,7 @@ class ThreadEngine:
 
     def _may_preempt(self) -> bool:
         """Return False during teardown, for a scenario that opts out, and for clients, whose operations share the scenario object."""
-        return not self.poisoned and self.machine.role != "client" and getattr(self.world.scenario, "preemption", True)
+        return not self.poisoned and self.machine.role != "client" and self.world.preemption
 
     def _forget(self, thread: SimThread) -> None:
         del self.threads[thread]
@@ -242,19 +255,46 @@ class ThreadEngine:
             heappop(timers)
         return -inf if self.runnable else timers[0][0] if timers else inf
 
-    def reschedule(self, task: Any, value: object) -> None:
-        """Wake a waiter.  In this engine a `task` is a function that takes the value."""
-        task(value)
+    def call(self, coroutine: Coroutine[Any, Any, Any]) -> Any:
+        """Return the coroutine if the caller is in an asyncio loop.  Otherwise run it, and return its result."""
+        return coroutine if asyncio._get_running_loop() is not None else run_to_end(coroutine)
 
-    def alone(self, _trap: object) -> bool:
+    def call_at_once(self, coroutine: Coroutine[Any, Any, None]) -> Any:
+        """Run a coroutine that has no waiter, and return an awaitable that does nothing."""
+        run_to_end(coroutine)
+        return DONE
+
+    def create_waiter(self) -> ThreadWaiter:
+        """Return a waiter for the calling thread, or for its current asyncio task."""
+        return ThreadWaiter()
+
+    def create_limiter(self) -> TimeLimiter:
+        """Return `asyncio.timeout`."""
+        return asyncio.timeout
+
+    def create_timeout(self, message: str) -> Exception:
+        """Return an exception that is both Python's and trio's timeout."""
+        return RequestTimeoutError(message)
+
+    def checkpoint(self) -> Awaitable[None]:
+        """Do nothing, because neither threads nor asyncio's tasks yield at a call that need not wait."""
+        return DONE
+
+    def halt(self, *, forever: bool) -> Awaitable[None]:
+        """Leave a dead host's thread.  The injection point has already stopped the thread of a paused host."""
+        if forever:
+            calling_thread().leave()  # raises, because only teardown runs a dead host
+        return DONE
+
+    def is_alone(self) -> bool:
         """Return True if no other thread is runnable."""
         return not self.runnable
 
-    def suspend(self, _trap: object) -> None:
+    def suspend(self) -> None:
         """End the current slice early.  The runnable threads wait for the next one."""
         self.halted = True
 
-    def poison(self, _trap: object) -> None:
+    def poison(self) -> None:
         """End the current slice, and never run the threads again."""
         self.halted = self.poisoned = True
 
@@ -270,8 +310,26 @@ class ThreadEngine:
                     return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
         return "nowhere"
 
-    def bury(self) -> None:
-        """Unwind every thread and close every task.  This runs their cleanup code, so the caller must first fence the host."""
+    def check_deadlocks(self) -> None:
+        """Report a cycle of threads or tasks, once."""
+        check_at_end(self)
+
+    def list_stacks(self) -> list[TaskStack]:
+        """Return the stacks of the threads, and then those of the suspended asyncio tasks."""
+        stacks = []
+        for thread in self.threads:
+            if entries := list_program_entries(list_running_frames() if thread is here.thread else thread.frames()):
+                named = thread.public is not None or thread is self.main  # the simulator starts an unnamed thread for each operation
+                stacks.append(TaskStack(thread.name if named else entries[0].frame.f_code.co_qualname, entries, "thread"))
+        for task in list(self.asyncio_tasks.values()):
+            if not task.done() and not getattr(task.get_coro(), "cr_running", False):
+                frames = [getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(task.get_coro())]
+                if entries := list_program_entries(frames):
+                    stacks.append(TaskStack(task.get_name(), entries))
+        return stacks
+
+    def tear_down(self) -> None:
+        """Unwind every thread and close every task."""
         self.poisoned = True
         if self._preemptor is not None:
             self._preemptor.close()

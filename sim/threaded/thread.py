@@ -7,18 +7,18 @@ from collections.abc import Callable, Iterable
 from heapq import heappush
 from math import inf
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
+from ..runtime.engine import Watch, Watched
 from .context import here
 from .deadlocks import check_new_wait
 
 if TYPE_CHECKING:
-    from ..kernel.waiting import SocketWaiters
     from .carriers import Carrier
     from .engine import ThreadEngine
     from .line_events import LineEvents
 
-__all__ = ["EndedError", "SimThread", "Watch"]
+__all__ = ["EndedError", "SimThread"]
 
 _FIRST_IDENT = 140_000_000_000
 _SHORTEST_WAIT = 1e-6
@@ -34,15 +34,6 @@ _MAX_UNWINDS = 200
 
 class EndedError(BaseException):
     """Raised in each waiting thread after the verdict, to free its frames."""
-
-
-class Watch:
-    """An entry in a socket's list of pollers.  The socket calls `task` once, and then sets it to None."""
-
-    __slots__ = ("task",)
-
-    def __init__(self, task: Callable[[object], None] | None) -> None:
-        self.task: Any = task
 
 
 class SimThread:
@@ -123,6 +114,11 @@ class SimThread:
             self.ticket += 1
             self.engine.runnable.append(self)
 
+    def interrupt(self, handler: Callable[[], None]) -> None:
+        """Wake the thread, and have it run a signal handler."""
+        self.interrupts.append(handler)
+        self.wake()
+
     # -- called by the thread itself --------------------------------------------------------------
 
     def leave(self) -> None:
@@ -181,15 +177,15 @@ class SimThread:
         finally:
             self.waiting_for = None
 
-    def wait_until(self, ready: Callable[[], bool], several: Iterable[SocketWaiters], seconds: float | None) -> None:
+    def wait_until(self, ready: Callable[[], bool], several: Iterable[Watched], seconds: float | None) -> None:
         """Wait until `ready()` is true, for at most `seconds`.  It is checked again after each event on one of `several`."""
-        watch, deadline = Watch(None), self.deadline_after(seconds)
+        watch, deadline = Watch(), self.deadline_after(seconds)
         lists = [waiters.watches for waiters in several]
         for watches in lists:
             watches.append(watch)
         try:
             while not ready() and self.engine.now() < deadline:
-                watch.task = self.wake
+                watch.wake = self.wake
                 self.park(deadline)
         finally:
             for watches in lists:

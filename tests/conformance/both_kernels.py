@@ -88,4 +88,4 @@ class Host:
         return result
 
     def close(self):
-        self.world.bury()
+        self.world.tear_down()

@@ -11,8 +11,8 @@ from killpoint.explore.crashes.script import load_script
 from killpoint.explore.explain.crashes import explain_crashes
 from killpoint.properties import Linearizable, Register
 from killpoint.report.crash_report import crash_report_lines
+from killpoint.sim.fault import AT_ONCE
 from killpoint.sim.faults import Kill, PowerLoss
-from killpoint.sim.mix import AT_ONCE
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run
 

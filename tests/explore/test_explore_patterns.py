@@ -11,9 +11,9 @@ from killpoint import faults, operation, unique
 from killpoint.explore.generate import Traits, generate
 from killpoint.explore.nemeses.bursts import add_burst_noise, group_calls
 from killpoint.explore.nemeses.double_crash import pair_crashes
+from killpoint.sim.fault import AT_ONCE
 from killpoint.sim.faults import Kill, Pause, PowerLoss
 from killpoint.sim.injecting.targeting import UNSYNCED
-from killpoint.sim.mix import AT_ONCE
 from killpoint.sim.schedule import Call, Inject, Noise
 from killpoint.sim.session import run
 

@@ -249,6 +249,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
     ("sim/runtime/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
         (f"sim/interpose/{name}.py", module): "replaces the module's functions inside hosts only"
@@ -256,7 +257,6 @@ ALLOWED = {
             ("times", ("datetime", "time")),
             ("randomness", ("random", "uuid")),
             ("unsupported", ("threading",)),
-            ("current", ("threading",)),
             ("mutexes", ("threading",)),
             ("threaded/patches", ("threading",)),
             ("threaded/threading_api", ("threading",)),

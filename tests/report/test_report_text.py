@@ -154,7 +154,7 @@ def test_partition_descriptions_are_true_for_any_number_of_hosts(shape: str, siz
         cut = world.network.is_cut
         hears = {host: {peer for peer in world.system if peer == host or not cut(peer, host)} for host in world.system}
     finally:
-        world.bury()
+        world.tear_down()
     assert ("without a majority" in told) == (shape == "halves")
     if shape == "halves":
         assert 2 * len(hears["n2"]) <= size

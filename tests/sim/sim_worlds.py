@@ -33,7 +33,7 @@ def open_world(*programs, noise=None, overrides=(), seed=0, keep=False, boot=Tru
     try:
         yield world
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def at_boundary(world, host, event, strike, ordinal=1):

@@ -47,8 +47,8 @@ def play(hosts, *, restart_at=None, keep=None, loop="trio"):
         world.kill(first, keep=keep)
         world.restart(first)
     world.advance(10)
-    lines = {name: [line.text for line in world.logs if line.host == name] for name in hosts}
-    for event in world.history:
+    lines = {name: [line.text for line in world.event_log.logs if line.host == name] for name in hosts}
+    for event in world.event_log.history:
         if getattr(event, "kind", "") == "crash":
             lines[event.host].append(f"{event.detail['error']}: {event.detail['message']}")
     session.finish()

@@ -63,11 +63,11 @@ def digests():
     """Return the digests of a bare world, a small scenario and the bundled scenario."""
     with open_world(gossip, gossip, gossip, noise=ROUGH, seed=3) as world:
         world.advance(1.0)
-        found = [world.digest.hexdigest()]
+        found = [world.event_log.digest.hexdigest()]
     for noise in (Noise(), ROUGH):
         with open_world(herd, noise=noise) as world:
             world.advance(1.0)
-            found.append(world.digest.hexdigest())
+            found.append(world.event_log.digest.hexdigest())
     found += [run(generate(Register, 2, number).replace(noise=ROUGH), Register).digest for number in NUMBERS]
     found += [run(generate(CivicTrust, 2, number), CivicTrust).digest for number in NUMBERS]
     return found
@@ -245,7 +245,7 @@ def test_the_digest_sees_everything_that_programs_do():
     def digest(act):
         with open_world(program(act)) as world:
             world.advance(1)
-            return world.digest.hexdigest()
+            return world.event_log.digest.hexdigest()
 
     found = [digest(act) for act in acts]
     assert len(set(found)) == len(acts)

@@ -173,7 +173,7 @@ def test_linearizable_of_a_class_is_refused_where_it_is_written(given, words):
 
 def test_a_monitor_that_was_added_by_hand_is_known_by_its_class():
     with open_world(idle, boot=False) as world:
-        world.monitors = [SaysTrue()]
+        world.event_log.monitors = [SaysTrue()]
         with pytest.raises(PropertyError, match="of the property SaysTrue returned True"):
             world.boot()
 
@@ -201,9 +201,9 @@ def test_a_monitor_gets_only_its_declared_event_kinds(kind):
 
     monitors = [kind()]
     with open_world(idle) as world:
-        world.monitors = monitors
-        world.record(invoke)
-        world.record(incident)
+        world.event_log.monitors = monitors
+        world.event_log.record(invoke)
+        world.event_log.record(incident)
     assert {*monitors[0].given} == ({Invoke} if kind is Counting else {Invoke, Incident})
     monitors.append(kind())
     assert verdict_of(Counted(), [invoke, incident]) == FINE
@@ -239,9 +239,9 @@ def test_a_monitor_gets_only_its_declared_observations(kind, seen):
     monitor = prop.start()
     prop.monitor = lambda: monitor
     with open_world(idle) as world:
-        world.monitors = [monitor]
+        world.event_log.monitors = [monitor]
         for event in events:
-            world.record(event)
+            world.event_log.record(event)
     assert [event.index for event in monitor.given] == seen
     monitor.given.clear()
     verdict_of(prop, events)

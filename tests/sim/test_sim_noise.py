@@ -95,7 +95,7 @@ def test_disk_operations_that_are_under_way_when_the_noise_ends():
             world.advance(0.5)
             world.noise.calm()
             world.advance(0.5)
-            return world.digest.hexdigest(), world.noise.kept
+            return world.event_log.digest.hexdigest(), world.noise.kept
 
     for amount in (1.0, 5.0, 50.0):
         digest, kept = play(Noise(disk=amount))
@@ -117,11 +117,11 @@ def test_after_the_noise_has_ended_messages_and_tasks_are_in_order():
         world.noise.calm()
         world.advance(0.2)
         kept = len(world.noise.kept)
-        calm = world.index
+        calm = world.event_log.index
         world.advance(1)
         assert len(world.noise.kept) == kept > 100
-        sent = {event.index: event.time for event in world.trace if event.kind == "send" and event.index > calm}
-        times = {round(event.time - sent[event.cause], 9) for event in world.trace if event.cause in sent}
+        sent = {event.index: event.time for event in world.event_log.trace if event.kind == "send" and event.index > calm}
+        times = {round(event.time - sent[event.cause], 9) for event in world.event_log.trace if event.cause in sent}
         assert times == {0.001}
 
 

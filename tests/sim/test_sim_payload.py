@@ -121,7 +121,7 @@ def test_sending_an_invalid_body_raises_in_the_sender():
 
     with open_world(program, idle) as world:
         world.advance(1)
-        crash = next(event for event in world.history if getattr(event, "kind", "") == "crash")
+        crash = next(event for event in world.event_log.history if getattr(event, "kind", "") == "crash")
         assert crash.detail["error"] == "TypeError"
         assert "from n1 to n2 holds something that could change" in crash.detail["message"]
         assert "test_sim_payload.py" in crash.detail["where"]

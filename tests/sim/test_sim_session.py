@@ -56,7 +56,7 @@ def test_stepping_and_looking_in_between_changes_nothing():
     def look(session, action):
         while session.now < action.at - 0.01:
             session.advance_to(session.now + 0.007)
-            session.world.digest.hexdigest()
+            session.world.event_log.digest.hexdigest()
             repr(session.world.machines)
 
     assert one_by_one(MIXED, between=look) == run(MIXED, Register)

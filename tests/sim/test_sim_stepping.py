@@ -17,7 +17,7 @@ def three(seed, noise=ROUGH):
 def alone(seed, seconds):
     with three(seed) as world:
         world.advance(seconds)
-        return world.digest.hexdigest()
+        return world.event_log.digest.hexdigest()
 
 
 @pytest.mark.slow
@@ -34,7 +34,7 @@ def test_interleaved_worlds_are_independent():
                     world.step()
         for world in worlds:
             world.advance(1.0 - world.now)
-        assert [world.digest.hexdigest() for world in worlds] == expected
+        assert [world.event_log.digest.hexdigest() for world in worlds] == expected
 
 
 @pytest.mark.slow
@@ -46,7 +46,7 @@ def test_five_thousand_slices_of_a_millisecond_are_one_advance():
         assert sliced.now == pytest.approx(5.0)
         sliced.advance(max(0.0, 5.0 - sliced.now))
         assert sliced.index == whole.index > 5000
-        assert sliced.digest.hexdigest() == whole.digest.hexdigest()
+        assert sliced.event_log.digest.hexdigest() == whole.event_log.digest.hexdigest()
         assert sliced.history == whole.history
 
 
@@ -57,7 +57,7 @@ def test_single_steps_are_one_advance():
             assert stepped.step()
         assert stepped.now <= 0.5
         stepped.advance(0.5 - stepped.now)
-        assert stepped.digest.hexdigest() == whole.digest.hexdigest()
+        assert stepped.event_log.digest.hexdigest() == whole.event_log.digest.hexdigest()
 
 
 def test_looking_at_the_digest_does_not_change_it():
@@ -66,11 +66,11 @@ def test_looking_at_the_digest_does_not_change_it():
         seen = set()
         for _ in range(100):
             watched.advance(0.02)
-            seen.add(watched.digest.hexdigest())
+            seen.add(watched.event_log.digest.hexdigest())
         watched.advance(max(0.0, 2.0 - watched.now))
         assert len(seen) > 50
-        assert watched.digest.hexdigest() == whole.digest.hexdigest()
-        assert watched.digest.blocks == whole.digest.blocks
+        assert watched.event_log.digest.hexdigest() == whole.event_log.digest.hexdigest()
+        assert watched.event_log.digest.blocks == whole.event_log.digest.blocks
 
 
 def test_look_at_changes_nothing_and_runs_last_at_its_time():
@@ -86,7 +86,7 @@ def test_look_at_changes_nothing_and_runs_last_at_its_time():
             watched.look_at(time, lambda: seen.append((watched.now, watched.machines["n1"].observed.get("said"))))
         watched.advance(1.0)
         assert seen == [(0.25, None), (0.5, True), (0.5, True), (0.5, True)]
-        assert watched.digest.hexdigest() == plain.digest.hexdigest()
+        assert watched.event_log.digest.hexdigest() == plain.event_log.digest.hexdigest()
 
 
 def test_an_empty_world_cannot_step_but_can_advance():
@@ -156,11 +156,11 @@ def test_time_never_goes_back():
 def test_the_simplest_world_has_one_latency_and_no_losses():
     with open_world(gossip, gossip, gossip, noise=Noise(), trace=True) as world:
         world.advance(1.0)
-        sent = {event.index: event for event in world.trace if event.kind == "send"}
-        delivered = [event for event in world.trace if event.kind == "deliver"]
+        sent = {event.index: event for event in world.event_log.trace if event.kind == "send"}
+        delivered = [event for event in world.event_log.trace if event.kind == "deliver"]
         assert len(delivered) > 100
         assert {round(event.time - sent[event.cause].time, 9) for event in delivered} == {0.001}
-        assert not [event for event in world.trace if event.kind == "drop"]
+        assert not [event for event in world.event_log.trace if event.kind == "drop"]
 
 
 def test_two_hosts_of_one_name_are_refused():
@@ -171,9 +171,9 @@ def test_two_hosts_of_one_name_are_refused():
 def test_a_world_does_nothing_after_teardown():
     with three(1) as world:
         world.advance(0.1)
-        world.bury()
-        index = world.index
+        world.tear_down()
+        index = world.event_log.index
         world.advance(1.0)
         assert not world.step()
-        assert (world.index, world.now) == (index, 0.1)
-        world.bury()
+        assert (world.event_log.index, world.now) == (index, 0.1)
+        world.tear_down()

@@ -107,7 +107,7 @@ def strike_of(record: Record, index: int) -> Strike | None:
 
 def lost_nothing(strike: Strike) -> bool:
     """Return True unless the fault was a power loss that found unsynced data."""
-    return "units not yet synced" not in strike.detail or " of 0 units" in strike.detail
+    return not strike.losses or any(loss.unsynced == 0 for loss in strike.losses)
 
 
 def points_before(runner: CandidateRunner, strike: Strike) -> tuple[InjectionPoint, ...]:

@@ -36,5 +36,5 @@ class ToldAgain(Fault, frozen=True):
 
     def strike(self, world: World) -> FaultOutcome:
         """Notify the operator again."""
-        world.notice(self.issuer)
+        world.membership.notice(self.issuer)
         return FaultOutcome("struck")

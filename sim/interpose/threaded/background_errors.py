@@ -15,7 +15,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ...base.frames import defined_at
-from ...record import Handling
+from ...recording.outcomes import Handling
 from ...runtime.host_errors import Crash, describe_crash, is_among, locate
 from ...runtime.watchdog import watchdog
 from ...threaded.context import here
@@ -105,7 +105,7 @@ def _create_loop(loop: Any) -> None:
     _init_loop(loop)
     if here.thread is not None:
         engine = here.thread.engine
-        unretrieved = engine.world.unretrieved
+        unretrieved = running.machine_of(engine).world.unretrieved
         owner = loop._killpoint_owner = _Owner(unretrieved.run, engine.machine.name, engine.machine.incarnation)
         unretrieved.tasks[owner] = engine.asyncio_tasks
 

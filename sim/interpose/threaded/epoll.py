@@ -5,8 +5,10 @@ from __future__ import annotations
 from functools import partial
 from typing import Any
 
+from ...runtime.engine import Watch
 from ...threaded.context import here
-from ...threaded.thread import SimThread, Watch
+from ...threaded.thread import SimThread
+from ..current import machine_of
 from ..polling import Epoll
 
 __all__ = ["ThreadEpoll"]
@@ -16,14 +18,14 @@ class ThreadEpoll(Epoll):
     """A `select.epoll`.  `_changed` holds the descriptors that had an event since the last poll, or were ready in it."""
 
     def __init__(self, thread: SimThread, sizehint: int = -1, flags: int = 0) -> None:
-        super().__init__(thread.engine.machine, sizehint, flags)
+        super().__init__(machine_of(thread.engine), sizehint, flags)
         self._changed: dict[int, object] = {}
         self._watches: dict[int, tuple[Watch, Any]] = {}
         self._pollers: list[SimThread] = []
 
     def _note_change(self, number: int) -> None:
         if number not in self._watches:
-            watch = Watch(None)
+            watch = Watch()
             self._interests[number].description.waiting.watches.append(watch)
             self._watches[number] = watch, partial(self._mark, number)
         self._mark(number)
@@ -70,7 +72,7 @@ class ThreadEpoll(Epoll):
             interest = interests.get(number)
             if interest is not None:
                 watch, mark = self._watches[number]
-                watch.task = mark
+                watch.wake = mark
                 if events := interest.find_events():
                     found.append((number, events))
         if 0 < maxevents < len(found):

@@ -19,6 +19,7 @@ from ...kernel.options import POLLRDHUP
 from ...kernel.socket import SimSocket
 from ...kernel.stack import NetworkStack
 from ...threaded.thread import SimThread
+from ..current import machine_of
 from ..host_socket import HostSocket, split_type
 
 __all__ = ["FUNCTIONS", "PairSocket", "PipeEnd"]
@@ -242,7 +243,7 @@ def _socketpair(thread: SimThread, family: int | None = None, type: int = socket
     kind, nonblocking = split_type(type)
     if family not in (None, socket.AF_UNIX) or kind != socket.SOCK_STREAM or proto:
         refuse("this kind of socket pair", "it has only stream socket pairs")
-    stack = thread.engine.machine.kernel()
+    stack = machine_of(thread.engine).kernel()
     stack.descriptors.check_room(2)
     one, other = PairSocket(stack), PairSocket(stack)
     one.other, other.other = other, one
@@ -256,7 +257,7 @@ def _pipe2(thread: SimThread, flags: int, /) -> tuple[int, int]:
         refuse("pipes in packet mode", "leave out O_DIRECT", EINVAL)
     if flags & ~(os.O_NONBLOCK | os.O_CLOEXEC):
         raise_errno(EINVAL)
-    stack = thread.engine.machine.kernel()
+    stack = machine_of(thread.engine).kernel()
     stack.descriptors.check_room(2)
     reader, writer = PipeEnd(stack, os.O_RDONLY), PipeEnd(stack, os.O_WRONLY)
     reader.other, writer.other = writer, reader

@@ -15,6 +15,7 @@ from ...base.frames import is_installed, is_program
 from ...threaded.context import dispatch, stop_if_halted
 from ...threaded.thread import SimThread
 from .. import current as running
+from ..current import machine_of
 
 __all__ = ["C_METHODS"]
 
@@ -29,7 +30,7 @@ def _stop(thread: SimThread) -> None:
     where = f"{own[-1].filename}:{own[-1].lineno} in {own[-1].name}" if own else ""
     advice = f'run the program with killpoint.app(..., reload=["{packages[0]}"])' if packages else "create it in the host's program"
     message = f"this event loop or selector was created outside the simulation, such as at import, so it would wait for real; {advice}"
-    machine = thread.engine.machine
+    machine = machine_of(thread.engine)
     machine.world.crash_now(machine, "EscapeError", message, where, [*map(str.rstrip, summary.format()), f"EscapeError: {message}"])
     stop_if_halted()
     raise RuntimeError(message)  # cleanup code of a dead host

@@ -13,8 +13,8 @@ from typing import Any, NoReturn
 import outcome
 import trio
 
+from ...runtime.refused_calls import note_refusal
 from ...threaded.thread import SimThread
-from ..refused_calls import note_refusal
 from ..unsupported import describe_caller
 
 __all__ = ["run_trio"]

@@ -18,8 +18,8 @@ from killpoint.explore.shrink import shrink
 from killpoint.explore.shrink.ordering import has_noise
 from killpoint.explore.shrink.restarts import generate_contention_prefix
 from killpoint.properties import Linearizable, Refusal, Specification
+from killpoint.sim.fault import AT_ONCE
 from killpoint.sim.faults import Delay, Kill, Partition, PowerLoss
-from killpoint.sim.mix import AT_ONCE
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 

@@ -17,9 +17,8 @@ from killpoint.explore.campaign import search
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.fault_pairs import FaultPairs
 from killpoint.properties import Event, Evidence, Observe, Status, Verdict
-from killpoint.sim.fault import Fault
+from killpoint.sim.fault import Cast, Fault, FaultMix
 from killpoint.sim.faults import PowerLoss
-from killpoint.sim.mix import Cast, FaultMix
 from killpoint.sim.schedule import Action, Call, Inject
 from killpoint.sim.session import run
 

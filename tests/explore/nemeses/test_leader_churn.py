@@ -12,8 +12,8 @@ from killpoint.explore.generate import cached_failover, generate
 from killpoint.explore.nemeses.default import DEFAULT, ONE_IN
 from killpoint.explore.nemeses.leader_churn import LeaderChurn
 from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim.fault import AT_ONCE, Cast
 from killpoint.sim.faults import Kill, Pause
-from killpoint.sim.mix import AT_ONCE, Cast
 from killpoint.sim.schedule import Call, Inject
 
 CAST = Cast(("n1", "n2", "n3"), ("leader", "follower"))

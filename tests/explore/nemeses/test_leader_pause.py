@@ -16,8 +16,8 @@ from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.leader_pause import LeaderPause
 from killpoint.properties import NoDuplicates
+from killpoint.sim.fault import Cast
 from killpoint.sim.faults import Partition, Pause
-from killpoint.sim.mix import Cast
 from killpoint.sim.schedule import Call, Inject
 
 FAILOVER, LEASE = 0.5, 0.4

@@ -9,8 +9,8 @@ from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import cached_failover, generate
 from killpoint.explore.nemeses.pause_race import PauseRace
+from killpoint.sim.fault import AT_ONCE, Cast
 from killpoint.sim.faults import Kill, Partition, Pause
-from killpoint.sim.mix import AT_ONCE, Cast
 from killpoint.sim.schedule import Call, Inject
 
 HOSTS = ("a", "b", "c")

@@ -16,8 +16,8 @@ from killpoint.explore.nemeses.stale_leader import StaleLeader
 from killpoint.explore.nemeses.swarm import SLOW_NETWORK
 from killpoint.explore.shrink import shrink
 from killpoint.properties import KeyValue, Linearizable
+from killpoint.sim.fault import Cast
 from killpoint.sim.faults import Kill
-from killpoint.sim.mix import Cast
 from killpoint.sim.schedule import Call, Inject
 from killpoint.sim.session import run
 

@@ -11,8 +11,8 @@ from killpoint.explore.shrink.evolve import Population
 from killpoint.explore.shrink.ordering import READABLE, has_noise
 from killpoint.explore.shrink.restarts import quick_failovers
 from killpoint.properties import Linearizable, Register
+from killpoint.sim.fault import AT_ONCE
 from killpoint.sim.faults import Kill, Pause
-from killpoint.sim.mix import AT_ONCE
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
 from killpoint.sim.session import run
 

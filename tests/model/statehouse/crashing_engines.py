@@ -62,7 +62,7 @@ def _crash(engine, settings, operation, keep, later, commits):
             raise Violation(f"crash at disk operation {operation}, {keep} kept, {answered} commits answered: {seen}")
         return True
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def _committing(engine_type, settings, commits):

@@ -29,10 +29,10 @@ def in_a_host(program):
     try:
         world.boot()
         world.advance(10_000)
-        assert seen, list(world.history)
+        assert seen, list(world.event_log.history)
         return seen[0]
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def files():

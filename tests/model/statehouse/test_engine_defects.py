@@ -37,7 +37,7 @@ class InSnapshot(Engine):
 
 
 def crashes(world):
-    return [(event.time, event.detail["error"], event.detail["message"]) for event in world.trace if event.kind == "crash"]
+    return [(event.time, event.detail["error"], event.detail["message"]) for event in world.event_log.trace if event.kind == "crash"]
 
 
 @pytest.mark.parametrize("engine", [Planted, InTask, InSnapshot])
@@ -67,7 +67,7 @@ def test_it_ends_the_daemon_with_the_exception(engine):
         assert told[0] == 1
         assert told[1] == 2 if engine is InSnapshot else "the daemon has a defect, and ends" in told[1]
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def run(engine_type, program, **changes):
@@ -88,7 +88,7 @@ def run(engine_type, program, **changes):
         world.advance(10.0)
         return told, [crash[1:] for crash in crashes(world)]
     finally:
-        world.bury()
+        world.tear_down()
 
 
 class Behind(InTask):

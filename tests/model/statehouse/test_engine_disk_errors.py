@@ -46,7 +46,7 @@ class Host:
                 self.world.kill(self.world.machines["db"], keep=keep)
             self.world.restart(self.world.machines["db"])
         self.world.advance(10)
-        assert self.result is not None, self.world.history[-1]
+        assert self.result is not None, self.world.event_log.history[-1]
         return self.result
 
 
@@ -60,7 +60,7 @@ def host_of():
 
     yield make
     for host in hosts:
-        host.world.bury()
+        host.world.tear_down()
 
 
 class BlockedMend(SegmentedLog):
@@ -245,7 +245,7 @@ def test_a_compaction_whose_sync_failed_costs_nothing_when_power_is_lost_in_the_
             if not compact_twice(host, fails_at, dies_at):
                 break
             assert host.run(state, first=False, keep="none") == 5, (fails_at, dies_at)
-            host.world.bury()
+            host.world.tear_down()
             tried += 1
     assert tried > 100
 
@@ -282,7 +282,7 @@ def test_a_compaction_that_was_killed_costs_nothing_when_power_is_lost_after_the
         host.world.advance(1)
         assert host.result == 11
         assert host.run(state, first=False, keep="none") == 11, operation
-        host.world.bury()
+        host.world.tear_down()
     pytest.fail("the compaction never ended")
 
 

@@ -50,7 +50,7 @@ def test_power_may_be_lost_again_while_the_daemon_starts(keep):
                 machine.disarm(armed)
             assert host.run(state, first=False, keep="none") >= ARCHIVED, operation
         finally:
-            host.world.bury()
+            host.world.tear_down()
         if not struck:
             assert operation > 5
             return
@@ -81,7 +81,7 @@ def test_power_may_be_lost_while_the_log_recovers_from_an_error(keep):
             ended = host.run(program) == "ended"
             assert host.run(state, first=False, keep="none") >= ARCHIVED, operation
         finally:
-            host.world.bury()
+            host.world.tear_down()
         if ended:
             assert operation > 5
             return

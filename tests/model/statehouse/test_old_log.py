@@ -82,10 +82,10 @@ def test_a_crash_at_any_disk_operation_of_the_conversion_costs_nothing():
                 return False
             world.restart(machine)
             world.advance(1)
-            assert found[1:] == [[event(number) for number in range(1, 7)]], (operation, keep, world.history[-1])
+            assert found[1:] == [[event(number) for number in range(1, 7)]], (operation, keep, world.event_log.history[-1])
             return True
         finally:
-            world.bury()
+            world.tear_down()
 
     reached = 0
     while all(crash(reached + 1, keep) for keep in (None, "all", f"subset:{reached}")):

@@ -101,7 +101,7 @@ def test_its_reported_outcome_stays_true(monkeypatch, storage, ask, then, when):
         found = host.run(state, first=False)
         assert told in (None, found), f"{told} commits were told, and {found} are there: {why}"
     finally:
-        host.world.bury()
+        host.world.tear_down()
 
 
 def test_it_takes_no_writes_and_is_committed_when_the_disk_works_again():
@@ -125,7 +125,7 @@ def test_it_takes_no_writes_and_is_committed_when_the_disk_works_again():
         assert host.run(program) == 1
         assert host.run(state, first=False, keep="none") == 1
     finally:
-        host.world.bury()
+        host.world.tear_down()
 
 
 def test_a_transaction_that_expires_after_being_decided_is_reported_as_expired():

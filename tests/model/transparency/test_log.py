@@ -234,7 +234,7 @@ def asked(program: Program, *, log: Program | None = None) -> World:
     world = World({"log": log or transparency_log(SECRET)}, clients={"c": program})
     world.boot()
     world.advance(10.0)
-    assert world.verdict is None
+    assert world.event_log.verdict is None
     return world
 
 

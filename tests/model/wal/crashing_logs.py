@@ -126,4 +126,4 @@ def crash(program, operation, later):
         assert machine.observed.get("done"), "the last life did not end"
         return True
     finally:
-        world.bury()
+        world.tear_down()

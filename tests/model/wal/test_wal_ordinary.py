@@ -34,9 +34,9 @@ def on_a_host(act):
     try:
         world.boot()
         world.advance(1)
-        assert done, world.history[-1]
+        assert done, world.event_log.history[-1]
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def test_a_file_is_replaced_whole_or_not_at_all():

@@ -197,11 +197,11 @@ def test_after_an_error_of_the_disk_the_log_is_opened_again(fails):
     try:
         world.boot()
         world.advance(1)
-        assert world.machines["n1"].observed.get("done"), world.history[-1]
+        assert world.machines["n1"].observed.get("done"), world.event_log.history[-1]
         world.kill(world.machines["n1"], keep="none")
         assert world.machines["n1"].disk.read("log/0000000001-00000000000000000001.kwl").count(b"unsure") == (fails == "fsync")
     finally:
-        world.bury()
+        world.tear_down()
 
 
 @pytest.mark.parametrize("fails", ["write", "fsync"])
@@ -237,14 +237,14 @@ def test_roll_back_drops_failed_records_after_a_disk_error(fails):
     try:
         world.boot()
         world.advance(1)
-        assert machine.observed.get("done"), world.history[-1]
+        assert machine.observed.get("done"), world.event_log.history[-1]
         world.kill(machine, keep="none")
         machine.program = look
         world.restart(machine)
         world.advance(1)
-        assert machine.observed.get("looked"), world.history[-1]
+        assert machine.observed.get("looked"), world.event_log.history[-1]
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def test_a_log_that_is_not_accepted_is_left_as_it_is(tmp_path):

@@ -126,7 +126,7 @@ def test_recovery_of_a_damaged_log_may_be_killed_anywhere():
         try:
             world.boot()
             world.advance(1)
-            assert machine.observed.get("done"), world.history[-1]
+            assert machine.observed.get("done"), world.event_log.history[-1]
             world.kill(machine, keep="all")
             machine.program = recovering
             machine.arm(ArmedFault(1, "disk", None, "", operation, partial(world.kill, machine, keep=keep and keep.format(operation))))
@@ -136,12 +136,12 @@ def test_recovery_of_a_damaged_log_may_be_killed_anywhere():
             if not ended:
                 world.restart(machine)
                 world.advance(1)
-            assert "found" in machine.observed, world.history[-3:]
+            assert "found" in machine.observed, world.event_log.history[-3:]
             assert machine.observed["found"] == ((1, b"10"), (3, b"12"), (4, b"13"), (6, b"15"))
             assert machine.observed["lost"] == ((2, 2), (5, 5))
             assert machine.observed["following"] == 7
         finally:
-            world.bury()
+            world.tear_down()
         if ended:
             break
     assert 10 < operation < 99

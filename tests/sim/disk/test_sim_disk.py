@@ -395,7 +395,7 @@ def test_a_program_reads_the_files_of_the_disk_image():
         machine = world.machines["n1"]
         assert machine.observed == {"done": True}
         assert machine.disk_operations == 13
-        operations = " ".join(event.detail["operation"] for event in world.trace if event.kind == "disk")
+        operations = " ".join(event.detail["operation"] for event in world.event_log.trace if event.kind == "disk")
         assert operations == "write write append read truncate rename exists exists list fsync fsync_directory read remove"
         world.kill(machine, keep="none")
         assert machine.disk.files() == {"d/b": 5}

@@ -27,7 +27,7 @@ def left_by(write, keep="none", fault=None):
         if fault is not None:
             fault.strike(world)
         world.advance(1)
-        assert [event.detail for event in world.trace if event.kind == "crash"] == []
+        assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []
         machine = world.machines["n1"]
         world.kill(machine, keep=keep)
         return {path: machine.disk.read(path) for path in machine.disk.files()}

@@ -46,7 +46,7 @@ def having_run(act, **options):
 
     with open_world(program, idle, trace=True, **options) as world:
         world.advance(1)
-        assert world.machines["n1"].observed, world.history[-1]
+        assert world.machines["n1"].observed, world.event_log.history[-1]
         yield world
 
 
@@ -154,7 +154,11 @@ def test_a_power_loss_lists_the_operations_that_it_dropped():
         world.kill(world.machines["n1"], keep="units:0,1,3,5")
         (dropped,) = world.machines["n1"].disk.dropped
         assert dropped == [Dropped("write", "f", 5, size=600, lost=88), Dropped("mkdir", "d", 7), Dropped("reboot", "run/pid", 0)]
-        calls = {each.detail["boundary"]: (each.detail["operation"], each.detail["path"]) for each in world.trace if each.kind == "disk"}
+        calls = {
+            each.detail["boundary"]: (each.detail["operation"], each.detail["path"])
+            for each in world.event_log.trace
+            if each.kind == "disk"
+        }
         assert [calls[5], calls[7]] == [("write", "t"), ("mkdir", "d")]
 
 

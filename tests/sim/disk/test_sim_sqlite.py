@@ -25,7 +25,7 @@ FILE = "/var/lib/app.db"
 
 
 def crashes(world):
-    return [event.detail["message"] for event in world.trace if event.kind == "crash"]
+    return [event.detail["message"] for event in world.event_log.trace if event.kind == "crash"]
 
 
 @pytest.mark.slow
@@ -49,7 +49,7 @@ def test_a_sqlite_run_is_deterministic_and_depends_on_the_seed():
         with open_world(program, program, seed=seed, trace=True) as world:
             world.advance(10)
             assert crashes(world) == []
-            return world.digest.hexdigest(), world.machines["n1"].observed["rows"], world.machines["n2"].observed["rows"]
+            return world.event_log.digest.hexdigest(), world.machines["n1"].observed["rows"], world.machines["n2"].observed["rows"]
 
     first = run(1)
     assert run(1) == first

@@ -14,8 +14,8 @@ from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
 from killpoint.sim.codec import ScheduleError, decode, encode
 from killpoint.sim.devices.clock import EPOCH, UPTIME
+from killpoint.sim.fault import Cast, FaultMix
 from killpoint.sim.faults import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe
-from killpoint.sim.mix import Cast, FaultMix
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -36,7 +36,7 @@ def under(fault, *, seconds=3.0):
         world.advance(1.0)
         assert fault.strike(world).effect == "struck"
         world.advance(seconds)
-        times = [event.time for event in world.trace if event.kind == "observe" and event.host == "n1"]
+        times = [event.time for event in world.event_log.trace if event.kind == "observe" and event.host == "n1"]
         return list(zip(times, world.machines["n1"].observed["seen"], strict=True))
 
 

@@ -10,9 +10,9 @@ import pytest
 from killpoint import Client, Scenario, operation
 from killpoint.properties.history import Incident
 from killpoint.sim.execution.validation import first_scenario_problem
+from killpoint.sim.fault import draw_from_mix
 from killpoint.sim.faults import every
 from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
-from killpoint.sim.mix import draw_from_mix
 from killpoint.sim.noise import keyed_integer
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import Session
@@ -109,7 +109,7 @@ def test_a_host_that_is_removed_never_comes_back_and_counts_as_impaired():
     begun = session((1.0, RemoveHost(target="n3")), (2.0, RemoveHost(target="n2")), (3.0, RemoveHost(target="n3")), budget="quorum-safe")
     begun.calm()
     assert not begun.world.machines["n3"].alive
-    assert begun.world.members == ("n1", "n2")
+    assert begun.world.membership.members == ("n1", "n2")
     assert observed(begun, "n2")["told"] == ("removed", "n3")
     assert [(strike.fault, strike.effect) for strike in begun.finish().strikes] == [
         ("remove-host", "struck"),
@@ -120,7 +120,7 @@ def test_a_host_that_is_removed_never_comes_back_and_counts_as_impaired():
 
 def test_the_last_member_is_not_removed():
     begun = session(*((1.0, RemoveHost(target=name)) for name in ("n1", "n2", "n3")))
-    assert begun.world.members == ("n3",)
+    assert begun.world.membership.members == ("n3",)
 
 
 def test_a_deployment_restarts_one_after_the_other_with_the_new_version_on_the_old_disk():
@@ -152,7 +152,7 @@ def test_a_rolling_restart_rolls_back_and_finishes_before_recovery():
 def test_deployments_that_overlap_are_over_when_faults_have_ended():
     begun = session(*((1.0 + 0.1 * number, RollingRestart(gap=0.5, downtime=0.3)) for number in range(4)), budget="quorum-safe")
     begun.calm()
-    history = begun.world.history
+    history = begun.world.event_log.history
     calm = next(event for event in history if isinstance(event, Incident) and event.kind == "calm")
     assert not [event for event in history if isinstance(event, Incident) and event.kind == "kill" and event.time > calm.time]
 

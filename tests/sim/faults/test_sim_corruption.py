@@ -14,8 +14,8 @@ from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
 from killpoint.sim.codec import decode, encode
 from killpoint.sim.devices.clock import EPOCH
+from killpoint.sim.fault import Cast
 from killpoint.sim.faults import Corrupt, Kill, MisdirectedWrite, Pause, PowerLoss, TruncatedFile
-from killpoint.sim.mix import Cast
 from killpoint.sim.net.corruption import corrupt_value
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
@@ -98,7 +98,7 @@ def test_segments_have_checksums_so_a_corrupt_one_is_lost_and_sent_again():
     Corrupt(target="c", rate=0.2).strike(world)
     world.advance(60)
     assert world.machines["c"].observed == {"done": True}
-    assert {event.detail["why"] for event in world.trace if event.kind == "drop"} == {"corrupt"}
+    assert {event.detail["why"] for event in world.event_log.trace if event.kind == "drop"} == {"corrupt"}
 
 
 async def two_sectors(host):

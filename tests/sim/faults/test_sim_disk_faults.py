@@ -17,8 +17,8 @@ from killpoint.properties import Durable
 from killpoint.sim import faults
 from killpoint.sim.codec import decode, encode
 from killpoint.sim.disk import DiskImage
+from killpoint.sim.fault import Cast, FaultMix
 from killpoint.sim.faults import BitRot, DiskFull, FsyncError, LostFsync, PowerLoss, ReadError, SlowDisk, TruncatedFile, WriteError
-from killpoint.sim.mix import Cast, FaultMix
 from killpoint.sim.scenario import Failed, Scenario, operation, unique
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run

@@ -100,7 +100,7 @@ def outside_of(world, name):
     """Return the visible effects of a host: its delivered messages, its observations and its files."""
     machine = world.machines[name]
     return (
-        [event for event in world.history if getattr(event, "host", None) != name],
+        [event for event in world.event_log.history if getattr(event, "host", None) != name],
         dict(machine.observed),
         machine.disk.files(),
         machine.sends,
@@ -132,14 +132,14 @@ def test_a_kill_at_a_boundary_leaves_no_effects(boundary, ordinal, keep):
 
         def strike():
             world.kill(machine, keep=keep)
-            killed.append((world.index, outside_of(world, "n1")[1:]))
+            killed.append((world.event_log.index, outside_of(world, "n1")[1:]))
 
         at_boundary(world, "n1", boundary, strike, ordinal)
         world.advance(1.0)
         ((index, before),) = killed
         assert outside_of(world, "n1")[1:] == before
         assert effects == []
-        mine = [event.kind for event in world.trace if event.index > index and event.host == "n1"]
+        mine = [event.kind for event in world.event_log.trace if event.index > index and event.host == "n1"]
         assert set(mine) <= {"drop"}
 
 
@@ -150,7 +150,7 @@ def test_a_kill_at_a_boundary_prevents_the_operation(boundary):
         machine = world.machines["n1"]
         at_boundary(world, "n1", boundary, lambda: world.kill(machine))
         world.advance(1.0)
-        kinds = [event.kind for event in world.trace if event.host == "n1" and event.kind not in ("start", "kill", "drop")]
+        kinds = [event.kind for event in world.event_log.trace if event.host == "n1" and event.kind not in ("start", "kill", "drop")]
         expected = {
             "send": [],
             "deliver": ["send"],
@@ -219,9 +219,9 @@ def test_the_rest_of_a_killed_step_has_no_effect():
         machine = world.machines["n1"]
         at_boundary(world, "n1", "send", lambda: world.kill(machine), 2)
         world.advance(1)
-        heard = [event.values["heard"] for event in world.history if hasattr(event, "values")]
+        heard = [event.values["heard"] for event in world.event_log.history if hasattr(event, "values")]
         assert heard == ["before"]
-        assert (machine.sends, machine.disk.files(), machine.observed, world.logs) == (2, {}, {}, [])
+        assert (machine.sends, machine.disk.files(), machine.observed, world.event_log.logs) == (2, {}, {}, [])
         assert world.network.sent == 2
         assert steps == ["ghost"]
     assert steps[:1] == ["ghost"]
@@ -302,7 +302,7 @@ def test_a_delivered_but_unread_message_is_lost_in_a_kill():
         machine = world.machines["n1"]
         at_boundary(world, "n1", "deliver", lambda: world.kill(machine), 2)
         world.advance(1)
-        assert [event.values for event in world.history if hasattr(event, "values")] == [{"heard": 0}]
+        assert [event.values for event in world.event_log.history if hasattr(event, "values")] == [{"heard": 0}]
         assert world.network.delivered == 1
 
 
@@ -311,10 +311,10 @@ def test_killing_another_host_at_ones_own_boundary():
     with open_world(gossip, full_of_cleanup(effects), gossip, trace=True) as world:
         at_boundary(world, "n1", "round", lambda: world.kill(world.machines["n2"]), 3)
         world.advance(1.0)
-        dead = next(event.index for event in world.trace if event.kind == "kill")
-        assert {event.kind for event in world.trace if event.index > dead and event.host == "n2"} <= {"drop"}
-        assert [event for event in world.trace if event.index > dead and event.host == "n1" and event.kind == "send"]
-        assert [event for event in world.history if getattr(event, "kind", "") == "crash"] == []
+        dead = next(event.index for event in world.event_log.trace if event.kind == "kill")
+        assert {event.kind for event in world.event_log.trace if event.index > dead and event.host == "n2"} <= {"drop"}
+        assert [event for event in world.event_log.trace if event.index > dead and event.host == "n1" and event.kind == "send"]
+        assert [event for event in world.event_log.history if getattr(event, "kind", "") == "crash"] == []
         assert effects == []
 
 

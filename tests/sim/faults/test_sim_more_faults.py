@@ -13,9 +13,9 @@ from killpoint.properties.history import Incident
 from killpoint.sim import faults
 from killpoint.sim.budget import impaired
 from killpoint.sim.codec import decode, encode
+from killpoint.sim.fault import Cast, FaultMix
 from killpoint.sim.faults import DiskLoss, DiskSwap, Flap, MemoryLimit, OutOfMemory, Partition, SlowCpu, Swizzle
 from killpoint.sim.faults.partition import SHAPES
-from killpoint.sim.mix import Cast, FaultMix
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run
@@ -26,7 +26,7 @@ MIXES |= faults.disk_losses() | faults.disk_swaps() | faults.slow_cpus() | fault
 
 def incidents(world, *kinds):
     """Return the world's incidents of these kinds, in order."""
-    return [event for event in world.history if isinstance(event, Incident) and event.kind in kinds]
+    return [event for event in world.event_log.history if isinstance(event, Incident) and event.kind in kinds]
 
 
 def neighbours(world, name):

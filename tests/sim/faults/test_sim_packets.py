@@ -13,9 +13,9 @@ from killpoint.explore.shrink import shrink
 from killpoint.sim import faults
 from killpoint.sim.codec import decode, encode
 from killpoint.sim.disk.errors import ActiveDiskEffects, DiskEffect
+from killpoint.sim.fault import Cast
 from killpoint.sim.faults import Delay, Duplicate, Hold, Loss, Reorder, Throttle
 from killpoint.sim.faults.packet import packets
-from killpoint.sim.mix import Cast
 from killpoint.sim.net.link_effects import ActiveLinkEffects, LinkEffect
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Inject, Noise, Schedule

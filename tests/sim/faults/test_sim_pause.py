@@ -13,7 +13,7 @@ async def ticks(host):
 
 
 def ticked(world, name="n1"):
-    return [event.values["tick"] for event in world.history if hasattr(event, "values") and event.host == name]
+    return [event.values["tick"] for event in world.event_log.history if hasattr(event, "values") and event.host == name]
 
 
 def test_a_paused_host_does_nothing_while_its_clock_runs():
@@ -47,7 +47,7 @@ def test_messages_wait_for_a_paused_host_in_their_order():
         world.advance(0.95)
         world.resume(machine)
         world.advance(0.1)
-        heard = [event.values["heard"] for event in world.history if hasattr(event, "values")]
+        heard = [event.values["heard"] for event in world.event_log.history if hasattr(event, "values")]
         assert heard == [(0, 0.001), (1, 1.0), (2, 1.0)]
 
 
@@ -69,7 +69,7 @@ def test_a_message_that_has_reached_a_paused_host_is_not_lost_to_a_later_cut():
         world.advance(0.5)
         world.resume(machine)
         world.advance(0.1)
-        assert [event.values["heard"] for event in world.history if hasattr(event, "values")] == ["before the cut"]
+        assert [event.values["heard"] for event in world.event_log.history if hasattr(event, "values")] == ["before the cut"]
 
 
 def test_timeouts_that_ran_out_during_a_pause_are_found_afterwards():
@@ -121,9 +121,9 @@ def test_a_host_can_pause_in_its_own_slice_and_resume(boundary):
         while world.now < 10 and world.step():
             assert world.now >= last
             last = world.now
-        done = [event.values["done"] for event in world.history if hasattr(event, "values")]
+        done = [event.values["done"] for event in world.event_log.history if hasattr(event, "values")]
         assert sorted(done) == [(name, number) for name in "ab" for number in range(5)]
-        assert [event.kind for event in world.history if hasattr(event, "kind")].count("pause") == 5
+        assert [event.kind for event in world.event_log.history if hasattr(event, "kind")].count("pause") == 5
 
 
 def test_a_pause_at_an_awaited_boundary_stops_exactly_there():
@@ -152,7 +152,7 @@ def test_a_pause_at_an_awaited_boundary_stops_exactly_there():
             assert machine.paused
             files = machine.disk.files()
             world.advance(2)
-            return files, [event.values["heard"] for event in world.history if hasattr(event, "values")]
+            return files, [event.values["heard"] for event in world.event_log.history if hasattr(event, "values")]
 
     assert heard("decided") == ({}, [("acted", 1.101), ("written", 1.101)])
     assert heard("disk") == ({}, [("acted", 0.101), ("written", 1.101)])
@@ -177,7 +177,7 @@ def test_resuming_another_host_at_ones_own_boundary():
         world.pause(other)
         at_boundary(world, "n1", "tick", lambda: world.resume(other), 3)
         world.advance(1.0)
-        assert [event.kind for event in world.history if getattr(event, "kind", "") in ("crash", "exit")] == []
+        assert [event.kind for event in world.event_log.history if getattr(event, "kind", "") in ("crash", "exit")] == []
         assert ticked(world) == [round(0.1 * number, 6) for number in range(1, 11)]
         assert ticked(world, "n2")[0] == 0.4
 
@@ -249,7 +249,7 @@ def test_resuming_a_host_that_is_not_paused_does_nothing():
             if world is other:
                 world.resume(world.machines["n1"])
             world.advance(0.5)
-        assert plain.digest.hexdigest() == other.digest.hexdigest()
+        assert plain.event_log.digest.hexdigest() == other.event_log.digest.hexdigest()
 
 
 def test_a_pause_does_not_cut_the_wait_for_idleness_short():

@@ -94,7 +94,7 @@ def test_programs_that_end_are_dead_and_can_be_restarted():
         machine = world.machines["n1"]
         world.advance(1)
         assert not machine.alive
-        assert [event.kind for event in world.history] == ["start", "observe", "exit"]
+        assert [event.kind for event in world.event_log.history] == ["start", "observe", "exit"]
         world.restart(machine)
         world.advance(1)
         assert machine.observed == {"done": 2}

@@ -94,9 +94,11 @@ def play(act, *, on_trio=False):
     try:
         world.boot()
         world.advance(1)
-        return [event.detail for event in world.history if isinstance(event, Incident) and event.kind in ("crash", "escape")], results
+        return [
+            event.detail for event in world.event_log.history if isinstance(event, Incident) and event.kind in ("crash", "escape")
+        ], results
     finally:
-        world.bury()
+        world.tear_down()
 
 
 def assert_stopped(act, call, **options):

@@ -47,7 +47,7 @@ def run(program):
     world = World({"n1": program}, trace=True)
     world.boot()
     world.advance(1)
-    return [event.detail for event in world.trace if event.kind == "crash"]
+    return [event.detail for event in world.event_log.trace if event.kind == "crash"]
 
 
 @pytest.mark.parametrize("imported", ["before the run", "by the host"])

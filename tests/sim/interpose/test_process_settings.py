@@ -26,7 +26,7 @@ def start(*programs, seed=0):
 
 
 def crashes(world):
-    return [str(event.detail) for event in world.trace if event.kind == "crash"]
+    return [str(event.detail) for event in world.event_log.trace if event.kind == "crash"]
 
 
 def in_host(function):
@@ -124,7 +124,7 @@ def test_settings_belong_to_one_incarnation(runtime):
     assert seen[0] == seen[2]
     assert seen[1][:3] == ((9, 9, 9), (8, 8, 8), [7])
     assert seen[1][5:] == (3, {0}, False, (5, *seen[0][8][1:]), 0.5, 1 << 20)
-    world.bury()
+    world.tear_down()
     assert read_settings() == real
 
 
@@ -220,7 +220,7 @@ def test_exit_hooks_run_last_unless_the_process_is_killed(ending):
     if ending == "kill":
         world.kill(world.machines["n1"])
     world.advance(2)
-    world.bury()
+    world.tear_down()
     assert calls == ([] if ending == "kill" else ["thread", "MainThread", "first"])
 
 

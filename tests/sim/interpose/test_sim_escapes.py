@@ -36,8 +36,8 @@ def play(act, *, seconds=1.0):
 
     with open_world(gossip, program) as world:
         world.advance(seconds)
-        incidents = [event for event in world.history if isinstance(event, Incident) and event.kind in ("crash", "escape")]
-        return incidents, world.machines["n2"].observed.get("went_on"), world.digest.hexdigest()
+        incidents = [event for event in world.event_log.history if isinstance(event, Incident) and event.kind in ("crash", "escape")]
+        return incidents, world.machines["n2"].observed.get("went_on"), world.event_log.digest.hexdigest()
 
 
 ESCAPES = {

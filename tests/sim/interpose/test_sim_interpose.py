@@ -40,7 +40,7 @@ def play(*programs, seed=0, seconds=60.0):
 def observed(program, seed=0):
     """Run a program in a new world and return its observations."""
     world = play(program, seed=seed)
-    assert [event.detail["message"] for event in world.trace if event.kind == "crash"] == []
+    assert [event.detail["message"] for event in world.event_log.trace if event.kind == "crash"] == []
     return world.machines["n1"].observed
 
 
@@ -271,7 +271,7 @@ def test_a_kill_loses_buffered_data():
     world.kill(world.machines["n1"])
     world.restart(world.machines["n1"])
     world.advance(1)
-    world.bury()
+    world.tear_down()
     assert world.machines["n1"].observed == {"content": ""}
     assert world.machines["n1"].disk.read("buffered") == b""
 
@@ -410,7 +410,7 @@ def test_a_world_within_a_world_has_its_own_time():
         world.boot()
         world.advance(10)
         host.observe(inner=world.machines["m"].observed["wall"], mine=time.time())
-        world.bury()
+        world.tear_down()
 
     assert observed(outer) == {"inner": EPOCH + 7, "mine": EPOCH + 1}
 
@@ -429,7 +429,7 @@ def test_a_real_signal_handler_runs_outside_the_host(capfd, tmp_path):
         for _ in range(2):
             interrupt(int(signal.SIGUSR1))
             await trio.sleep(0.1)
-        host.observe(logged=len(host.world.logs))
+        host.observe(logged=len(host.world.event_log.logs))
 
     process, before = os.getpid(), signal.signal(signal.SIGUSR1, handler)
     try:

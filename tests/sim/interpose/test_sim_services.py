@@ -47,7 +47,7 @@ def play(*programs, seed=0, seconds=10.0, steps=1):
 
 
 def crashes(world):
-    return [event.detail["message"] for event in world.trace if event.kind == "crash"]
+    return [event.detail["message"] for event in world.event_log.trace if event.kind == "crash"]
 
 
 def observed(program):
@@ -109,7 +109,7 @@ def test_cleanup_code_of_dead_hosts_cannot_touch_the_real_disk(how, clean, tmp_p
         world.kill(world.machines["n1"])
         world.restart(world.machines["n1"])
         world.advance(1.0)
-    world.bury()
+    world.tear_down()
     gc.collect()
     assert precious.read_text() == "1"
     assert capfd.readouterr() == ("", "")
@@ -145,8 +145,8 @@ def test_a_file_handler_writes_only_its_hosts_records_to_its_disk():
         for name in ("n1", "n2"):
             lines = bytes(world.machines[name].disk.read("var/log/app.log")).decode().split("\n")
             assert lines == [*(f"{name} {number}" for number in range(10)), ""]
-        digests.append(world.digest.hexdigest())
-        world.bury()
+        digests.append(world.event_log.digest.hexdigest())
+        world.tear_down()
         assert logging.getLogger("svc").handlers == []
     assert digests[0] == digests[1]
 
@@ -181,8 +181,8 @@ def test_root_logger_changes_persist_across_steps():
         world = play(configures, configures, steps=steps)
         assert crashes(world) == []
         files.append(bytes(world.machines["n2"].disk.read("var/log/root.log")))
-        digests.append(world.digest.hexdigest())
-        world.bury()
+        digests.append(world.event_log.digest.hexdigest())
+        world.tear_down()
     assert digests[0] == digests[1]
     assert files[0] == files[1]
     assert files[0].count(b"n2 at") == 21
@@ -197,7 +197,7 @@ def test_bytes_may_be_written_to_standard_output(capfd):
 
     world = play(program)
     assert crashes(world) == []
-    assert [line.text for line in world.logs] == ["größer"]
+    assert [line.text for line in world.event_log.logs] == ["größer"]
     assert capfd.readouterr() == ("", "")
 
 

@@ -9,7 +9,7 @@ from sim_worlds import idle, open_world
 
 
 def crashes(world):
-    return [event.detail["message"] for event in world.trace if event.kind == "crash"]
+    return [event.detail["message"] for event in world.event_log.trace if event.kind == "crash"]
 
 
 def noted(program, seconds=10.0):

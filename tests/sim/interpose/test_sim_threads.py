@@ -16,7 +16,7 @@ from killpoint.sim.runtime.watchdog import watchdog
 
 
 def crashes(world):
-    return [event.detail["message"] for event in world.trace if event.kind == "crash"]
+    return [event.detail["message"] for event in world.event_log.trace if event.kind == "crash"]
 
 
 def noted(program, seconds=10.0, before=lambda _world: None):
@@ -208,7 +208,7 @@ def test_the_watchdog_interrupts_and_reports_a_busy_thread(monkeypatch):
 
     with open_world(program, idle, trace=True) as world:
         world.advance(1)
-        (crash,) = [event for event in world.trace if event.kind == "crash"]
+        (crash,) = [event for event in world.event_log.trace if event.kind == "crash"]
         assert (crash.host, crash.detail["error"]) == ("n1", "NeverYields")
         assert "in spins" in crash.detail["where"]
 

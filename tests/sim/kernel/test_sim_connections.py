@@ -20,7 +20,9 @@ BOTH = [("n1", "n2"), ("n2", "n1")]
 def sent(world, kind, host="n1"):
     """Return the times at which a host sent segments of this kind."""
     return [
-        event.time for event in world.trace if (event.kind, event.host) == ("send", host) and event.detail["body"].startswith(kind + " ")
+        event.time
+        for event in world.event_log.trace
+        if (event.kind, event.host) == ("send", host) and event.detail["body"].startswith(kind + " ")
     ]
 
 
@@ -238,7 +240,7 @@ async def asks_once(host):
 def messages(world):
     """Identify a run's segments as noise does: by their link, their time, and their position among simultaneous segments."""
     seen = {}
-    for event in world.trace:
+    for event in world.event_log.trace:
         if event.kind == "send":
             at = event.host, event.detail["to"], event.time
             seen[at] = seen.get(at, -1) + 1

@@ -34,7 +34,7 @@ def play(*, seconds=10.0, noise=None, before=lambda _: None, **programs):
     world.boot()
     before(world)
     world.advance(seconds)
-    crashes = [(event.host, event.detail["error"], event.detail["message"]) for event in world.trace if event.kind == "crash"]
+    crashes = [(event.host, event.detail["error"], event.detail["message"]) for event in world.event_log.trace if event.kind == "crash"]
     assert crashes == []
     return world
 
@@ -371,8 +371,8 @@ def test_connections_may_break_but_never_corrupt_data(seed):
             else:
                 world.network.heal(links)
         world.advance(5)
-        assert [event.detail for event in world.trace if event.kind == "crash"] == []
-        return world.digest.hexdigest(), told(world)["echoed"]
+        assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []
+        return world.event_log.digest.hexdigest(), told(world)["echoed"]
 
     first = run()
     assert first == run()
@@ -435,7 +435,7 @@ def test_unsupported_socket_features_raise_clear_errors(attempt, sentence):
     world = World({"n": program}, uptime=0, trace=True)
     world.boot()
     world.advance(1)
-    (crash,) = [event for event in world.trace if event.kind == "crash"]
+    (crash,) = [event for event in world.event_log.trace if event.kind == "crash"]
     assert sentence in crash.detail["message"]
     assert "test_sim_sockets.py" in crash.detail["where"]
 

@@ -26,7 +26,7 @@ PAGE = Path(__file__).parents[3] / "docs" / "reference" / "sockets.md"
 
 
 def find_crashes(world):
-    return [event.detail for event in world.trace if event.kind == "crash"]
+    return [event.detail for event in world.event_log.trace if event.kind == "crash"]
 
 
 def run_in_threads(program):

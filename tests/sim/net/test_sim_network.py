@@ -31,7 +31,7 @@ async def hears(host):
 
 
 def heard(world, name="n2"):
-    return [event.values["heard"] for event in world.history if hasattr(event, "values") and event.host == name]
+    return [event.values["heard"] for event in world.event_log.history if hasattr(event, "values") and event.host == name]
 
 
 def bodies(world, name="n2"):
@@ -67,8 +67,8 @@ def test_random_latency_is_never_negative_and_scales_with_the_noise():
     def latencies(amount):
         with open_world(numbers(300, gap=0.001), hears, noise=Noise(latency=amount), trace=True) as world:
             world.advance(5)
-            sent = {event.index: event.time for event in world.trace if event.kind == "send"}
-            return [event.time - sent[event.cause] for event in world.trace if event.kind == "deliver"]
+            sent = {event.index: event.time for event in world.event_log.trace if event.kind == "send"}
+            return [event.time - sent[event.cause] for event in world.event_log.trace if event.kind == "deliver"]
 
     for amount in (0.5, 5.0):
         found = latencies(amount)
@@ -161,7 +161,7 @@ def test_messages_to_dead_hosts_are_dropped_and_traced():
         world.kill(world.machines["n2"])
         world.advance(1)
         assert bodies(world) == [0]
-        assert [event.detail["why"] for event in world.trace if event.kind == "drop"] == ["dead", "dead"]
+        assert [event.detail["why"] for event in world.event_log.trace if event.kind == "drop"] == ["dead", "dead"]
 
 
 # -- cuts ---------------------------------------------------------------------------------------------
@@ -215,7 +215,7 @@ def test_a_message_is_lost_if_its_link_is_cut_when_it_is_sent_or_when_it_arrives
         world.look_at(3.0004, network.heal_all)  # cut and healed while in flight
         world.advance(5)
         assert bodies(world) == [3, 4]
-        assert [(event.detail["body"], event.detail["why"]) for event in world.trace if event.kind == "drop"] == [
+        assert [(event.detail["body"], event.detail["why"]) for event in world.event_log.trace if event.kind == "drop"] == [
             (1, "cut"),
             (2, "cut"),
         ]

@@ -30,7 +30,7 @@ def asks(*questions, timeout=0.5):
 
 
 def got(world, name="n1"):
-    return [event.values["got"] for event in world.history if hasattr(event, "values") and event.host == name]
+    return [event.values["got"] for event in world.event_log.history if hasattr(event, "values") and event.host == name]
 
 
 def test_an_answer_comes_back():

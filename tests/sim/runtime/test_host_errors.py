@@ -268,7 +268,7 @@ def test_a_scenario_can_allow_a_crash():
 
 
 def test_a_bug_in_the_simulator_is_not_a_crash_of_the_host(monkeypatch):
-    monkeypatch.delattr(sim_machine.Machine, "count")
+    monkeypatch.delattr(sim_machine.Machine, "count_hit")
 
     async def main(host):
         await host.killpoint("here")

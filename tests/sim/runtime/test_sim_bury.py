@@ -11,7 +11,7 @@ import trio
 from sim_worlds import gossip, open_world
 
 from killpoint import Call, Scenario, Schedule, operation
-from killpoint.sim.runtime.trio_driver import Engine
+from killpoint.sim.runtime.trio_driver import TrioEngine
 from killpoint.sim.session import run
 from killpoint.sim.world import World
 
@@ -32,7 +32,7 @@ def quick_collections():
 def engines():
     gc.collect()
     gc.collect()  # objects that a finalizer touched need a second pass
-    return sum(1 for thing in gc.get_objects() if type(thing) is Engine)
+    return sum(1 for thing in gc.get_objects() if type(thing) is TrioEngine)
 
 
 @pytest.mark.parametrize("die", ["killed", "alive"])
@@ -56,9 +56,9 @@ def test_cleanup_code_has_no_effect_during_teardown(die, capfd):
         if die == "killed":
             world.kill(world.machines["n1"])
         assert ran == []
-        index, digest, logs = world.index, world.digest.hexdigest(), list(world.logs)
-        world.bury()
-        assert (world.index, world.digest.hexdigest(), world.logs) == (index, digest, logs)
+        index, digest, logs = world.event_log.index, world.event_log.digest.hexdigest(), list(world.event_log.logs)
+        world.tear_down()
+        assert (world.event_log.index, world.event_log.digest.hexdigest(), world.event_log.logs) == (index, digest, logs)
         assert world.machines["n1"].observed == {}
         assert world.machines["n1"].disk.files() == {}
     assert ran == ["n1"]
@@ -170,7 +170,7 @@ def test_teardown_handles_uncooperative_programs(program, how, capfd):
         world.restart(world.machines["n1"])
         world.advance(0.5)
     if how != "dropped":
-        world.bury()
+        world.tear_down()
     gone = weakref.ref(world)
     del world
     assert engines() == before
@@ -182,7 +182,7 @@ def test_unraisable_hooks_and_warnings_are_put_back():
     hook = sys.unraisablehook
     with open_world(awaits_for_ever) as world:
         world.advance(1)
-        world.bury()
+        world.tear_down()
         assert sys.unraisablehook is hook
 
 
@@ -192,9 +192,9 @@ def test_teardown_does_not_affect_the_next_world():
             other.advance(0.2)
             for step in range(10):
                 if step == bury_after:
-                    other.bury()
+                    other.tear_down()
                 world.advance(0.05)
-            return world.digest.hexdigest()
+            return world.event_log.digest.hexdigest()
 
     assert digest() == digest(bury_after=5)
 

@@ -15,7 +15,7 @@ from killpoint.sim.session import Session, run
 
 
 def lines(world):
-    return [(line.host, round(line.time, 6), line.level, line.text) for line in world.logs]
+    return [(line.host, round(line.time, 6), line.level, line.text) for line in world.event_log.logs]
 
 
 async def talks(host):
@@ -41,7 +41,7 @@ def test_lines_have_their_host_time_and_level(capfd):
                 ("warning", "app.deep: careful"),
             )
         ]
-        indices = [line.index for line in world.logs]
+        indices = [line.index for line in world.event_log.logs]
         assert indices == sorted(set(indices))
     assert capfd.readouterr() == ("", "")
 
@@ -49,8 +49,8 @@ def test_lines_have_their_host_time_and_level(capfd):
 def test_the_trace_includes_log_lines():
     with open_world(talks, trace=True) as world:
         world.advance(1)
-        logged = [(event.index, event.detail["message"]) for event in world.trace if event.kind == "log"]
-        assert logged == [(line.index, line.text) for line in world.logs]
+        logged = [(event.index, event.detail["message"]) for event in world.event_log.trace if event.kind == "log"]
+        assert logged == [(line.index, line.text) for line in world.event_log.logs]
 
 
 def test_stderr_is_captured(capfd):
@@ -92,8 +92,8 @@ def test_lines_that_are_printed_in_parts_are_whole_however_the_world_is_stepped(
     with open_world(parts, parts) as world:
         for _ in range(steps):
             world.advance(1.0 / steps)
-        assert [line.text for line in world.logs] == ["0 1 2 end"] * 2
-        assert [line.host for line in world.logs] == ["n1", "n2"]
+        assert [line.text for line in world.event_log.logs] == ["0 1 2 end"] * 2
+        assert [line.host for line in world.event_log.logs] == ["n1", "n2"]
 
 
 def test_a_kill_discards_a_partial_line():
@@ -108,7 +108,7 @@ def test_a_kill_discards_a_partial_line():
         world.kill(world.machines["n1"])
         world.restart(world.machines["n1"])
         world.advance(1)
-        assert [line.text for line in world.logs] == ["begun 2"]
+        assert [line.text for line in world.event_log.logs] == ["begun 2"]
 
 
 def test_a_bad_logging_call_does_not_fail_the_host():
@@ -126,8 +126,8 @@ def test_a_bad_logging_call_does_not_fail_the_host():
     with open_world(program) as world:
         world.advance(1)
         assert world.machines["n1"].observed == {"survived": True}
-        assert "%d apples" in world.logs[0].text
-        assert len(world.logs) == 2
+        assert "%d apples" in world.event_log.logs[0].text
+        assert len(world.event_log.logs) == 2
 
 
 def test_output_between_slices_is_not_captured(capsys):

@@ -50,7 +50,7 @@ def test_a_dropped_generator_is_ended_by_its_own_host(ended, reference_cycle):
     with open_world(first, second, idle) as world:
         world.advance(0.5)
         assert ended == [("n1", 0.1), ("n2", 0.2)]
-        assert [(line.host, line.time, line.text.partition(":")[0]) for line in world.logs] == [
+        assert [(line.host, line.time, line.text.partition(":")[0]) for line in world.event_log.logs] == [
             ("n1", 0.1, "ResourceWarning"),
             ("n2", 0.2, "ResourceWarning"),
         ]
@@ -67,7 +67,7 @@ def test_a_generator_is_closed_after_another_host_exits_in_the_same_step(ended):
     with open_world(returns, begins_later) as world:
         world.advance(1)
         assert ended == [("n2", 0.2)]
-        assert [(line.host, line.time) for line in world.logs] == [("n2", 0.2)]
+        assert [(line.host, line.time) for line in world.event_log.logs] == [("n2", 0.2)]
 
 
 def test_a_generator_that_is_left_open_ends_with_its_program(ended):

@@ -21,7 +21,7 @@ def play(program, *others, seconds=10.0, **options):
 
     with open_world(main, *others, **options) as world:
         world.advance(seconds)
-        crashes = [event.detail for event in world.history if isinstance(event, Incident) and event.kind == "crash"]
+        crashes = [event.detail for event in world.event_log.history if isinstance(event, Incident) and event.kind == "crash"]
         assert crashes == []
         assert notes[-1] == "end"
     return notes[:-1]
@@ -257,7 +257,7 @@ def test_run_variables_belong_to_an_incarnation():
         world.kill(machine)
         world.restart(machine)
         world.advance(1)
-        assert [event.values["found"] for event in world.history if hasattr(event, "values")] == ["unset"] * 3
+        assert [event.values["found"] for event in world.event_log.history if hasattr(event, "values")] == ["unset"] * 3
 
 
 def test_libraries_see_that_they_are_under_trio():
@@ -288,7 +288,7 @@ def test_asyncio_code_inside_a_host_fails_that_host_with_its_reason():
     try:
         with open_world(program) as world:
             world.advance(1)
-            crash = next(event for event in world.history if getattr(event, "kind", "") == "crash")
+            crash = next(event for event in world.event_log.history if getattr(event, "kind", "") == "crash")
             assert "other framework like asyncio" in crash.detail["message"]
     finally:
         loop.close()
@@ -315,7 +315,7 @@ def test_entropy_is_per_host_and_incarnation_and_repeats_with_the_seed():
             world.kill(world.machines["n1"])
             world.restart(world.machines["n1"])
             world.advance(1)
-            return [event.values["drawn"] for event in world.history if hasattr(event, "values")]
+            return [event.values["drawn"] for event in world.event_log.history if hasattr(event, "values")]
 
     first = drawn(1)
     assert len(set(first)) == 3
@@ -332,7 +332,7 @@ def test_waiting_for_a_real_descriptor_fails_the_host_and_says_why():
 
     with open_world(program) as world:
         world.advance(1)
-        crash = next(event for event in world.history if getattr(event, "kind", "") == "crash")
+        crash = next(event for event in world.event_log.history if getattr(event, "kind", "") == "crash")
         assert "descriptor" in crash.detail["message"]
         assert "test_sim_in_host.py" in crash.detail["where"]
 

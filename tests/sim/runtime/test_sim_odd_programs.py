@@ -179,9 +179,9 @@ CRASHES = {
 def play(program):
     with open_world(gossip, program, gossip) as world:
         world.advance(1.0)
-        crashes = [event for event in world.history if isinstance(event, Incident) and event.kind == "crash"]
+        crashes = [event for event in world.event_log.history if isinstance(event, Incident) and event.kind == "crash"]
         heard = world.machines["n1"].observed["heard"]
-        return world.digest.hexdigest(), [(crash.host, crash.detail["error"]) for crash in crashes], crashes, heard
+        return world.event_log.digest.hexdigest(), [(crash.host, crash.detail["error"]) for crash in crashes], crashes, heard
 
 
 @pytest.fixture(autouse=True)

@@ -14,7 +14,7 @@ from killpoint.sim.session import run
 
 
 def crashes(world):
-    return [event for event in world.history if getattr(event, "kind", "") == "crash"]
+    return [event for event in world.event_log.history if getattr(event, "kind", "") == "crash"]
 
 
 async def forgets(host):
@@ -98,7 +98,7 @@ def test_a_killed_program_is_not_blamed_for_unawaited_coroutines():
         world.advance(0.05)
         world.kill(world.machines["n1"])
         world.advance(1)
-        world.bury()
+        world.tear_down()
         gc.collect()
         assert crashes(world) == []
     assert collected == []
@@ -122,7 +122,10 @@ def test_warnings_are_logged_once_per_incarnation_under_any_filter(action, capsy
                 world.restart(world.machines["n1"])
                 world.advance(1)
                 told = f"DeprecationWarning: old ways ({__file__}:{warns.__code__.co_firstlineno + 2})"
-                assert [(line.time, line.level, line.text) for line in world.logs] == [(0.0, "warning", told), (1.0, "warning", told)]
+                assert [(line.time, line.level, line.text) for line in world.event_log.logs] == [
+                    (0.0, "warning", told),
+                    (1.0, "warning", told),
+                ]
     assert capsys.readouterr() == ("", "")
 
 
@@ -131,7 +134,7 @@ def test_warnings_outside_hosts_are_not_captured():
         world.look_at(0.5, lambda: warnings.warn("a test's own", UserWarning, stacklevel=1))
         with pytest.warns(UserWarning, match="a test's own"):
             world.advance(1)
-        assert world.logs == []
+        assert world.event_log.logs == []
     with open_world(idle) as world:
         world.look_at(0.5, lambda: warnings.warn("a test's own", UserWarning, stacklevel=1))
         with warnings.catch_warnings():

@@ -40,7 +40,7 @@ def line_of(function, text):
 
 
 def crash_of(world):
-    crashes = [event for event in world.history if isinstance(event, Incident) and event.kind == "crash"]
+    crashes = [event for event in world.event_log.history if isinstance(event, Incident) and event.kind == "crash"]
     assert len(crashes) == 1, crashes
     return crashes[0].host, crashes[0].detail["error"], crashes[0].detail["where"]
 
@@ -100,7 +100,7 @@ def test_a_host_that_never_yields_is_named_with_its_line(impatient, program):
 def test_the_watchdog_message_names_the_limit_and_its_variable(impatient):
     with open_world(computes) as world:
         world.advance(1)
-        (crash,) = [event for event in world.history if isinstance(event, Incident) and event.kind == "crash"]
+        (crash,) = [event for event in world.event_log.history if isinstance(event, Incident) and event.kind == "crash"]
     assert crash.detail["message"] == (
         "the host computed for 0.1 s of real time without yielding: "
         "it spins in a loop that never waits, or that awaits only things that are ready; "
@@ -252,7 +252,7 @@ def test_the_watchdog_ignores_time_between_slices(impatient):
     with open_world(program) as world:
         world.look_at(0.05, lambda: limit.wait(0.3))
         world.advance(1)
-        assert [event.kind for event in world.history if hasattr(event, "kind")] == ["start", "exit"]
+        assert [event.kind for event in world.event_log.history if hasattr(event, "kind")] == ["start", "exit"]
     limit.wait(0.3)
 
 
@@ -275,7 +275,7 @@ def test_the_time_that_a_property_takes_is_not_the_hosts():
             assert world.running is None
 
     with open_world(gossip, gossip) as world:
-        world.monitors = [Slow()]
+        world.event_log.monitors = [Slow()]
         world.advance(0.5)
         assert world.machines["n1"].observed["heard"] > 10
 
@@ -326,7 +326,7 @@ def test_ctrl_c_goes_to_the_caller_of_the_world(where):
     with open_world(gossip, interrupts(where)) as world:
         with pytest.raises(KeyboardInterrupt):
             world.advance(1)
-        assert [event for event in world.history if getattr(event, "kind", "") == "crash"] == []
+        assert [event for event in world.event_log.history if getattr(event, "kind", "") == "crash"] == []
     with open_world(gossip, gossip) as world:
         world.advance(0.5)
         assert world.machines["n1"].observed["heard"] > 10
@@ -351,7 +351,7 @@ if sys.argv[1] == "slice":
     world.boot()
     world.advance(1)
     broken.append(world.stopped)
-    world.bury()
+    world.tear_down()
 else:
     try:
         call_and_interrupt(spins)

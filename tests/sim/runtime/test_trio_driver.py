@@ -92,7 +92,7 @@ CANARIES = {
         _traps, "CancelShieldedCheckpoint", "PermanentlyDetachCoroutineObject", "WaitTaskRescheduled"
     ),
     "CONTEXT_RUN_TB_FRAMES": lambda: has(_run, "CONTEXT_RUN_TB_FRAMES"),
-    "the loop and `reschedule`, to the letter, since Engine.slice and Engine.reschedule do what they do": lambda: [
+    "the loop and `reschedule`, to the letter, since TrioEngine.slice and TrioEngine.reschedule do what they do": lambda: [
         function.__qualname__
         for function, known in ((_run.unrolled_run, "9226ba6956c1ca77"), (_run.Runner.reschedule, "d25a5648b6a42879"))
         if sha256(inspect.getsource(inspect.unwrap(function)).encode()).hexdigest()[:16] != known

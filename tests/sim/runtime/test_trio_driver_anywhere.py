@@ -22,7 +22,7 @@ def digest_of_gossip():
     with open_world(gossip, gossip, gossip, seed=5) as world:
         for _ in range(20):
             world.advance(0.01)
-        return world.digest.hexdigest()
+        return world.event_log.digest.hexdigest()
 
 
 EXPECTED = digest_of_gossip()
@@ -69,7 +69,7 @@ def test_inside_a_host_of_another_world():
 
     with open_world(nested, gossip, gossip) as world:
         world.advance(2)
-        assert [event.kind for event in world.history if getattr(event, "kind", "") == "crash"] == []
+        assert [event.kind for event in world.event_log.history if getattr(event, "kind", "") == "crash"] == []
     assert found == [EXPECTED, 1.0]
 
 
@@ -142,8 +142,8 @@ def explode():
         lambda world: world.run_until(lambda: False, within=1),
         lambda world: world.settle(),
         lambda world: world.kill(world.machines["n1"], keep="all"),
-        lambda world: world.bury(),
-        lambda world: (world.advance(0.1), world.bury()),
+        lambda world: world.tear_down(),
+        lambda world: (world.advance(0.1), world.tear_down()),
         lambda world: world.look_at(0.1, lambda: None),
         lambda world: world.run_until(explode, within=1),
     ],
@@ -193,7 +193,7 @@ def test_a_context_of_the_driver_does_not_reach_hosts():
 
 
 def test_the_outcome_of_a_rescheduled_task_is_an_outcome():
-    """`Engine.reschedule` accepts the same outcomes as trio's `reschedule`."""
+    """`TrioEngine.reschedule` accepts the same outcomes as trio's `reschedule`."""
     parked = []
     got = []
 
@@ -280,7 +280,9 @@ def test_the_fast_path_matches_trios_loop(program, monkeypatch):
     def play():
         with open_world(program, keeps_sending, gossip, trace=True, seed=4) as world:
             world.advance(2.0)
-            return world.digest.hexdigest(), [(event.kind, event.time, event.host, repr(event.detail)) for event in world.trace]
+            return world.event_log.digest.hexdigest(), [
+                (event.kind, event.time, event.host, repr(event.detail)) for event in world.event_log.trace
+            ]
 
     ours = play()
     monkeypatch.setattr(driver, "FewInstruments", _Watched)

@@ -24,7 +24,7 @@ def simulate(carrier):
             first = world.machines["n1"]
             first.arm(ArmedFault(0, fault[1], None, "", 1, lambda: getattr(world, fault[0])(first)))
         world.advance(seconds)
-        world.crashes = [event.detail for event in world.trace if event.kind == "crash"]
+        world.crashes = [event.detail for event in world.event_log.trace if event.kind == "crash"]
         assert bool(world.crashes) == crashes, world.crashes
         return world
 

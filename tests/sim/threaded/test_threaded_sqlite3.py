@@ -48,7 +48,7 @@ def note(host, **facts):
 def observe(world, seconds=10.0):
     """Advance the world, require that no host crashed, and return the observations of n1."""
     world.advance(seconds)
-    assert [event.detail for event in world.trace if event.kind == "crash"] == []
+    assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []
     return {name: ast.literal_eval(text) for name, text in world.machines["n1"].observed.items()}
 
 
@@ -87,7 +87,7 @@ def test_temporary_files_are_on_the_simulated_disk_and_have_no_name():
 
     with open_world(main, trace=True) as world:
         assert observe(world) == {"size": 100000, "left": []}
-        assert any("tmp/sqlite-" in str(event.detail) for event in world.trace)
+        assert any("tmp/sqlite-" in str(event.detail) for event in world.event_log.trace)
 
 
 def test_subclasses_rows_blobs_and_errors_of_the_program_work():
@@ -310,7 +310,7 @@ def test_other_users_of_sqlite_do_not_change_a_run():
             world.advance(1.0)
             for _ in range(queries):
                 real.execute("select random()")
-            return observe(world), world.digest.hexdigest()
+            return observe(world), world.event_log.digest.hexdigest()
 
     assert play(0) == play(3)
     assert play(0)[0] != play(0, seed=1)[0]
@@ -334,7 +334,7 @@ OUT = sys.stdout
 world = World({"n1": main})
 world.boot()
 world.advance(1.0)
-print(world.digest.hexdigest())
+print(world.event_log.digest.hexdigest())
 """
 
 needs_extensions = pytest.mark.skipif(not hasattr(sqlite3.Connection, "load_extension"), reason="this Python cannot load extensions")

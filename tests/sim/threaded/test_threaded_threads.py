@@ -101,7 +101,7 @@ def test_cleanup_after_the_verdict_has_no_effect(simulate):
             Path("written").write_text("too late")
 
     world = simulate(main, fault=("kill", "marked"))
-    world.bury()
+    world.tear_down()
     assert not world.machines["n1"].disk.exists("written")
     assert not Path("written").exists()
 
@@ -129,7 +129,7 @@ def test_a_process_waits_for_its_threads_but_not_for_daemons_or_idle_workers(sim
         start(time.sleep, 100, daemon=True)
         start(time.sleep, 3)
 
-    assert [round(event.time) for event in simulate(main).trace if event.kind == "exit"] == [3]
+    assert [round(event.time) for event in simulate(main).event_log.trace if event.kind == "exit"] == [3]
 
 
 def test_an_executor_made_at_import_works_again_after_a_kill(simulate):
@@ -219,7 +219,7 @@ def test_nothing_stays_patched_or_running_after_a_world(simulate):
         return [dict(vars(kind)) for kind in (type(AT_IMPORT["lock"]), SimpleQueue, threading.Thread, threading.Condition)]
 
     before = snapshot()
-    simulate(lambda host: [start(time.sleep, 100) for _ in range(3)]).bury()
+    simulate(lambda host: [start(time.sleep, 100) for _ in range(3)]).tear_down()
     assert snapshot() == before
     assert not [thread for thread in threading.enumerate() if thread.name == "killpoint simulated thread"]
 

@@ -18,7 +18,7 @@ from ..fs.filesystem import TEMPORARY
 from ..fs.nodes import Directory
 
 if TYPE_CHECKING:
-    from ..interpose.host_files import HostFiles
+    from .host_files import HostFiles
 
 __all__ = ["SourceFolders"]
 

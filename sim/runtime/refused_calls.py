@@ -6,8 +6,8 @@ import sys
 from typing import TypeVar
 
 from ..base.frames import locate_own_code
-from ..record import Handling
-from . import current as running
+from ..recording.outcomes import Handling
+from . import driving as running
 
 __all__ = ["note_refusal"]
 

@@ -1,0 +1,59 @@
+"""What a network stack needs from its machine and its world.  `Machine`, `World` and `Network` document the members."""
+
+# ruff: noqa: D102  # the classes that implement these protocols document their members
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from typing import TYPE_CHECKING, Any, Protocol
+
+from ..runtime.engine import EngineHost, EngineWorld
+
+if TYPE_CHECKING:
+    from ..disk import DiskImage
+    from ..injecting.targeting import ArmedFault, Targeting
+    from .segment import Segment
+    from .stack import NetworkStack
+
+__all__ = ["KernelHost", "KernelWorld", "Links"]
+
+
+class Links(Protocol):
+    """The network between machines."""
+
+    latency: float
+
+    def is_cut(self, sender: str, to: str) -> bool: ...
+    def carry(self, machine: Any, target: Any, segment: Segment) -> None: ...
+    def take(self, message: Any, target: Any) -> None: ...
+
+
+class KernelWorld(EngineWorld, Protocol):
+    """The members of `World` that a network stack uses."""
+
+    targeting: Targeting[Any]
+
+    @property
+    def machines(self) -> Mapping[str, KernelHost]: ...
+    @property
+    def network(self) -> Links: ...
+    def run(self, machine: Any) -> None: ...
+    def schedule_timer(self, time: float, machine: Any, call: Callable[[], None]) -> None: ...
+
+
+class KernelHost(EngineHost, Protocol):
+    """The members of `Machine` that a network stack uses."""
+
+    index: int
+    powered: bool
+    sends: int
+    addressee: str
+    armed: dict[str, list[ArmedFault]]
+    disk: DiskImage
+    stack: NetworkStack | None
+    files: Any
+
+    @property
+    def world(self) -> KernelWorld: ...
+    @property
+    def handle(self) -> object: ...

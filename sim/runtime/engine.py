@@ -1,0 +1,228 @@
+"""The interface of an engine, which runs one incarnation of a host's program, and what an engine needs from its surroundings.
+
+`trio_driver.TrioEngine` and `threaded.engine.ThreadEngine` implement it.  The host interface and the client loop are written once, as
+coroutines that wait only through an engine.
+"""
+
+# ruff: noqa: D102  # the classes that implement these protocols document their members
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
+from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
+
+if TYPE_CHECKING:
+    from ..devices.clock import MachineClock
+    from ..noise import NoiseSource
+    from .finalizers import FinalizerTracker
+    from .host_errors import ErrorLog
+    from .stacks import TaskStack
+    from .trio_driver import TaskTrap
+
+__all__ = [
+    "TIMED_OUT",
+    "AppProcess",
+    "Driver",
+    "Engine",
+    "EngineHost",
+    "EngineWorld",
+    "LivelockError",
+    "TimeLimiter",
+    "Waiter",
+    "Watch",
+    "Watched",
+]
+
+_T = TypeVar("_T")
+
+TIMED_OUT = object()
+"""The result of a wait whose time has passed."""
+
+TimeLimiter: TypeAlias = Callable[[float], AbstractAsyncContextManager[object]]
+"""Takes seconds, and returns a block that raises the engine's `timeout_type` after that time."""
+
+
+class LivelockError(Exception):
+    """A host kept running at one virtual instant, without waiting for time or a message."""
+
+
+class Waiter(Protocol):
+    """One wait of the task or thread that created it.  Drop it after the wait, because the engine may use it again."""
+
+    def wait(self, seconds: float | None = None) -> Awaitable[Any]:
+        """Wait for `give` and return its value.  Return `TIMED_OUT` if `seconds` pass first by the host's clock."""
+
+    def give(self, value: object) -> bool:
+        """End the wait.  Return False if it was cancelled.  The caller must run the host afterwards, unless it is running."""
+
+    def is_waiting(self) -> bool:
+        """Return False once the wait has ended or was cancelled."""
+
+
+class Watch:
+    """A poller's entry in a socket's `watches`.  At its next event the socket calls `wake`, and sets it to None."""
+
+    __slots__ = ("wake",)
+
+    def __init__(self, wake: Callable[[None], object] | None = None) -> None:
+        self.wake = wake
+
+
+class Watched(Protocol):
+    """A socket or a lock that pollers can watch."""
+
+    watches: list[Watch]
+
+
+class Engine(Protocol):
+    """The tasks or threads of one incarnation.
+
+    Attributes:
+        halted: Whether the host was stopped during its slice.
+        poisoned: Whether that stop is permanent.
+        finished: Whether the program has ended, or continues on another engine.
+        hands_over: Whether a woken waiter is certain to get its value.  An asyncio task can still be cancelled.
+        timeout_type: The exception that a timeout raises.
+    """
+
+    halted: bool
+    poisoned: bool
+    finished: bool
+    hands_over: bool
+    timeout_type: type[Exception]
+
+    # -- for the world
+
+    def slice(self) -> float | None:
+        """Run the host until nothing is runnable.  Return a lower bound on `next_deadline`, or None if it is `halted` or `finished`.
+
+        Raises:
+            LivelockError: The host is still busy after 100,000 rounds at one virtual instant.
+        """
+
+    def next_deadline(self) -> float:
+        """Return when the next slice is due by the host's clock, or `-inf` if something is runnable now."""
+
+    def suspend(self) -> None:
+        """End the current slice early.  Whatever is runnable waits for the next one."""
+
+    def poison(self) -> None:
+        """End the current slice, and never run the program again."""
+
+    def interrupt_main(self, handler: Callable[[], None]) -> None:
+        """Call a signal handler in the main thread, in the next slice."""
+
+    def error(self) -> BaseException | None:
+        """Return the uncaught exception that ended the program, or None."""
+
+    def where(self) -> str:
+        """Return `file:line in function` for a busy task or thread, to report a livelock or a flood."""
+
+    def list_stacks(self) -> list[TaskStack]:
+        """Return the stack of each task and thread that runs the program's code, the oldest first."""
+
+    def check_deadlocks(self) -> None:
+        """Report a cycle of waits that has outlasted the run, once."""
+
+    def tear_down(self) -> None:
+        """Free the program's frames.  This runs their cleanup code, so the caller must first fence the host and silence warnings."""
+
+    # -- for code that the program calls
+
+    def call(self, coroutine: Coroutine[Any, Any, _T]) -> Coroutine[Any, Any, _T]:
+        """Return the coroutine to a task, which awaits it.  In a plain thread, run it and return its result."""
+
+    def call_at_once(self, coroutine: Coroutine[Any, Any, None]) -> Coroutine[Any, Any, None]:
+        """Return an awaitable.  Only a trio task must await it; elsewhere the coroutine has run already."""
+
+    def create_waiter(self) -> Waiter:
+        """Return a waiter for the calling task or thread."""
+
+    def create_limiter(self) -> TimeLimiter:
+        """Return the time limiter for the consecutive operations of the calling task."""
+
+    def create_timeout(self, message: str) -> Exception:
+        """Return the exception for a request that got no reply."""
+
+    def checkpoint(self) -> Awaitable[None]:
+        """Let other tasks run, if the engine's calls that need not wait still do so."""
+
+    def halt(self, *, forever: bool) -> Awaitable[None]:
+        """Stop the caller at an injection point where its host was just paused, or killed if `forever`."""
+
+    def is_alone(self) -> bool:
+        """Return True if nothing else is runnable, so that yielding would change nothing."""
+
+
+class AppProcess(Protocol):
+    """The interpreter state of a `killpoint.app`, which an engine swaps in while the host runs.  See `apps/process.py`."""
+
+    def enter(self) -> None:
+        """Swap the state in."""
+
+    def leave(self) -> None:
+        """Swap the state out."""
+
+    def suggest_reload(self, error: BaseException) -> None:
+        """Add advice to an uncaught error."""
+
+
+class Driver(Protocol):
+    """The switch of the interpreter into a world.  See `control/activation.py`."""
+
+    @property
+    def listener(self) -> logging.Handler:
+        """The handler that captures the hosts' log records."""
+
+    @property
+    def levels(self) -> dict[logging.Logger, int]:
+        """The original levels of the loggers that hosts have changed."""
+
+    @property
+    def streams(self) -> Mapping[str, object]:
+        """The objects that capture the hosts' output, by their name in `sys`."""
+
+    def use_threads(self) -> None:
+        """Install the patches for simulated threads."""
+
+    def abort(self, error: BaseException) -> None:
+        """Stop the run, and raise `error` where the host cannot catch it."""
+
+
+class EngineWorld(Protocol):
+    """The members of `World` that engines use.  `World` documents them."""
+
+    now: float
+    slices: int
+    stopped: bool
+    loop: str
+    preemption: bool
+    noise: NoiseSource
+    trap: TaskTrap
+    errors: ErrorLog
+    finalizers: FinalizerTracker
+
+    @property
+    def running(self) -> EngineHost | None: ...
+    @property
+    def drive(self) -> Driver: ...
+    def crash(self, machine: Any, error: str, message: str, where: str, lines: Sequence[str]) -> None: ...
+
+
+class EngineHost(Protocol):
+    """The members of `Machine` that engines use.  `Machine` documents them."""
+
+    name: str
+    role: str
+    incarnation: int
+    clock: MachineClock
+    engine: Engine | None
+    signals: Any
+
+    @property
+    def world(self) -> EngineWorld: ...
+    @property
+    def alive(self) -> bool: ...
+    def is_normal_end(self, error: BaseException | None) -> bool: ...
