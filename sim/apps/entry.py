@@ -67,10 +67,11 @@ def app(
         app('orders.server:main')
     """
     for name, strings in (("args", args), ("reload", reload)):
-        if isinstance(strings, str) or not isinstance(strings, Sequence) or not all(isinstance(each, str) for each in strings):
+        is_list = isinstance(strings, Sequence) and not isinstance(strings, str)
+        if not is_list or not all(isinstance(each, str) for each in strings):
             raise ScenarioError(f"app(): `{name}` must be a list of strings, not {strings!r}")
     for package in reload:
-        if not package.isidentifier() or package in sys.stdlib_module_names or package in ("killpoint", "trio"):
+        if not package.isidentifier() or package in {*sys.stdlib_module_names, "killpoint", "trio"}:
             raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
     caller = sys._getframe(1).f_globals.get("__file__")
     folder = Path(caller).resolve().parent if caller else Path.cwd()

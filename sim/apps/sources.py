@@ -37,9 +37,16 @@ def _files_of(name: str, folders: Sequence[str], *, only_users: bool = False) ->
         return []
     if spec is None:
         return []
-    places = [*(spec.submodule_search_locations or [spec.origin or ""])]
-    paths = [Path(place) for place in places if place and (not only_users or is_user_path(f"{place}/"))]
-    return [file for path in paths for file in (sorted(path.rglob("*.py")) if path.is_dir() else [path]) if file.suffix == ".py"]
+    files: list[Path] = []
+    for place in spec.submodule_search_locations or [spec.origin or ""]:
+        if not place or (only_users and not is_user_path(f"{place}/")):
+            continue
+        path = Path(place)
+        if path.is_dir():
+            files += sorted(path.rglob("*.py"))
+        else:
+            files.append(path)
+    return [file for file in files if file.suffix == ".py"]
 
 
 def _imported_names(path: Path) -> Iterator[str]:

@@ -64,10 +64,13 @@ def find_silence(history: History) -> Silence | None:
     remote = [operation for operation in history.operations if not _is_local(operation)]
     if not any(operation.ok for operation in remote):
         return None
-    answered = max((operation for operation in remote if operation.outcome is not INFO), key=lambda operation: operation.completed or 0)
+    definite = [operation for operation in remote if operation.outcome is not INFO]
+    answered = max(definite, key=lambda operation: operation.completed or 0)
     assert answered.completed is not None
     later = [operation for operation in remote if operation.completed is None or operation.completed > answered.completed]
-    return Silence(answered, later) if later else None
+    if not later:
+        return None
+    return Silence(answered, later)
 
 
 def _has_answer(events: Iterable[Event]) -> bool:

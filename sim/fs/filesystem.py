@@ -286,8 +286,14 @@ class FileSystem:
         changes = self.journal.changes
         if self._ext4:
             # The commit reaches the file's last change of metadata.  Allocating blocks for appended data is such a change, made now.
-            numbers = [write.number for write in inode.pending if write.data is None or not data_only]
-            self._commit(inf if _has_appends(inode) else max([inode.created if data_only else inode.touched, *numbers]) + 1)
+            if _has_appends(inode):
+                self._commit(inf)
+                return
+            last = inode.created if data_only else inode.touched
+            for write in inode.pending:
+                if write.data is None or not data_only:
+                    last = max(last, write.number)
+            self._commit(last + 1)
         elif changes and not data_only and inode.touched >= changes[0].number:
             self.journal.persist(lambda change: change.node is inode and change.mode is not None)
 

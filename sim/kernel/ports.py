@@ -18,14 +18,18 @@ _Receiver = TypeVar("_Receiver")
 
 def conflict(wanting: SimSocket, other: SimSocket, address: str, port: int) -> bool:
     """Return True if `other` prevents `wanting` from binding to this address and port."""
-    if other is wanting or other.bound is None or other.type != wanting.type or other.bound[1] != port:
+    if other is wanting or other.bound is None:
+        return False
+    other_address, other_port = other.bound
+    if (other.type, other_port) != (wanting.type, port):
         return False
     if wanting.options.reuse_port and other.options.reuse_port:
         return False
     if wanting.options.reuse_address and other.options.reuse_address and not other.listening:
         return False
-    has = other.bound[0]
-    return address == has or covers(address, wanting.options, has) or covers(has, other.options, address)
+    if address == other_address:
+        return True
+    return covers(address, wanting.options, other_address) or covers(other_address, other.options, address)
 
 
 def share_port(receivers: list[_Receiver], source: Endpoint) -> _Receiver:

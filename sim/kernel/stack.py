@@ -252,12 +252,17 @@ class NetworkStack:
         """Return the listener for an address.  An exact match beats a wildcard, and an IPv4 wildcard beats a dual-stack one."""
         address, port = target
         v6 = ":" in address
-        some = [item for item in self.listeners.get(port, ()) if item.address == address]
-        some += [item for item in self.listeners.get(port, ()) if item.address == ANYWHERE[v6]]
-        some += [item for item in self.listeners.get(port, ()) if not v6 and item.address == "::" and not item.v6_only]
-        if not some:
+        listeners = self.listeners.get(port, ())
+        for wanted in (address, ANYWHERE[v6]):
+            matching = [item for item in listeners if item.address == wanted]
+            if matching:
+                return share_port(matching, source)
+        if v6:
             return None
-        return share_port([item for item in some if item.address == some[0].address], source)
+        dual_stack = [item for item in listeners if item.address == "::" and not item.v6_only]
+        if not dual_stack:
+            return None
+        return share_port(dual_stack, source)
 
     def lost(self, segment: Segment) -> None:
         """Report a dropped segment to its sender, which will retransmit it."""
