@@ -482,6 +482,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
     "cli.crashes": {"LOOK_EVERY": "explore.workers:POLL"},
     "cli.reading": {"PATIENCE": "BAR_DELAY"},
     "explore.census": {"PATIENCE": "FAILOVER_TIMEOUT"},
+    "explore.crashes.left": {"PARTS": 32},
     "explore.drills.judge": {"TOLD": "STATE_KEYS"},
     "explore.drills.signs": {"WHO": "HOST_SELECTORS"},
     "explore.episodes": {

@@ -12,7 +12,7 @@ per kind of injection point.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from ...sim.disk.digest import Contents
@@ -26,9 +26,6 @@ __all__ = ["AcknowledgementCounter", "CoveredStates", "RepeatFilter", "Sampling"
 
 MESSAGES = 8
 """The `RepeatFilter` threshold for crashes that differ only in the messages sent within the system."""
-
-PARTS = 32
-"""The `RepeatFilter` threshold for the partial disk states of `Sampling.at`."""
 
 
 class RepeatFilter:
@@ -60,25 +57,6 @@ class Sampling:
         self._everywhere = everywhere
         self._times: Counter[tuple[str, str]] = Counter()
         self._versions: dict[str, int] = {}
-        self._number = 0
-        self._tried: dict[str, int] = {}
-        self._turns = RepeatFilter(PARTS)
-
-    def at(self, host: str, event: str, pending: int) -> Iterator[str]:
-        """Yield `PowerLoss.keep` values that preserve only some of the `pending` unsynced changes.
-
-        Values are yielded only before a sync, or when `pending` has doubled.  This method remains for version 0.1.0 callers.  Sweeps use
-        `count`.
-        """
-        tried = self._tried[host] = min(self._tried.get(host, 1), max(pending, 1))
-        if pending < 2 or not (event.startswith("disk:fsync") or pending >= 2 * tried):
-            return
-        self._tried[host] = pending
-        if self._turns.has(host, event):
-            self._number += 1
-            for sample in range(min(self._samples, pending - 1)):
-                number = self._number * self._samples + sample
-                yield f"subset:{number}" if sample % 2 else f"prefix:{1 + number // 2 % (pending - 1)}"
 
     def count(self, host: str, event: str, version: int) -> int:
         """Return the number of pseudo-random states to try at a sampled boundary.  `version` is the host's `Contents.version`."""
@@ -110,7 +88,7 @@ class CoveredStates:
         self._first: dict[tuple[str, bytes], int] = {}
         """For each host and disk state, the number of messages that the host had sent when that state first became possible."""
 
-    def disk(self, machine: Machine, event: str = "") -> Contents:  # noqa: ARG002  # `event` is kept for older callers
+    def disk(self, machine: Machine) -> Contents:
         """Return the contents of a machine's disk at a boundary."""
         contents = self._disks.get(machine.name)
         if contents is None:

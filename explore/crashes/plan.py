@@ -3,13 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import msgspec
 
 from ...report.crashes import DiskStateCoverage
 from ...sim.disk.states import COUNTLESS
-from ...sim.record import Record
 from ..campaign.sources import ModuleSource
 from .dedupe import CoveredStates, Sampling
 from .points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome, Point
@@ -18,7 +17,7 @@ if TYPE_CHECKING:
     from ...sim.disk.digest import Contents
     from ...sim.machine import Machine
 
-__all__ = ["BoundaryCount", "BoundaryStep", "CrashChooser", "LazyPlan", "SweepPlan"]
+__all__ = ["BoundaryCount", "BoundaryStep", "CrashChooser", "SweepPlan"]
 
 
 class BoundaryCount(msgspec.Struct):
@@ -53,7 +52,6 @@ class SweepPlan(msgspec.Struct, frozen=True):
     Attributes:
         crashes: The crashes to try.
         boundaries: The boundaries by host and kind.
-        record: The record of the run without a crash.  `Survey.plan` computes it on demand.
         steps: Every boundary in order.  Each later run must repeat them up to its crash.
         patient: The numbers of the crashes whose calm phase has its full length.
         coverage: How many of the possible disk states the crashes cover.
@@ -63,24 +61,11 @@ class SweepPlan(msgspec.Struct, frozen=True):
 
     crashes: tuple[Crash, ...]
     boundaries: tuple[BoundaryCount, ...]
-    record: Any = None
     steps: tuple[BoundaryStep, ...] = ()
     patient: frozenset[int] = frozenset()
     coverage: DiskStateCoverage = msgspec.field(default_factory=DiskStateCoverage)
     outcome: CrashOutcome = CrashOutcome(0, (), 0, "unknown")
     sources: dict[str, ModuleSource] = {}
-
-
-class LazyPlan(SweepPlan, frozen=True):
-    """A plan that another process has made.  A record cannot be sent between processes, so `rerun` repeats the run to get one."""
-
-    rerun: Any = None
-
-    @property  # type: ignore[misc]  # it replaces the field
-    def record(self) -> Record:
-        """The record of the run without a crash.  Cost: one run in this process."""
-        record: Record = self.rerun()
-        return record
 
 
 class CrashChooser:

@@ -27,12 +27,11 @@ from ...sim.record import Record
 from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
-from ...sim.session import run
 from ..campaign.sources import LoadedSources
 from ..workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
 from .fork import ForkPool, fork_is_safe
-from .plan import BoundaryCount, BoundaryStep, CrashChooser, LazyPlan, SweepPlan
+from .plan import BoundaryCount, BoundaryStep, CrashChooser, SweepPlan
 from .points import KINDS, Crash, CrashOutcome, Point, crash_action
 from .reasons import place_of
 
@@ -123,14 +122,13 @@ class CrashSweep:
             try:
                 with _fork_worker(lambda parent: parent.send(_encode(self._make_plan(sources)))) as worker:
                     [(_, data)] = messages([worker])
-                plan = msgspec.msgpack.decode(data, type=SweepPlan)
+                self._plan = msgspec.msgpack.decode(data, type=SweepPlan)
             except ForkError:
-                plan = self._make_plan(sources)
+                self._plan = self._make_plan(sources)
             except WorkerDiedError:
                 raise AuthorError("the run without a crash failed: its process died") from None
             except WorkerError as error:
                 raise AuthorError(f"the run without a crash failed: {error}") from None
-            self._plan = LazyPlan(**msgspec.structs.asdict(plan), rerun=partial(run, self.workload, self._scenario))
         return self._plan
 
     def _make_plan(self, sources: LoadedSources | None) -> SweepPlan:
@@ -155,7 +153,7 @@ class CrashSweep:
             trunk.close()
         patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
         loaded = {} if sources is None else sources.update()
-        return SweepPlan(tuple(crashes), tuple(rows.values()), None, tuple(steps), patient, choice.coverage, outcome, loaded)
+        return SweepPlan(tuple(crashes), tuple(rows.values()), tuple(steps), patient, choice.coverage, outcome, loaded)
 
     # -- running ----------------------------------------------------------------------------------
 

@@ -10,10 +10,7 @@ from crash_runs import Written
 
 from killpoint.cli import crashes, main
 from killpoint.explore.crashes import results as tally
-from killpoint.explore.crashes.dedupe import Sampling
 from killpoint.explore.crashes.reasons import reason_pattern
-from killpoint.explore.crashes.sweep import CrashSweep, SweepPlan
-from killpoint.explore.crashes.workload import workload
 
 TWO_BUGS = """
 from pathlib import Path
@@ -100,17 +97,3 @@ def test_an_unknown_kind_is_refused(written: Written, capsys: pytest.CaptureFixt
     written("two", TWO_BUGS)
     assert main(["crashes", "two.py", "--kinds", kinds]) == 3
     assert "is not a kind of crash; give kill or power-loss" in capsys.readouterr().err
-
-
-def test_a_plan_still_takes_a_record_as_in_the_first_release(written: Written) -> None:
-    script = written("two", TWO_BUGS)
-    plan = CrashSweep(script, workload(script, 0)).plan()
-    record = plan.record
-    assert record.digest == plan.outcome.digest
-    assert SweepPlan(plan.crashes, plan.boundaries, record).record is record
-
-
-def test_sampling_still_yields_the_disk_states_of_the_first_release() -> None:
-    sampling = Sampling(2)
-    assert list(sampling.at("n1", "disk:fsync", pending=4)) == ["prefix:2", "subset:3"]
-    assert list(sampling.at("n1", "disk:write", pending=5)) == []

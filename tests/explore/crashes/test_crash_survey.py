@@ -122,8 +122,9 @@ def test_crashes_that_differ_only_in_internal_messages_are_sampled() -> None:
 
 def test_a_host_is_crashed_after_each_new_acknowledgement(written: Written) -> None:
     scenario = written("store", STORE)
-    plan = CrashSweep(scenario, workload(scenario, 200), samples=0).plan()
-    puts = [operation for operation in plan.record.history.operations if operation.function == "put"]
+    schedule = workload(scenario, 200)
+    plan = CrashSweep(scenario, schedule, samples=0).plan()
+    puts = [operation for operation in run(schedule, scenario).history.operations if operation.function == "put"]
     assert len(puts) > 80
     crashes = [crash.point.time for crash in plan.crashes]
     for put, following in pairwise(puts):
