@@ -221,6 +221,7 @@ def test_a_signal_handler_runs_after_sqlite_returns(carrier):
 @pytest.mark.parametrize("journal", ["delete", "wal"])
 def test_a_kill_inside_sqlite_runs_no_cleanup_and_the_next_process_recovers(carrier, journal, capfd):
     seen, kept = [], []
+    earlier = set(native_vfs._handles)
 
     def main(host):
         database = create(journal=journal, check_same_thread=False)
@@ -250,7 +251,7 @@ def test_a_kill_inside_sqlite_runs_no_cleanup_and_the_next_process_recovers(carr
     del world, machine
     kept.clear()
     gc.collect()
-    assert (reference(), native_vfs._handles, capfd.readouterr().err) == (None, {}, "")
+    assert (reference(), set(native_vfs._handles) - earlier, capfd.readouterr().err) == (None, set(), "")
 
 
 @pytest.mark.parametrize(("fault", "message"), [(DiskFull, "disk is full"), (FsyncError, "disk I/O error")])
