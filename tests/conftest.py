@@ -1,12 +1,13 @@
-"""Keep the suite fast, by sharing compiled modules between processes and balancing the tests among workers."""
+"""Keep the suite fast: share compiled modules between processes, limit garbage collection, and balance the tests among workers."""
 
 from __future__ import annotations
 
+import gc
 import os
 import sys
 import tempfile
 import weakref
-from collections.abc import Iterator
+from collections.abc import Generator, Iterator
 from typing import TYPE_CHECKING, Any
 
 import pytest
@@ -59,6 +60,16 @@ def hypothesis_has_run() -> None:
 
 
 @pytest.fixture(scope="module", autouse=True)
+def older_objects_are_frozen() -> None:
+    """Freeze existing objects.  Searches and world teardowns collect garbage, and would otherwise scan those of all tests each time."""
+    from killpoint.sim.control.patching import rebind_imported_names
+
+    rebind_imported_names()  # it cannot see frozen objects
+    gc.collect()
+    gc.freeze()
+
+
+@pytest.fixture(scope="module", autouse=True)
 def worlds_of_a_module_are_torn_down() -> Iterator[None]:
     """Tear down the worlds that a module's fixtures created."""
     yield from _torn_down()
@@ -68,6 +79,16 @@ def worlds_of_a_module_are_torn_down() -> Iterator[None]:
 def worlds_of_a_test_are_torn_down() -> Iterator[None]:
     """Tear down a test's open worlds.  Otherwise their cleanup code could run while another test drives a world."""
     yield from _torn_down()
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection() -> Generator[None, object, object]:
+    """Collect no garbage while the test modules are compiled and imported."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.enable()
 
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker

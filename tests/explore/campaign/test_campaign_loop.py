@@ -67,6 +67,7 @@ def test_a_campaign_that_is_asked_to_stop_runs_nothing_more() -> None:
 
 def test_a_campaign_leaves_the_garbage_collector_as_it_was() -> None:
     assert gc.isenabled()
+    gc.unfreeze()
     frozen = gc.get_freeze_count()
     search(ReplicatedRegister, seed=0, examples=20)
     assert gc.isenabled()

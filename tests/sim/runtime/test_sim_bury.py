@@ -20,15 +20,6 @@ class Idle(Scenario):
     hosts = {"n1": gossip}  # noqa: RUF012
 
 
-@pytest.fixture(autouse=True, scope="module")
-def quick_collections():
-    """Limit garbage collections to the objects that these tests create."""
-    gc.collect()
-    gc.freeze()
-    yield
-    gc.unfreeze()
-
-
 def engines():
     gc.collect()
     gc.collect()  # objects that a finalizer touched need a second pass
