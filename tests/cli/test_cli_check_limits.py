@@ -193,6 +193,7 @@ def test_a_pipe_without_a_writer_does_not_block(killpoint: Killpoint) -> None:
     assert (ended.code, "this is a pipe, not a file" in ended.err) == (3, True)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("model", ["register", "own.py:Mine"])
 def test_a_history_may_come_through_standard_input(model: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     kept = tmp_path / "kept"

@@ -28,6 +28,7 @@ def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) 
     assert not Path(".killpoint").exists()
 
 
+@pytest.mark.slow
 def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Killpoint) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3)
     assert ended.code == 1
@@ -39,6 +40,7 @@ def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Ki
     assert killpoint("replay", path).code == 1
 
 
+@pytest.mark.slow
 def test_the_faults_option_applies_and_is_kept_in_the_resume_command(
     killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -52,6 +54,7 @@ def test_the_faults_option_applies_and_is_kept_in_the_resume_command(
     assert "--faults slow-cpu,pause --start 2" in ended.out
 
 
+@pytest.mark.slow
 def test_json_is_one_document_and_nothing_else(killpoint: Killpoint) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3, "--json")
     assert ended.code == 1
@@ -99,6 +102,7 @@ def test_a_mutant_is_explored_and_named_in_the_file(killpoint: Killpoint) -> Non
     assert codec.read(path).schedule.mutant == "deaf"
 
 
+@pytest.mark.slow
 def test_a_system_that_does_nothing_is_not_valid(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:Silent", "--examples", 5)
     assert ended.code == 2
@@ -150,6 +154,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
     assert "verdict valid  1 of 1 property held, but not everything was tested (see above)" in ended.out
 
 
+@pytest.mark.slow
 def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.cli.explore.ProgressLog", partial(ProgressLog, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
@@ -175,6 +180,7 @@ def test_a_budget_holds_for_all_schedules(killpoint: Killpoint) -> None:
     assert codec.read(path).schedule.budget == "unlimited"
 
 
+@pytest.mark.slow
 def test_ctrl_c_keeps_the_results_and_prints_a_resume_command(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     arguments = ("explore", "explore_scenarios.py:OneServer", "--seed", 2, "--examples", 30, "--budget", "quorum-safe")
     with interrupted_after(8, monkeypatch):
@@ -277,6 +283,7 @@ class Judged(OneServer):
 """
 
 
+@pytest.mark.slow
 def test_ctrl_c_stops_an_endless_check(killpoint: Killpoint) -> None:
     Path("endless.py").write_text(ENDLESS.format(pressed=True))
     ended = killpoint("explore", "endless.py:Judged")
@@ -354,6 +361,7 @@ class Asked(Hopeful):
 """
 
 
+@pytest.mark.slow
 def test_progress_without_a_final_operation_gets_a_warning_before_the_run(killpoint: Killpoint, folder: Path) -> None:
     (folder / "hopeful.py").write_text(HOPEFUL, "utf-8")
     assert "Progress cannot fail: " in killpoint("explore", "hopeful.py:Hopeful", "--examples", 1).err

@@ -48,6 +48,7 @@ def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytes
     assert f"To continue: killpoint explore {ONE_SERVER} --seed 2{' --jobs 2' if jobs > 1 else ''} --start {ran}\n" in out
 
 
+@pytest.mark.slow
 def test_the_summary_says_how_much_was_new_lately(killpoint: Killpoint) -> None:
     out = killpoint("explore", ONE_SERVER, "--examples", 20).out
     assert re.search(r"of the last 10 reached a new situation", out)
@@ -126,6 +127,7 @@ def test_failures_of_other_mutants_budgets_and_scenarios_are_left_alone(capsys: 
     assert "failed before" not in out
 
 
+@pytest.mark.slow
 def test_shrinking_that_was_cut_off_is_taken_up_again(capsys: pytest.CaptureFixture[str]) -> None:
     cut_off = saved("ReplicatedRegister-1.unshrunk.json")
     code, out = explored(capsys, REGISTER)

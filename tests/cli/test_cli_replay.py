@@ -88,6 +88,7 @@ def test_all_lists_messages_too(killpoint: Killpoint) -> None:
     assert " deliver " in killpoint("replay", "lost.json", "--all").out
 
 
+@pytest.mark.slow
 def test_the_diagram_is_written(killpoint: Killpoint, found: Path) -> None:
     Path("pages").mkdir()
     ended = killpoint("replay", found, "--html", "pages/run.html")

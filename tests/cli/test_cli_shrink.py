@@ -31,6 +31,7 @@ def saved() -> Path:
     return Path("long.json")
 
 
+@pytest.mark.slow
 def test_a_failing_schedule_is_shrunk_and_saved_beside_it(killpoint: Killpoint) -> None:
     ended = killpoint("shrink", saved())
     assert ended.code == 1
@@ -73,6 +74,7 @@ def test_shrinking_resumes_at_the_next_step(killpoint: Killpoint, monkeypatch: p
     assert sum(candidate in first for candidate in tried) < len(tried) / 3
 
 
+@pytest.mark.slow
 def test_interrupting_keeps_the_smallest_so_far(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     path = saved()
     with interrupted_after(6, monkeypatch):

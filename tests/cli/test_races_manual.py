@@ -14,6 +14,7 @@ def blocks(language):
     return re.findall(rf"^```{language}\n(.*?)^```$", PAGE, re.DOTALL | re.MULTILINE)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("block", blocks("console"), ids=lambda block: block.split()[3])
 def test_a_command_prints_what_the_page_shows(block, killpoint, folder):
     (folder / "bank.py").write_text(*blocks("python"))

@@ -83,8 +83,16 @@ def assert_tested(row: Row, summary) -> None:
         assert summary["conditions"]["a request arrives in pieces"] > 0
 
 
-@each_runtime
-@each_bug
+def pair_bugs_with_runtimes():
+    """Yield each bug on each runtime.  Only one runtime per bug is a quick test, and the runtimes take turns."""
+    runtimes = list(detection_scenarios.RUNTIMES)
+    for number, row in enumerate(ROWS):
+        for runtime in runtimes:
+            marks = () if runtime == runtimes[number % len(runtimes)] else pytest.mark.slow
+            yield pytest.param(row, runtime, id=f"{row.bug}-{runtime}", marks=marks)
+
+
+@pytest.mark.parametrize(("row", "runtime"), list(pair_bugs_with_runtimes()))
 def test_pytest_finds_the_bug(row: Row, runtime: str) -> None:
     with use(ExploreOptions(examples=SEARCH_LIMIT)), pytest.raises(PropertyFailedError) as raised:
         build_test(f"{row.bug}On{runtime}").runTest()

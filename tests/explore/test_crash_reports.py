@@ -140,6 +140,7 @@ def test_a_file_that_was_renamed_while_open_has_its_new_name(reports):
     assert problems(found) == {"no fsync of log after the write at app.py:11, before the print at app.py:12"}
 
 
+@pytest.mark.slow
 def test_a_line_of_an_installed_package_comes_with_the_line_that_called_it(reports, tmp_path, monkeypatch):
     (folder := tmp_path / "site-packages").mkdir()
     (folder / "hasty_saver.py").write_text('import os\ndef move():\n    os.replace("part", "state")\n')
@@ -148,6 +149,7 @@ def test_a_line_of_an_installed_package_comes_with_the_line_that_called_it(repor
     assert problems(found) == {"no fsync of part before the rename at hasty_saver.py:3 (called from app.py:11)"}
 
 
+@pytest.mark.slow
 def test_a_kill_between_truncation_and_write_is_blamed_on_the_update_in_place(reports):
     holds = 'read("state") in (None, "old", "new")'
     (report,) = reports('install("state", "old")\nPath("state").write_text("new")', holds, keeps=[None])
@@ -176,6 +178,7 @@ def test_a_half_done_update_is_not_blamed_on_a_sync_even_before_a_print(reports,
     assert all(report.suggestions for report in found)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("between", ["pass", 'print("progress")'])
 def test_no_step_is_suggested_for_two_files_that_must_change_together(reports, between):
     main = f"""

@@ -99,6 +99,7 @@ def _broken_value(random: Random, text: str) -> bytes:
     return json.dumps(document).encode()
 
 
+@pytest.mark.slow
 def test_any_input_gives_a_schedule_or_a_one_sentence_error() -> None:
     random = Random(20261)
     texts = documents()
@@ -122,6 +123,7 @@ def test_any_input_gives_a_schedule_or_a_one_sentence_error() -> None:
     assert refused > FUZZED / 2
 
 
+@pytest.mark.slow
 def test_every_accepted_schedule_can_be_run() -> None:
     random = Random(7)
     texts = [text for text in documents() if "Rough" in text]

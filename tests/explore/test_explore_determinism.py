@@ -13,6 +13,7 @@ from killpoint.explore.determinism.report import divergence_lines
 PLANTED = Path(__file__).parent / "planted"
 
 
+@pytest.mark.slow
 def test_runs_that_depend_on_their_schedules_alone_do_not_differ() -> None:
     heard: list[int] = []
     report = check_determinism(f"{PLANTED / 'honest.py'}:Honest", schedules=12, each=heard.append)
@@ -86,6 +87,7 @@ def test_another_interpreter_runs_the_second_half_and_is_named_if_it_matters() -
     assert "interpreter.py:" in found.right_stack[-1]
 
 
+@pytest.mark.slow
 def test_the_report_counts_faults_and_injection_points() -> None:
     report = check_determinism(f"{PLANTED / 'honest.py'}:Honest", schedules=12, faults="pause,partition")
     assert report.differing == ()
@@ -95,12 +97,14 @@ def test_the_report_counts_faults_and_injection_points() -> None:
     assert "Faults injected: pause in " in divergence_lines("honest", report)[1]
 
 
+@pytest.mark.slow
 def test_a_check_that_is_asked_to_stop_says_how_far_it_came() -> None:
     report = check_determinism(f"{PLANTED / 'honest.py'}:Honest", schedules=100_000, stop=lambda: True)
     assert report.compared < 100_000
     assert report.divergence is None
 
 
+@pytest.mark.slow
 def test_a_failing_worker_reports_its_error(tmp_path: Path) -> None:
     broken = tmp_path / "broken_there.py"
     broken.write_text(

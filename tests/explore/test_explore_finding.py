@@ -28,6 +28,7 @@ def failing() -> Record:
     return record
 
 
+@pytest.mark.slow
 def test_the_failure_is_saved_before_during_and_after_shrinking(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -53,6 +54,7 @@ def test_the_failure_is_saved_before_during_and_after_shrinking(
     assert done.path.name == f"TestIt-{done.record.digest[:8]}.json"
 
 
+@pytest.mark.slow
 def test_the_summary_counts_removed_noise_decisions(tmp_path: Path) -> None:
     slow = tuple(DiskNoise("n1", number, 0.001) for number in (1, 2))
     record = run(failing().schedule.replace(overrides=slow), Forgetful)
@@ -69,6 +71,7 @@ class NeverStarts(Forgetful):
     hosts = dict.fromkeys(Forgetful.hosts, crashes_at_once)
 
 
+@pytest.mark.slow
 def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
     done = shrink_and_save(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
     assert done.lines()[-3] == "    (no action is needed)"
@@ -144,6 +147,7 @@ def test_an_interrupted_command_reports_the_best_schedule_so_far(tmp_path: Path)
     assert f"Replay:   killpoint replay {path.relative_to(tmp_path)}" in said
 
 
+@pytest.mark.slow
 def test_shrinking_reports_reaching_its_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     record = failing()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")

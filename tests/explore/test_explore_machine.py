@@ -96,6 +96,7 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     assert not hasattr(failed, "__notes__")
 
 
+@pytest.mark.slow
 def test_the_failing_schedule_is_saved_under_the_names_of_test_and_run() -> None:
     failed = failure(machine(ReplicatedRegister), ExploreOptions(seed=1, test="TestStale"))
     filed = codec.read(failed.path, ReplicatedRegister)
@@ -237,11 +238,13 @@ def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
     assert "compromise-key was never injected" in options.notes["vacuous"]
 
 
+@pytest.mark.slow
 def test_a_failure_that_a_fresh_process_misses_is_reported_as_unconfirmed() -> None:
     failed = failure(machine(Leaky), ExploreOptions(seed=1))
     assert "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)" in str(failed)
 
 
+@pytest.mark.slow
 def test_arguments_come_from_their_strategies() -> None:
     failed = failure(machine(Forgetful), ExploreOptions(seed=3))
     calls = [a for a in codec.read(failed.path, Forgetful).schedule.actions if isinstance(a, Call) and a.operation == "write"]

@@ -97,6 +97,7 @@ def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_
 MIX = "faults.kills() | faults.power_losses()"
 
 
+@pytest.mark.slow
 def test_the_custom_fault_is_injected_and_finds_the_bug(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(Fault, "registry", dict(Fault.registry))
     for fixed in (False, True):
@@ -138,10 +139,12 @@ def jobs(folder: Path, monkeypatch: pytest.MonkeyPatch, *changes: tuple[str, str
     return find_scenario(f"{folder / 'jobs.py'}:Jobs")
 
 
+@pytest.mark.slow
 def test_the_queue_keeps_its_promises(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     assert search(jobs(tmp_path, monkeypatch), seed=0, examples=30) is None
 
 
+@pytest.mark.slow
 def test_the_custom_property_catches_a_decrease(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     falling = jobs(tmp_path, monkeypatch, ("len(answers)", "len(jobs)"))
     record = search(falling, seed=0, examples=30)

@@ -11,6 +11,8 @@ import sys
 from importlib import import_module
 from pathlib import Path
 
+import pytest
+
 from killpoint.explore.nemeses.leader_pause import LeaderPause
 
 LINES = Path(__file__).with_name("released_names.txt").read_text(encoding="utf-8").splitlines()
@@ -41,6 +43,7 @@ def test_a_name_that_was_in_no_all_imports_by_name_but_not_by_star():
         assert getattr(import_module(module), name) > 0
 
 
+@pytest.mark.slow
 def test_an_old_path_works_as_the_first_import_and_raises_no_warning():
     code = "from killpoint.explore.machine import PropertyFailedError; from killpoint.explore.generate import LIMPING"
     assert subprocess.run([sys.executable, "-W", "error", "-c", code], check=False).returncode == 0

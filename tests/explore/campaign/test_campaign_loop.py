@@ -44,12 +44,14 @@ def test_a_stale_read_is_found_within_fifty_schedules_from_any_seed() -> None:
         assert failure.name == "Linearizable(Register)"
 
 
+@pytest.mark.slow
 def test_a_system_without_a_bug_passes() -> None:
     seen: list[int] = []
     assert search(OneServer, seed=0, examples=40, each=lambda number, _: seen.append(number)) is None
     assert seen == list(range(40))
 
 
+@pytest.mark.slow
 def test_a_campaign_resumes_where_it_stopped() -> None:
     def digests(first: int, examples: int) -> list[str]:
         found: list[str] = []
@@ -143,6 +145,7 @@ async def computes_once_told(host: Host) -> None:
         message.reply(None)
 
 
+@pytest.mark.slow
 def test_shrinking_a_host_that_hangs_hangs_twice_at_most(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(watchdog, "limit", 0.1)
     hanging = type("Hanging", (OneServer,), {"hosts": {"n1": computes_once_told}, "properties": ()})

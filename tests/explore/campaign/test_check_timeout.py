@@ -76,6 +76,7 @@ def test_a_long_search_reports_its_progress_with_a_hint(told):
     assert "it may help to give Notes a method `partition` (if it has parts, such as keys), `pure` (for reads), `may_enable`" in told[0]
 
 
+@pytest.mark.slow
 def test_progress_is_repeated_every_ten_seconds(told):
     Linearizable(Notes(), budget=200_000).judge(crashed_writes(14).operations)
     seconds = [int(line.split()[2]) for line in told]
@@ -94,6 +95,7 @@ def test_a_sequential_consistency_search_names_its_model(told):
     assert any("operations by Notes, in any order that each process allows; " in line for line in told)
 
 
+@pytest.mark.slow
 def test_a_search_without_a_limit_of_its_own_is_ended():
     with monitor_checks(impatient(limit=60.0)):
         verdict = Linearizable(Notes(), budget=None).judge(crashed_writes(30).operations)

@@ -81,6 +81,7 @@ def test_a_rename_needs_an_fsync_first(written: Written, size: int, synced: bool
     assert failed(surveyed(script, 0, samples=0)) == (set() if synced else {"check"})
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("forks")
 def test_a_crash_where_fork_is_refused_is_replayed_with_fresh_modules(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
     fork = os.fork
@@ -98,6 +99,7 @@ def test_a_crash_where_fork_is_refused_is_replayed_with_fresh_modules(written: W
     assert not hasattr(json, "used")
 
 
+@pytest.mark.slow
 @pytest.mark.usefixtures("forks")
 def test_a_second_crash_whose_process_dies_has_an_outcome(written: Written) -> None:
     check = 'def check():\n    Path("more").write_text("x")\n'
@@ -154,6 +156,7 @@ class Store(Scenario):
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("reference", "text", "cause"),
     [
@@ -170,6 +173,7 @@ def test_a_gap_is_unknown(written: Written, capsys: pytest.CaptureFixture[str], 
     assert "Every property held" not in out
 
 
+@pytest.mark.slow
 def test_a_failure_that_occurs_once_in_a_process_is_saved(
     written: Written, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -183,6 +187,7 @@ def test_a_failure_that_occurs_once_in_a_process_is_saved(
     assert main(["replay", failure["file"]]) == 1
 
 
+@pytest.mark.slow
 def test_a_sampled_sweep_reports_its_share(written: Written, capsys: pytest.CaptureFixture[str]) -> None:
     written("large", f"{HEAD}def main():\n    Path('data').write_text('x' * 2048)\ndef check(): pass\n")
     assert main(["crashes", "large.py", "--states", "4", "--samples", "0"]) == 0

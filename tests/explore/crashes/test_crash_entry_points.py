@@ -81,6 +81,7 @@ def test_the_example_of_the_page_passes_kills_and_fails_power_losses(written: Wr
     assert "Same failure" in capsys.readouterr().out
 
 
+@pytest.mark.slow
 def test_an_unknown_result_fails_the_test(written: Written) -> None:
     Path("tests").mkdir()
     Path("tests/slow.py").write_text(UNFINISHED)
@@ -89,6 +90,7 @@ def test_an_unknown_result_fails_the_test(written: Written) -> None:
         runpy.run_path("tests/caller.py")
 
 
+@pytest.mark.slow
 def test_a_scenario_class_is_swept_with_the_options(written: Written) -> None:
     report = check_crashes(written("store", STORE), operations=2, kinds="kill", most=3)
     assert "2 operations" in report

@@ -71,6 +71,7 @@ def test_both_reasons_are_reported_and_saved(written: Written, capsys: pytest.Ca
     assert [json.loads(Path(each["file"]).read_text())["failure"]["reason"] for each in failures] == ["no index", "blank notes"]
 
 
+@pytest.mark.slow
 def test_reasons_beyond_the_limit_are_listed(written: Written, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
     for module in (tally, crashes):
         monkeypatch.setattr(module, "DETAILED", 0)

@@ -28,6 +28,7 @@ def test_the_journal_of_the_guide_loses_an_entry_and_is_torn(written: Written) -
     assert "[1] had been printed, and is gone" in {outcome.reason for outcome in outcomes}
 
 
+@pytest.mark.slow
 def test_the_corrected_journal_survives_two_crashes(written: Written) -> None:
     outcomes = surveyed(written("journal", RIGHT), 0, again=True)
     assert any(len(outcome.crashes) == 2 for outcome in outcomes)

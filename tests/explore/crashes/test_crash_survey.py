@@ -20,17 +20,20 @@ from killpoint.sim import codec
 from killpoint.sim.session import run
 
 
+@pytest.mark.slow
 def test_the_corrected_store_survives_every_crash(written: Written) -> None:
     outcomes = surveyed(written("store", STORE), 10)
     assert len(outcomes) > 15
     assert failed(outcomes) == set()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("text", [WRONG, NAMELESS], ids=["answers before the sync", "name not synced"])
 def test_an_acknowledged_unsynced_write_is_found(written: Written, text: str) -> None:
     assert "Durable(put)" in failed(surveyed(written("store", text), 10))
 
 
+@pytest.mark.slow
 def test_a_missing_sync_in_recovery_is_found_by_a_second_crash(written: Written) -> None:
     scenario = written("store", READ_NOT_SYNCED)
     assert failed(surveyed(scenario, 8, seed=3)) == set()
@@ -81,6 +84,7 @@ def test_skipped_crashes_find_nothing_new(written: Written, monkeypatch: pytest.
     assert ways(every) == ways(few)
 
 
+@pytest.mark.slow
 def test_a_shortened_recovery_phase_gives_the_same_verdict(written: Written, monkeypatch: pytest.MonkeyPatch) -> None:
     scenario = written("store", WRONG)
     early = surveyed(scenario, 8, samples=0)

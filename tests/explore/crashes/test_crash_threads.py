@@ -73,6 +73,7 @@ def test_a_sweep_waits_for_a_sleeping_thread_and_names_its_lines(tmp_path, carri
     assert "no fsync of new before the rename at late.py:7" in ended.stdout
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("source", "code"), [(ON_ASYNCIO, 0), (TRIO_CHECK, 0), (BLOCKED, 2), (ENDLESS, 2)], ids=["asyncio", "trio", "blocked", "endless"]
 )
@@ -81,6 +82,7 @@ def test_a_script_passes_only_if_its_main_ends(written, source, code):
     assert main(["crashes", "waiting.py", "--jobs", "1"]) == code
 
 
+@pytest.mark.slow
 def test_a_fork_leaves_the_threads_of_other_hosts_alone(written):
     written("pair", BYSTANDER)
     assert main(["crashes", "pair.py:Store", "--operations", "2", "--jobs", "1"]) == 0

@@ -23,6 +23,7 @@ from killpoint.model.civictrust.drills.partition import PARTITION
 from killpoint.model.civictrust.drills.scenario import REFERENCE, DrilledCivicTrust
 
 
+@pytest.mark.slow
 def test_every_document_completes_after_the_leader_dies() -> None:
     result = NodeCrashDrill(nodes=5, seed=3).start_issuance(30).kill_leader().wait_and_verify(10)
     assert result.passed, result.reason
@@ -92,6 +93,7 @@ def test_a_checkpoint_without_a_revocation_is_noticed() -> None:
     assert result.reason == "revocations are missing: registry"
 
 
+@pytest.mark.slow
 def test_every_row_of_the_matrix_reaches_its_degraded_mode() -> None:
     result = ChaosMatrix(documents=10).run()
     assert list(result.results) == [f"CT-00{number}" for number in range(1, 9)]

@@ -172,6 +172,7 @@ def test_a_class_that_replaces_a_built_in_fault_gets_a_warning(own_registry):
             pass
 
 
+@pytest.mark.slow
 def test_the_command_line_selects_lists_and_counts_nemeses(tmp_path, capsys):
     reference = reference_to(OneServer)
     explore = ["explore", reference, "--examples", "4", "--out", str(tmp_path), "--json", "--nemesis", "poisson"]
@@ -184,6 +185,7 @@ def test_the_command_line_selects_lists_and_counts_nemeses(tmp_path, capsys):
     assert (listed["isolate-then-read"]["applies"], listed["leader-churn"]["applies"]) == (True, False)
 
 
+@pytest.mark.slow
 def test_a_results_file_belongs_to_one_selection_of_nemeses(tmp_path, capsys):
     explore = ["explore", reference_to(OneServer), "--examples", "2", "--results", str(tmp_path / "r.db"), "--out", str(tmp_path)]
     assert main([*explore, "--nemesis", "targeted"]) == 0

@@ -62,11 +62,13 @@ def test_a_repeated_call_gets_unique_values_of_its_own():
         assert len(values) == len(set(values))
 
 
+@pytest.mark.slow
 def test_a_search_is_repeatable_and_another_number_gives_another():
     schedule = generate(Rough, 5, 1)
     assert proposed(schedule, Rough) == proposed(schedule, Rough) != proposed(schedule, Rough, 1)
 
 
+@pytest.mark.slow
 def test_candidates_stay_within_the_chosen_faults_and_the_budget():
     scenario = with_faults(find_scenario("civictrust"), "pause")
     pauses = tuple(Inject(at, Pause(target="n1", duration=0.1)) for at in (0.5, 1.0, 1.5))
@@ -138,6 +140,7 @@ class Buffered(Numbered):
         await client.request("n1", ("flush",), timeout=1.0)
 
 
+@pytest.mark.slow
 def test_many_calls_give_way_to_one_of_an_operation_that_the_failure_never_called():
     writes = [Call(round(0.1 * value, 1), "c1", "write", {"value": value}) for value in range(1, 11)]
     record = run(Schedule("it", 1, (*writes, Call(2.0, "c1", "read"))), Buffered)

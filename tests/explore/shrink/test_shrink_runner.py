@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import ClassVar
 
+import pytest
 from explore_scenarios import Deaf
 
 from killpoint.explore.shrink import shrink
@@ -41,6 +42,7 @@ class Impatient(Deaf):
     properties: ClassVar = [Reads("Once", 0, until_paused=True), Reads("Twice", 1)]
 
 
+@pytest.mark.slow
 def test_a_failure_that_another_property_would_have_stopped_sooner_is_still_the_same() -> None:
     reads = Call(0.5, "c1", "read"), Call(0.7, "c1", "read")
     record = run(Schedule("it", 1, (Inject(0.1, Pause(target="n1", duration=0.1)), *reads)), Impatient)

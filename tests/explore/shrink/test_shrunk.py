@@ -83,6 +83,7 @@ def test_actions_without_effect_are_identified() -> None:
     assert without_idle(record) == (WRITE, again, READ)
 
 
+@pytest.mark.slow
 def test_a_harmless_power_loss_becomes_a_kill_and_idle_faults_are_deleted() -> None:
     idle = Inject(0.3, Kill(target="n1"), Boundary("n1", "disk:fsync"))
     record = failing(Schedule("it", 1, (WRITE, Inject(0.2, PowerLoss(target="n1", keep="all", duration=0.1)), idle, READ)), Forgetful)

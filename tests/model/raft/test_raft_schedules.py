@@ -49,6 +49,7 @@ def test_three_hosts_are_safe_under_500_schedules_of_loss_duplication_reordering
     assert terms > 500 * 6
 
 
+@pytest.mark.slow
 def test_five_hosts_are_safe_under_200_schedules():
     assert sum(run(seed, n=5, steps=400).commit for seed in range(effort(200, 5_000))) > 200 * 4
 
@@ -68,6 +69,7 @@ def test_when_faults_end_one_leader_commits_everything_and_all_logs_agree(n):
         assert chain
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("part", range(effort(1, 40)))
 def test_compaction_and_changing_members_are_safe_under_250_schedules(part):
     installed = changed = committed = 0

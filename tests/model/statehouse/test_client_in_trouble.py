@@ -106,6 +106,7 @@ def test_each_reported_outcome_is_true(seed: int) -> None:
     assert outcomes["never"] + outcomes["unknown"] > 0
 
 
+@pytest.mark.slow
 def test_a_daemon_that_forgets_its_commits_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
     apply = Service._apply
     fresh = count(1)

@@ -21,6 +21,7 @@ def test_every_answered_transaction_survives_a_crash_at_any_disk_operation(stora
     assert crash_everywhere(settings=with_settings(storage=storage), keep=EVERY_WAY, step=step) > 30
 
 
+@pytest.mark.slow
 def test_without_fsync_a_kill_loses_nothing():
     assert crash_everywhere(settings=with_settings(fsync_on_commit=False), keep=(None,), step=2) > 10
 
@@ -44,6 +45,7 @@ class MergesOften(ShortLog):
     merge_at = 2
 
 
+@pytest.mark.slow
 def test_archives_are_merged_under_crashes():
     assert crash_everywhere(with_log(MergesOften), settings=with_settings(snapshot_interval=1), keep=EVERY_WAY, step=3) > 20
 

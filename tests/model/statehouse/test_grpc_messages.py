@@ -33,6 +33,7 @@ def struct(value: dict[str, Any]) -> Struct:
     return made
 
 
+@pytest.mark.slow
 @quick
 @given(texts, texts, texts, texts, objects)
 def test_a_write_request_matches_the_library(txn: str, namespace: str, agent: str, key: str, value: dict[str, Any]) -> None:

@@ -18,6 +18,7 @@ from killpoint.sim.schedule import Noise
 from killpoint.sim.world import World
 
 
+@pytest.mark.slow
 def test_a_crash_at_each_disk_operation():
     assert crash_everywhere() > 50
 
@@ -45,6 +46,7 @@ class RollsBack(Program):
         super().commit(log, number)
 
 
+@pytest.mark.slow
 def test_rolled_back_records_do_not_return_after_a_crash():
     assert crash_everywhere(RollsBack, step=2) > 50
 
@@ -60,6 +62,7 @@ class OnlyForgets(SegmentedLog):
         self._next, self._end = self._durable, self.before
 
 
+@pytest.mark.slow
 def test_a_rollback_in_place_lets_records_return():
     with pytest.raises(Violation, match="what was dropped came back"):
         crash_everywhere(type("Forgetful", (RollsBack,), {"log_type": OnlyForgets}))
