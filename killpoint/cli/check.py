@@ -50,7 +50,7 @@ def run(options: Namespace) -> int:
     name, model = str(options.file), ",".join(options.model or ())
     try:
         with report_slow_checks(), spool_stdin(options.file, options.timeout) as options.file:
-            verdict = _validate_and_check(model, options)
+            verdict = _validate_and_check(name, model, options)
     except Interrupted as stop:  # reading standard input timed out; later steps handle their own limits
         verdict = Verdict(model or name, Status.UNKNOWN, str(stop))
     if options.json:
@@ -61,18 +61,18 @@ def run(options: Namespace) -> int:
     return exit_code_for(verdict.status)
 
 
-def _validate_and_check(model: str, options: Namespace) -> Verdict:
-    """Validate the arguments, then check the file."""
+def _validate_and_check(name: str, model: str, options: Namespace) -> Verdict:
+    """Validate the arguments, then check the file that the user calls `name`."""
     if not options.file.exists():
         raise UsageError(f"{options.file} cannot be read: No such file or directory")
     if not model:
-        raise UsageError(f"--model is missing: {_suggest_models(options)}")
+        raise UsageError(f"--model is missing: {_suggest_models(name, options)}")
     if options.html is not None:
         refuse_unwritable(options.html, options.file)
     return _check_file(model, options)
 
 
-def _suggest_models(options: Namespace) -> str:
+def _suggest_models(name: str, options: Namespace) -> str:
     """Suggest the models that know every function in the file, or all models if the file cannot be read."""
     fit = [*models()]
     try:
@@ -82,7 +82,7 @@ def _suggest_models(options: Namespace) -> str:
         fit = fitting(called)
     except (ReadError, Interrupted, MemoryError):
         pass
-    return f"say what {options.file} is a history of, with one of {', '.join(fit)}" if fit else none_fits(called)
+    return f"say what {name} is a history of, with one of {', '.join(fit)}" if fit else none_fits(called)
 
 
 def _check_file(model: str, options: Namespace) -> Verdict:
@@ -102,7 +102,8 @@ def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     No signal interrupts a C call such as `sum(range(10**12))`.  Without `fork`, or beside other threads, `work` runs in this process.
 
     Raises:
-        UsageError: `work` rejected the input, or the process ended without a verdict.
+        ReadError: `work` cannot read the history.
+        UsageError: `work` rejected other input, or the process ended without a verdict.
     """
     if not hasattr(os, "fork") or threading.active_count() > 1:
         return work()
@@ -111,6 +112,8 @@ def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     def send_verdict(parent: Connection) -> None:
         try:
             parent.send(work())
+        except ReadError as error:
+            parent.send(error)
         except Exception as error:
             if not is_bad_input(error):
                 traceback.print_exc()

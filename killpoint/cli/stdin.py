@@ -20,11 +20,11 @@ STANDARD_INPUT = Path("-")
 
 @contextmanager
 def spool_stdin(path: Path, seconds: float | None = None) -> Iterator[Path]:
-    """Yield `path`, or for `-` a temporary copy of standard input.  Error messages name the copy `-`.
+    """Yield `path`, or for `-` a temporary copy of standard input.  A `ReadError` from the block names the copy `-`.
 
     Raises:
         Interrupted: Standard input did not end within `seconds`.
-        UsageError: Standard input cannot be read or stored, or the block raised `ReadError` or `UsageError` while using the copy.
+        UsageError: Standard input cannot be read or stored.
     """
     if path != STANDARD_INPUT:
         yield path
@@ -40,5 +40,7 @@ def spool_stdin(path: Path, seconds: float | None = None) -> Iterator[Path]:
             raise UsageError(f"- cannot be read or stored in {folder}: {error.strerror or error}") from None
         try:
             yield kept
-        except (ReadError, UsageError) as error:
-            raise UsageError(str(error).replace(str(kept), str(path))) from None
+        except ReadError as error:
+            if error.path != str(kept):
+                raise
+            raise ReadError(error.what, str(path), error.line) from None

@@ -12,8 +12,8 @@ from matplotlib.patches import Patch
 
 from ..analysis.frames import frame
 from ..analysis.run_tables import OPERATIONS, SKIPPED, operation_table, skipped_table
-from ..properties.history import History, Incident
-from ..report.incidents import bands_of
+from ..properties.history import History
+from ..report.incidents import find_bands
 from ..run import Run
 from ..sim.record import Record
 from .style import RED, label
@@ -72,12 +72,8 @@ def series_of(source: Run | Record | History) -> Series:
 
 def spans_of(history: History, end: float) -> list[Span]:
     """Return the faults of a recorded history.  They are the bands that `killpoint.draw` shows, named by kind."""
-    hosts = {event.host for event in history if isinstance(event, Incident)}
     spans = []
-    for start, until, text in bands_of(history):
-        kind = next((word for word in text.split() if word not in hosts), text)
-        if text.startswith(("no messages between ", "nothing from ")):
-            kind = "partition"
+    for kind, (start, until, _label) in find_bands(history):
         spans.append(Span("nemesis" if kind == "start" else kind.removeprefix("start-"), start, end if until is None else until))
     return spans
 

@@ -26,6 +26,9 @@ class ReadError(HistoryError):
         self.path = path
         self.line = line
 
+    def __reduce__(self) -> tuple[object, ...]:
+        return ReadError, (self.what, self.path, self.line)  # not `type(self)`: subclasses take other arguments
+
 
 def word(name: str) -> str:
     """Format a name for a message, quoting it if it is empty, long or unprintable."""

@@ -132,6 +132,14 @@ def test_a_custom_specification_is_found_by_its_path(killpoint: Killpoint, name:
     assert "cannot be placed: it holds 1" in ended.out
 
 
+@pytest.mark.parametrize("model", ["register", "own.py:Mine"])
+def test_an_error_in_standard_input_does_not_name_the_temporary_copy(killpoint: Killpoint, model: str) -> None:
+    command = [sys.executable, "-m", "killpoint", "check", "-", "--model", model]
+    ended = subprocess.run(command, input='{"process":0,"type":"invoke"}', capture_output=True, text=True, check=False)
+    assert ended.returncode == 3
+    assert ended.stderr.startswith("killpoint: -, line 1: ")
+
+
 def test_the_specification_in_the_documentation_works(killpoint: Killpoint) -> None:
     page = (Path(__file__).parents[2] / "docs" / "how-to" / "check-a-history.md").read_text(encoding="utf-8")
     block = page.split("## Use your own model", 1)[1].split("```python\n", 1)[1].split("```", 1)[0]
