@@ -73,8 +73,7 @@ def generate_events(source: random.Random, workload: str) -> Iterator[Invoke | C
 
 
 def _asked(source: random.Random, workload: str, number: int) -> Asked:
-    """Draw a transaction with all reads before its writes.  Elle and Killpoint treat reads after a transaction's own appends differently.
-    """
+    """Draw a transaction with all reads before its writes.  Elle and Killpoint treat reads after a transaction's own appends differently."""
     write = "append" if workload == "list-append" else "w"
     reads: Asked = tuple(("r", key, None) for key in "xyz" if source.random() < 0.5)
     return reads + tuple((write, key, number) for key in "xyz" if source.random() < 0.4) or (("r", "x", None),)

@@ -1,6 +1,6 @@
 """Compare the HTTP/2 cost of one gRPC call in Killpoint's implementation and in the h2 library, with both sides in memory.
 
-    python benchmarks/http2.py
+python benchmarks/http2.py
 """
 
 from __future__ import annotations

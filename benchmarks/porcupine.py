@@ -51,8 +51,7 @@ def porcupine(program: str, files: Sequence[Path], limit: float) -> list[tuple[s
 
 
 def recorded(specification: Specification, operations: Sequence[Operation]) -> History:
-    """Convert operations to a history that Porcupine accepts: keys become strings, and an initial 0 replaces None where a cas expects it.
-    """
+    """Convert operations to a history that Porcupine accepts: keys become strings, and an initial 0 replaces None where a cas expects it."""
     store = isinstance(specification, KeyValue)
     begins = any(isinstance(one.argument, tuple) and one.function == "cas" and one.argument[0] is None for one in operations)
     points = sorted((at, end, one.id) for one in operations for at, end in ((one.invoked, 0), (one.completed, 1)) if at is not None)

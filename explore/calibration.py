@@ -87,11 +87,11 @@ def choose(random: Random, among: Sequence[InjectionPoint]) -> InjectionPoint:
     Kill points have twice the weight of each other sort, because the scenario's author marked them as dangerous.
     """
     for field in ("phase", "role", "sort", "event"):
-        values = sorted({getattr(crossing, field) for crossing in among})
+        values = sorted({getattr(point, field) for point in among})
         if field == "sort" and "killpoint" in values:
             values.append("killpoint")
         value = random.choice(values)
-        among = [crossing for crossing in among if getattr(crossing, field) == value]
+        among = [point for point in among if getattr(point, field) == value]
     return among[0]
 
 
@@ -104,10 +104,10 @@ def collect_injection_points(scenario: type[Scenario], schedules: Iterable[Sched
     found: dict[InjectionPoint, None] = {}
     for schedule in schedules:
         record = run(schedule, scenario, trace=True, judge=False)
-        found.update((crossing, None) for _, crossing in injection_point_hits(record.trace or (), scenario))
+        found.update((point, None) for _, point in injection_point_hits(record.trace or (), scenario))
         if record.failure is not None:
             break
-    reached = {crossing.event for crossing in found}
+    reached = {point.event for point in found}
     missed = [InjectionPoint("", "", "killpoint", name) for name in scenario.killpoints if name not in reached]
     return tuple(sorted([*found, *missed]))
 
@@ -129,8 +129,8 @@ def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     found.sort()
     if not found:
         return None
-    meanwhile = {crossing for one in found for crossing in one.meanwhile}
-    after = {crossing for one in found for crossing in one.after}
+    meanwhile = {point for one in found for point in one.meanwhile}
+    after = {point for one in found for point in one.after}
     return FailoverMeasurement(found[len(found) // 2].seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
 
 
@@ -149,12 +149,10 @@ def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[Failover
         if another is None:
             return None, session.stopped
         later = [
-            (event, crossing)
-            for event, crossing in injection_point_hits(session.world.event_log.trace or (), scenario)
-            if event.time > STARTED
+            (event, point) for event, point in injection_point_hits(session.world.event_log.trace or (), scenario) if event.time > STARTED
         ]
-        meanwhile = {crossing for event, crossing in later if event.index < another.index}
-        after = {crossing for event, crossing in later if event.index > another.index and crossing.role == role}
+        meanwhile = {point for event, point in later if event.index < another.index}
+        after = {point for event, point in later if event.index > another.index and point.role == role}
         return FailoverMeasurement(another.time - STARTED, tuple(sorted(meanwhile)), tuple(sorted(after))), session.stopped
     finally:
         session.close()

@@ -35,9 +35,9 @@ __all__ = [
     "Traits",
     "cached_failover",
     "check_nemesis",
-    "crossings",
     "draw_argument",
     "fault_mix",
+    "find_injection_points",
     "generate",
     "generate_contention",
     "generate_named",
@@ -134,7 +134,7 @@ def _make_context(
         seed=keyed_integer(seed, "noise", number) >> 1,
         mutant=mutant,
         budget=budget,
-        points=lambda: crossings(scenario) if where is None else where,
+        points=lambda: find_injection_points(scenario) if where is None else where,
         failover=(lambda: cached_failover(scenario)) if where is None else None,
         selects=selects,
         arguments=argument_drawer(seed, number),
@@ -199,7 +199,7 @@ class Draft:
             seed=seed,
             mutant=mutant,
             budget=budget,
-            points=lambda: crossings(scenario) if where is None else where,
+            points=lambda: find_injection_points(scenario) if where is None else where,
             failover=(lambda: cached_failover(scenario)) if where is None else None,
             selects=lambda key, _count: selected.get(key, False),
             arguments=draw_argument,
@@ -233,7 +233,7 @@ _injection_points: WeakKeyDictionary[type[Scenario], tuple[InjectionPoint, ...]]
 _replacements: WeakKeyDictionary[type[Scenario], FailoverMeasurement | None] = WeakKeyDictionary()
 
 
-def crossings(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
+def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
     """Return the injection points that the scenario's hosts reach in a few calibration runs.
 
     `stop` is called before each run.  The result is cached unless it was stopped.

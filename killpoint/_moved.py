@@ -99,6 +99,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
         "being_shrunk": "format_saved_notice", "expected": "make_empty_tally", "found": "shrink_and_save", "limit": "read_shrink_limit",
     }),
     "explore.generate": ("explore.generate", {
+        "crossings": "find_injection_points",
         "LIMPING": 2, "PARTIAL": 6, "STRAGGLING": 6, "SLOW_NETWORK": "explore.nemeses.swarm:SLOW_NETWORK",
         "contended": "generate_contention", "contends": "has_quorum_contention", "replacements": "cached_failover",
         "pooled": "draw_argument",

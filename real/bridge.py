@@ -150,7 +150,7 @@ class ThreadedHost(RealHost):
 
     def killpoint(self, name: str) -> Any:
         """Pass a named injection point.  The result may be awaited."""
-        self.bridge.call_sync(partial(self._line.cross, name))
+        self.bridge.call_sync(partial(self._line.hit, name))
         return _Passed()
 
     def request(self, to: str, body: Value, *, timeout: float) -> Any:

@@ -31,7 +31,7 @@ class LocalChannel:
         """Record an event in the event log."""
         self._diary.happened(self._name, 1, happening)
 
-    def cross(self, *_: str) -> None:
+    def hit(self, *_: str) -> None:
         """Do nothing, because clients have no injection points."""
 
 

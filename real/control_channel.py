@@ -56,7 +56,7 @@ class ControlChannel(Protocol):
         """Report an event."""
         ...
 
-    def cross(self, *boundaries: str) -> None:
+    def hit(self, *boundaries: str) -> None:
         """Report an injection point, and return after any fault armed for it has been injected."""
         ...
 
@@ -73,7 +73,7 @@ class ProcessChannel:
         """Send an event to the supervisor."""
         self._write(happening)
 
-    def cross(self, *boundaries: str) -> None:
+    def hit(self, *boundaries: str) -> None:
         """If a fault is armed for one of `boundaries`, block until the supervisor replies."""
         if self.armed and not self.armed.isdisjoint(boundaries):
             self._write(BoundaryHit(boundaries))

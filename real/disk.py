@@ -17,15 +17,15 @@ __all__ = ["RealDisk"]
 
 
 class RealDisk:
-    """A disk whose files are under `root`.  `cross` is called with the injection points of each operation before it runs."""
+    """A disk whose files are under `root`.  `hit` is called with the injection points of each operation before it runs."""
 
-    def __init__(self, root: Path, cross: Callable[..., None]) -> None:
+    def __init__(self, root: Path, hit: Callable[..., None]) -> None:
         self._root = root
-        self._cross = cross
+        self._hit = hit
 
     async def _begin(self, operation: str, path: str) -> Path:
         await trio.lowlevel.checkpoint()
-        self._cross("disk", f"disk:{operation}")
+        self._hit("disk", f"disk:{operation}")
         return self._path(path)
 
     def _path(self, path: str) -> Path:

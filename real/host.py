@@ -95,7 +95,7 @@ class RealHost:
             arrived=self._arrived,
             lost=self._lost,
         )
-        self.disk = RealDisk(identity.root, line.cross)
+        self.disk = RealDisk(identity.root, line.hit)
         self.memory_limit: int | None = None
         self._line = line
         self._random = Random(keyed_integer(identity.seed, "real", identity.name, identity.incarnation))
@@ -121,7 +121,7 @@ class RealHost:
         if to not in self.transport.hosts:
             raise UnknownHost(f"{self.name} sends to {to!r}, but this run has only {', '.join(self.transport.hosts)}")
         encode(body, self.name, to)  # raises if the body cannot be sent
-        self._line.cross("send")
+        self._line.hit("send")
         self._sends += 1
         key = self.name, self.incarnation, self._sends
         sending = make_host_event("send", {"to": to, "body": body, "boundary": self._sends}, key=key)
@@ -150,7 +150,7 @@ class RealHost:
         return waiting.body
 
     def _arrived(self, sender: str, parcel: TransportMessage) -> None:
-        self._line.cross("deliver")
+        self._line.hit("deliver")
         self._deliveries += 1
         detail = {"sender": sender, "body": parcel.body, "sent": parcel.sent, "boundary": self._deliveries}
         self._line.tell(make_host_event("deliver", detail, cause=parcel.key))
@@ -176,7 +176,7 @@ class RealHost:
 
     async def killpoint(self, name: str) -> None:
         """Mark an injection point, at which an armed fault is injected."""
-        self._line.cross(name)
+        self._line.hit(name)
 
 
 class RealClient(RealHost):

@@ -296,9 +296,7 @@ class _RealRun:
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in self.world.machines.items()}
         index, result = self.world.strike(number, action.fault)
         phase = phases[result.hosts[0]] if result.hosts else ""
-        self.strikes.append(
-            Strike(number, action.fault.kind(), result.effect, self.world.now, index, phase, result.hosts, result.detail)
-        )
+        self.strikes.append(Strike(number, action.fault.kind(), result.effect, self.world.now, index, phase, result.hosts, result.detail))
         self.each(self.world.now, f"{action.fault.describe()}: {result.effect}")
 
     def _arm(self, number: int, action: Inject) -> None:

@@ -108,9 +108,9 @@ class RealWorld(Membership[RealMachine]):
             reported_exit = reported_exit or happening.kind in ("exit", "crash")
             self.diary.happened(machine.name, incarnation, happening)
 
-        def on_injection_point(crossing: BoundaryHit) -> None:
+        def on_injection_point(point: BoundaryHit) -> None:
             if machine.alive and machine.incarnation == incarnation:
-                self.cross(machine, *crossing.boundaries)
+                self.hit(machine, *point.boundaries)
                 machine.go_on()
 
         await machine.listen(news, on_event, on_injection_point)

@@ -131,7 +131,7 @@ class Machine:
         self.paused = False
         self.observed: dict[str, Value] = {}
         self.held: deque[Delivery] = deque()
-        self.crossings: dict[str, int] = {}
+        self.hits: dict[str, int] = {}
         self.affected: Counter[str] = Counter()
         """How often something met a fault, by name: `delayed`, `memory-limit`, `slow-disk`, `disk-full`, or a disk operation."""
         self.armed: dict[str, list[ArmedFault]] = {}
@@ -273,8 +273,8 @@ class Machine:
                 del self.armed[armed.event]
 
     def count_hit(self, event: str) -> None:
-        """Count a crossing of a named boundary (kill points and disk operations by name)."""
-        self.crossings[event] = self.crossings.get(event, 0) + 1
+        """Count a hit on a named boundary (kill points and disk operations by name)."""
+        self.hits[event] = self.hits.get(event, 0) + 1
 
     def count_affected(self, names: Collection[str]) -> int:
         """Return the sum of the named counters in `affected`."""
@@ -362,7 +362,7 @@ class SimHost:
         machine.sends += 1
         if machine.armed:
             machine.addressee = to
-            machine.world.targeting.cross(machine, "send")
+            machine.world.targeting.hit(machine, "send")
             if machine.handle is not self:
                 return
         machine.world.network.send(machine, to, body, form, request)
@@ -455,7 +455,7 @@ class SimHost:
             machine.count_hit(name)
             machine.world.event_log.passed_killpoint(machine, name)
             if machine.armed:
-                machine.world.targeting.cross(machine, name)
+                machine.world.targeting.hit(machine, name)
                 if machine.paused:
                     await self.engine.halt(forever=False)
         if machine.handle is not self:
@@ -491,7 +491,7 @@ class SimDisk:
         self._machine = machine
         self._image = machine.disk
 
-    async def _cross(self, operation: str, path: str, data: bytes = b"", offset: int = 0) -> int:
+    async def _begin(self, operation: str, path: str, data: bytes = b"", offset: int = 0) -> int:
         """Wait for the operation's latency and pass its boundary.  Return how many bytes of `data` fit.  Never return if the host is
         killed.
         """
@@ -524,10 +524,10 @@ class SimDisk:
                 self._image.absorb_stores()
             machine.disk_operations += 1
             event = f"disk:{operation}"
-            crossings = machine.crossings
-            crossings[event] = crossings.get(event, 0) + 1
+            hits = machine.hits
+            hits[event] = hits.get(event, 0) + 1
             if machine.armed:
-                machine.world.targeting.cross(machine, "disk", event)
+                machine.world.targeting.hit(machine, "disk", event)
 
     def _attempt(self, operation: str, path: str, data: bytes, offset: int, file: Inode | None = None, reports: int | None = None) -> int:
         """Note that the operation takes effect now, or raise the disk's error.  Return how many bytes of `data` have room."""
@@ -572,7 +572,7 @@ class SimDisk:
     def at_once(
         self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None, reports: int | None = None
     ) -> int:
-        """Cross the boundary of an operation that the program does not await.  It takes no time.
+        """Hit the boundary of an operation that the program does not await.  It takes no time.
 
         Return how many bytes of `data` are to be written, which is fewer if the disk fills.  `file` is the file, whatever its name is now.
         `reports` is an error that the caller is going to raise, for the trace.
@@ -601,20 +601,20 @@ class SimDisk:
     @_run_by_engine
     async def read(self, path: str) -> bytes:
         """Return the whole content of a file."""
-        await self._cross("read", path)
+        await self._begin("read", path)
         return self._image.read(path)
 
     @_run_by_engine
     async def write(self, path: str, data: bytes, offset: int = 0) -> None:
         """Write `data` at `offset`."""
-        fits = await self._cross("write", path, data, offset)
+        fits = await self._begin("write", path, data, offset)
         self._image.write(path, offset + self.write_offset, data[:fits])
         self._all_written(path, data, fits)
 
     @_run_by_engine
     async def append(self, path: str, data: bytes) -> None:
         """Write `data` at the end of a file."""
-        fits = await self._cross("append", path, data)
+        fits = await self._begin("append", path, data)
         end = self._image.size(path) + self.write_offset if self.write_offset and self._image.exists(path) else None
         self._image.write(path, end, data[:fits])
         self._all_written(path, data, fits)
@@ -627,43 +627,43 @@ class SimDisk:
     @_run_by_engine
     async def truncate(self, path: str, size: int) -> None:
         """Cut or extend a file to `size` bytes."""
-        await self._cross("truncate", path, offset=size)
+        await self._begin("truncate", path, offset=size)
         self._image.truncate(path, size)
 
     @_run_by_engine
     async def fsync(self, path: str) -> None:
         """Make content durable."""
-        await self._cross("fsync", path)
+        await self._begin("fsync", path)
         if not self.lies:
             self._image.fsync(path)
 
     @_run_by_engine
     async def fsync_directory(self, path: str = "") -> None:
         """Make names durable."""
-        await self._cross("fsync_directory", path)
+        await self._begin("fsync_directory", path)
         if not self.lies:
             self._image.fsync_directory(path)
 
     @_run_by_engine
     async def rename(self, source: str, target: str) -> None:
         """Rename a file atomically."""
-        await self._cross("rename", f"{source} -> {target}")
+        await self._begin("rename", f"{source} -> {target}")
         self._image.rename(source, target)
 
     @_run_by_engine
     async def remove(self, path: str) -> None:
         """Remove a file."""
-        await self._cross("remove", path)
+        await self._begin("remove", path)
         self._image.remove(path)
 
     @_run_by_engine
     async def exists(self, path: str) -> bool:
         """Return True if the file exists."""
-        await self._cross("exists", path)
+        await self._begin("exists", path)
         return self._image.exists(path)
 
     @_run_by_engine
     async def list(self, path: str = "") -> Sequence[str]:
         """Return the sorted names in a directory."""
-        await self._cross("list", path)
+        await self._begin("list", path)
         return self._image.list(path)

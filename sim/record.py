@@ -34,7 +34,7 @@ class Statistics(msgspec.Struct, frozen=True):
     busy: int = 0
     """Client calls that did nothing because the client still waited for an earlier one."""
     boundaries: Mapping[str, int] = {}
-    """How often each kind of boundary (send, deliver, disk, kill points by name) was crossed, by any host."""
+    """How often each kind of boundary (send, deliver, disk, kill points by name) was hit, by any host."""
     conditions: Mapping[str, bool] = {}
     """For each name given to `host.sometimes`, whether its condition held at least once."""
 

@@ -457,9 +457,7 @@ def _resize_hosts(scenario: type[Scenario], number: int) -> tuple[_Programs, _Pr
     while len(names) < len(programs):
         numbered = re.fullmatch(r"(.*?)(\d+)", names[-1])
         if numbered is None:
-            raise ScenarioError(
-                f"{scenario.label()} cannot have {number} hosts: {names[-1]!r} does not end in a number; override `sized`"
-            )
+            raise ScenarioError(f"{scenario.label()} cannot have {number} hosts: {names[-1]!r} does not end in a number; override `sized`")
         following = f"{numbered[1]}{int(numbered[2]) + 1:0{len(numbered[2])}d}"
         if following in others or following in names:
             raise ScenarioError(f"{scenario.label()} cannot have {number} hosts: {following!r} is already in use; override `sized`")

@@ -602,7 +602,7 @@ class Session:
             boundaries["send"] += machine.sends
             boundaries["deliver"] += machine.deliveries
             boundaries["disk"] += machine.disk_operations
-            for name, number in machine.crossings.items():
+            for name, number in machine.hits.items():
                 boundaries[name] = boundaries.get(name, 0) + number
         network = world.network
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)

@@ -59,7 +59,7 @@ class BaselineRun(Session):
         """Apply the workload's calls.  After a crash, make only `AFTER` more calls."""
         self.hosts, self.ask = hosts, ask
         self.crashes: list[Crash] = []
-        self.crossings: Counter[tuple[str, str]] = Counter()
+        self.hits: Counter[tuple[str, str]] = Counter()
         self.calls = 0
         self.last = len(calls)
         self.watch()
@@ -78,10 +78,10 @@ class BaselineRun(Session):
         for name in self.hosts:
             self.world.machines[name].armed = _ArmedEverywhere(self, self.world.machines[name])
 
-    def crossed(self, machine: Machine, event: str) -> bool:
+    def visit_point(self, machine: Machine, event: str) -> bool:
         """Handle a host reaching an injection point.  Return True if the host should crash there."""
-        self.crossings[machine.name, event] += 1
-        point = Point(machine.name, event, self.crossings[machine.name, event], self.world.now, str(machine.observed.get("phase", "")))
+        self.hits[machine.name, event] += 1
+        point = Point(machine.name, event, self.hits[machine.name, event], self.world.now, str(machine.observed.get("phase", "")))
         with running.outside(), as_real_thread():
             try:
                 crash = self.ask(point, machine)
@@ -169,7 +169,7 @@ class _ArmedEverywhere(dict[str, Any]):
 
 
 class _Trigger:
-    """A stand-in for an armed fault, with only the attributes that `Aim.cross` uses."""
+    """A stand-in for an armed fault, with only the attributes that `Targeting.hit` uses."""
 
     number = 0
     remaining = 1
@@ -181,4 +181,4 @@ class _Trigger:
 
     def counts(self, machine: Machine) -> bool:
         """Return True if a crash should be injected at this point."""
-        return self._trunk.crossed(machine, self.event)
+        return self._trunk.visit_point(machine, self.event)

@@ -55,8 +55,7 @@ def _fork() -> int:
 
 
 def fork_is_safe() -> bool:
-    """Return True if the process can be forked now: on Linux, with one thread, and outside SQLite, whose locks a child would never release.
-    """
+    """Return True if the process can be forked now: on Linux, with one thread, and outside SQLite, whose locks a child would never release."""
     return sys.platform == "linux" and len(sys._current_frames()) == 1 and not within_sqlite()
 
 

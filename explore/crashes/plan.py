@@ -38,7 +38,7 @@ class BoundaryStep(msgspec.Struct, frozen=True):
 
     @classmethod
     def of(cls, point: Point, machine: Machine) -> BoundaryStep:
-        """Describe the boundary that a machine is crossing."""
+        """Describe the boundary that a machine has reached."""
         return cls(point, len(machine.world.event_log.logs), sum(machine.disk.files().values()))
 
     def __str__(self) -> str:

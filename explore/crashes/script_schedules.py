@@ -1,7 +1,7 @@
 """Draw the schedules of a plain script for `killpoint explore` and `killpoint determinism`.
 
 The nemeses arrange faults around calls of clients.  A script has no clients, and its `main` usually takes no virtual time.  So each fault
-waits for one of the boundaries that a run without faults crosses.
+waits for one of the boundaries that a run without faults reaches.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ import msgspec
 from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
 from ..finding import make_empty_tally
-from ..generate import crossings
+from ..generate import find_injection_points
 from ..workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
 from .job import Event, Request, ScheduleResult, run_schedules
@@ -143,9 +143,7 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     python: Path | None
     hash_seeds: tuple[int, int]
 
-    def request(
-        self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, stack_at: int | None = None
-    ) -> Request:
+    def request(self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, stack_at: int | None = None) -> Request:
         return Request(self.scenario, self.seed, tuple(numbers), self.mutant, unlike, traced, self.census, self.faults, stack_at)
 
     def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> ScheduleResult:
@@ -189,7 +187,7 @@ def check_determinism(
     kind = with_faults(find_scenario(scenario), faults)
     pinned = kind.mutant(mutant).hash_seed
     seeds = HASH_SEEDS if pinned is None else (pinned, pinned)
-    parameters = _CheckParameters(scenario, seed, mutant, numbers, crossings(kind), faults, python, seeds)
+    parameters = _CheckParameters(scenario, seed, mutant, numbers, find_injection_points(kind), faults, python, seeds)
     answers: tuple[dict[int, ScheduleResult], dict[int, ScheduleResult]] = ({}, {})
     differing: list[int] = []
     backwards = parameters.numbers[::-1]
@@ -220,9 +218,7 @@ def check_determinism(
 # -- diagnosing a difference ---------------------------------------------------------------------------
 
 
-_WORLD = (
-    "the outside world: it differs even under identical conditions; look for a clock, unseeded randomness or an address"
-)
+_WORLD = "the outside world: it differs even under identical conditions; look for a clock, unseeded randomness or an address"
 _HASHES = "the hash seed: look for iteration over a set of strings, or a call of hash()"
 _INTERPRETER = "the interpreter: the other version of Python or of a library behaves differently"
 _MEMORY = "memory: look for id(), the order of addresses, or the timing of garbage collection"
@@ -235,9 +231,7 @@ def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: Schedul
     number = left.number
     digests = (left.digest, right.digest)
     if left.schedule != right.schedule:
-        return Divergence(
-            number, digests, "the schedules themselves: the scenario's operations generate different calls in each process"
-        )
+        return Divergence(number, digests, "the schedules themselves: the scenario's operations generate different calls in each process")
     one, other = parameters.hash_seeds
     reference = _Conditions((number,), one)
     alone = parameters.last_answer(reference)

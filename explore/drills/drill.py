@@ -150,9 +150,7 @@ def select_drills(scenario: type[Scenario], names: Sequence[str]) -> list[Drill]
     """
     known = drills_of(scenario)
     if not known:
-        raise DrillError(
-            f"{scenario.label()} has no drills: declare its `roles`, the leader's first, or list drills in `drills`"
-        )
+        raise DrillError(f"{scenario.label()} has no drills: declare its `roles`, the leader's first, or list drills in `drills`")
     for name in names:
         if name not in known:
             near = get_close_matches(name, known, 1)

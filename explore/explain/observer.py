@@ -35,7 +35,7 @@ WRITES = ("write", "append", "truncate", "store")
 
 _READS = ("read", "list", "exists")
 _CALLS = {"append": "write", "remove": "unlink", "fsync_directory": "fsync", "list": "listdir", "exists": "stat", "store": "mmap store"}
-_ENTRANCES = (SimDisk.at_once.__code__, SimDisk._cross.__code__)
+_ENTRANCES = (SimDisk.at_once.__code__, SimDisk._begin.__code__)
 _MAPPED = 1 << 16
 """The largest mapped file that is copied before each store, in bytes.  The offset of a store is not known."""
 

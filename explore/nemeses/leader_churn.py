@@ -60,7 +60,7 @@ class LeaderChurn:
 
     Args:
         replacement: The calibration's measurement of a change of leader.
-        crossings: All injection points that calibration saw.
+        points: All injection points that calibration saw.
         kinds: The scenario's mix.
         volley: Draws writes and reads from a time on, with a gap between them.
         may_strike_others: Returns True if a fault's target may be replaced.
@@ -72,7 +72,7 @@ class LeaderChurn:
         random: Random,
         cast: Cast,
         replacement: FailoverMeasurement,
-        crossings: Sequence[InjectionPoint],
+        points: Sequence[InjectionPoint],
         kinds: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
@@ -90,7 +90,7 @@ class LeaderChurn:
         self._pauses_all = self._halt is None and any(name == "pause" for name, _ in kinds) and random.random() < 0.5
         self._calls = random.choice([0.0, 0.0, 0.3])
         # A schedule without calls can only use the points that an idle leader reaches.
-        led = [point for point in (crossings if self._calls else replacement.after) if point.role == self._leader]
+        led = [point for point in (points if self._calls else replacement.after) if point.role == self._leader]
         self._chained = bool(led) and (not replacement.meanwhile or (not once and random.random() < 0.5))
         self.rounds = random.randint(6, 20) if self._chained else random.randint(2, 8) if self._halt else random.randint(4, 16)
         if once:
@@ -133,10 +133,10 @@ class LeaderChurn:
         return aim(draw_from_mix(random.choice(self._crashes), random, self._cast), target, duration, self._can_retarget)
 
 
-def prefer_killpoints(crossings: Sequence[InjectionPoint], random: Random) -> Sequence[InjectionPoint]:
+def prefer_killpoints(all_points: Sequence[InjectionPoint], random: Random) -> Sequence[InjectionPoint]:
     """Usually return only the kill points of one part of the system, because their author thought them dangerous."""
-    points = [point for point in crossings if point.sort == "killpoint"]
+    points = [point for point in all_points if point.sort == "killpoint"]
     if not points or random.random() < 0.2:
-        return crossings
+        return all_points
     part = random.choice(sorted({point.part for point in points}))
     return [point for point in points if point.part == part]

@@ -39,7 +39,7 @@ class LeaderPause:
 
     Args:
         failover: The seconds that a change of leader takes.
-        crossings: All injection points that calibration saw.
+        points: All injection points that calibration saw.
         halts: The kinds of fault that stop a host or cut it off.
         volley: Draws writes and reads from a time on, with a gap between them.
         may_strike_others: Returns True if a fault's target may be replaced.
@@ -50,7 +50,7 @@ class LeaderPause:
         random: Random,
         cast: Cast,
         failover: float,
-        crossings: Sequence[InjectionPoint],
+        points: Sequence[InjectionPoint],
         halts: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
@@ -61,7 +61,7 @@ class LeaderPause:
         self._halts = halts
         self._volley = volley
         self._can_retarget = may_strike_others
-        places = [point for point in crossings if point.role == self._leader]
+        places = [point for point in points if point.role == self._leader]
         self._places = [choose(random, places).event for _ in range(random.choice([1, 1, 2]))] if places else []
         self.gap = failover * random.uniform(2.0, 5.0)
 

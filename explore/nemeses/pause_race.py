@@ -48,7 +48,7 @@ class PauseRace:
 
     Args:
         clients: The number of clients.
-        crossings: All injection points that calibration saw.
+        points: All injection points that calibration saw.
         kinds: The scenario's mix.
         volley: Draws writes and reads from a time on, with a gap between them.
         may_strike_others: Returns True if a fault's target may be replaced.
@@ -59,7 +59,7 @@ class PauseRace:
         random: Random,
         cast: Cast,
         clients: int,
-        crossings: Sequence[InjectionPoint],
+        points: Sequence[InjectionPoint],
         kinds: Sequence[Kind],
         volley: Callable[[float, float, Random], list[Call]],
         may_strike_others: Callable[[Fault], bool],
@@ -70,7 +70,7 @@ class PauseRace:
         self._can_retarget = may_strike_others
         self._halts = sorted(with_tag(kinds, cast, "halt"), key=lambda kind: kind[0] != "pause")
         self._crashes = with_tag(kinds, cast, "crash")
-        self._places = [_draw_event(crossings, random) for _ in range(random.choice([1, 1, 2]))]
+        self._places = [_draw_event(points, random) for _ in range(random.choice([1, 1, 2]))]
         self._crashing = random.choice([0.0, 0.5, 1.0]) if self._crashes else 0.0
 
     def next(self, at: float, random: Random) -> list[Action]:
@@ -96,7 +96,7 @@ class PauseRace:
         return aim(draw_from_mix(kind, random, self._cast), target, round(duration, 4), self._can_retarget)
 
 
-def _draw_event(crossings: Sequence[InjectionPoint], random: Random) -> str:
+def _draw_event(all_points: Sequence[InjectionPoint], random: Random) -> str:
     """Draw the event at which hosts are paused.  It is usually a kill point, if there are any."""
-    points = sorted({crossing.event for crossing in crossings if crossing.sort == "killpoint"})
-    return random.choice(points) if points and random.random() < 0.8 else choose(random, crossings).event
+    points = sorted({point.event for point in all_points if point.sort == "killpoint"})
+    return random.choice(points) if points and random.random() < 0.8 else choose(random, all_points).event

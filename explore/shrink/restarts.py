@@ -19,8 +19,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
 from ..calibration import InjectionPoint, log_uniform
-from ..generate import cached_failover, fault_mix, generate, generate_contention
-from ..generate import crossings as census
+from ..generate import cached_failover, fault_mix, find_injection_points, generate, generate_contention
 from ..nemeses.double_crash import CRASHES
 from ..nemeses.leader_churn import prefer_killpoints
 from .denoise import without_noise
@@ -86,7 +85,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequenc
         actions.append(replace(call, at=round(at, 3), client=random.choice(clients[1:] or clients) if place else clients[0]))
         at += gap * random.random()
     times = [action.at for action in actions[:-1]]
-    places = [crossing for crossing in census(scenario) if crossing.role == leader]
+    places = [crossing for crossing in find_injection_points(scenario) if crossing.role == leader]
     serving = [crossing for crossing in places if crossing.sort == "killpoint"] or places
     for number in range(READABLE - len(calls)):
         fault = replace(crash, duration=AT_ONCE)

@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
 
-from ..explore.generate import crossings
+from ..explore.generate import find_injection_points
 from ..explore.nemeses.context import fault_mix
 from ..explore.options import current
 from ..properties.history import Value
@@ -86,9 +86,7 @@ class ClusterMachine(BaseMachine):
                 tally.operations.pop(name, None)
         return tally
 
-    def start(
-        self, budget: str = QUORUM_SAFE, noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0
-    ) -> None:
+    def start(self, budget: str = QUORUM_SAFE, noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0) -> None:
         """Start the cluster.  Hypothesis calls this once, before the other rules.
 
         Args:
@@ -225,7 +223,9 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
         *(_call_rule(spec) for spec in scenario.mutant(cls.mutant).operations().values() if spec.weight > 0),
     ]
     if "kill" in kinds:
-        points = st.deferred(lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in crossings(scenario))]))))
+        points = st.deferred(
+            lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in find_injection_points(scenario))])))
+        )
         rules += [rule(host=hosts)(base.kill), rule(host=st.just(ANY) | hosts, point=points)(base.kill_at)]
     if "power-loss" in kinds:
         rules.append(rule(host=hosts, keep=st.sampled_from(["none", "zeros", "prefix:1", "prefix:3", "subset:1"]))(base.power_loss))

@@ -143,9 +143,7 @@ async def _roll_back(signed: Signed, store: ContentStore, log: LogWriter, done: 
         done.completed += 1
 
 
-async def _end_intents(
-    store: ContentStore, log: LogWriter, intents: IntentLog, busy: Callable[[str], bool], done: Recovered
-) -> None:
+async def _end_intents(store: ContentStore, log: LogWriter, intents: IntentLog, busy: Callable[[str], bool], done: Recovered) -> None:
     """End open intents: as committed if the document is logged, or as aborted if it is not in the store either."""
     for intent in intents.open:
         if busy(intent.digest):

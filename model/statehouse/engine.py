@@ -481,8 +481,7 @@ class Engine:
             item.told(transaction.commit_ts)
 
     def fail(self, batch: list[_Waiting], error: Exception) -> None:
-        """Report `error` to each commit of the batch.  Report an unknown outcome if this or an earlier attempt may have reached the disk.
-        """
+        """Report `error` to each commit of the batch.  Report an unknown outcome if this or an earlier attempt may have reached the disk."""
         reason = (error.strerror or str(error)) if isinstance(error, OSError) else str(error)
         if isinstance(error, OSError):
             error = StorageError(f"the commit could not be written: {reason}; nothing of it was applied")

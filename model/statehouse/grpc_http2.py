@@ -391,8 +391,7 @@ class Http2:
         return events
 
     def _begin(self, buffer: bytes) -> int:
-        """Check the peer's preface and that its first frame is SETTINGS.  Return the offset of that frame, or 0 if more bytes are needed.
-        """
+        """Check the peer's preface and that its first frame is SETTINGS.  Return the offset of that frame, or 0 if more bytes are needed."""
         start = 0 if self._client else len(PREFACE)
         if not self._client and buffer[:start] != PREFACE[: len(buffer)]:
             raise _ProtocolViolation(PROTOCOL_ERROR, "this is a gRPC service, but the client did not send HTTP/2")

@@ -469,8 +469,7 @@ class _Connection:
         self.push()
 
     async def _stream_answer(self, call: _Call, start: Callable[[], AsyncGenerator[bytes, None]], eager: bool) -> None:
-        """Send the messages of a generator.  With `eager`, send each one immediately.  Otherwise batch them up to `Server.portion` bytes.
-        """
+        """Send the messages of a generator.  With `eager`, send each one immediately.  Otherwise batch them up to `Server.portion` bytes."""
         http, stream, portion = self.http, call.stream, self._server.portion
         if stream not in self._calls:  # it was reset, or has failed, before this task started
             return

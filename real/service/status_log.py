@@ -32,8 +32,7 @@ class StatusLog:
             self.write("state", **changed)
 
     def write(self, event: str, **facts: Value) -> None:
-        """Log one line with the UTC time, process name, event and `facts`.  Ignore write errors, so a full disk does not stop the service.
-        """
+        """Log one line with the UTC time, process name, event and `facts`.  Ignore write errors, so a full disk does not stop the service."""
         time = datetime.now(UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
         fields = "".join(f" {name}={_format_value(value)}" for name, value in facts.items())
         with suppress(OSError, ValueError):

@@ -11,7 +11,6 @@ from ..fault import EFFECTS, Fault, FaultError, FaultOutcome
 from ..injecting.membership import REMOVED, SPARE
 
 if TYPE_CHECKING:
-
     from ..world import World
 
 __all__ = ["has_active_faults", "inject_fault", "outcome_detail"]

@@ -83,8 +83,7 @@ def kills() -> FaultMix:
 
 
 def power_losses() -> FaultMix:
-    """Return a mix of `PowerLoss` faults.  The disk keeps nothing, lengths without data, a prefix or a random half of its unsynced changes.
-    """
+    """Return a mix of `PowerLoss` faults.  The disk keeps nothing, lengths without data, a prefix or a random half of its unsynced changes."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         units, subset = random.randrange(6), random.randrange(2**16)

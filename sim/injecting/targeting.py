@@ -79,12 +79,12 @@ class _World(Protocol[_Machine]):
 class Targeting(Generic[_Machine]):
     """Resolves the targets of faults, and injects armed faults at their injection points.
 
-    `crossing` is the machine at whose injection point a fault is being injected, or None.
+    `trigger` is the machine at whose injection point a fault is being injected, or None.
     """
 
     def __init__(self, world: _World[_Machine]) -> None:
         self.world = world
-        self.crossing: _Machine | None = None
+        self.trigger: _Machine | None = None
         self.after_strike: Callable[..., None] | None = None
         """Stops a simulated thread at the injection point where its host was killed or paused."""
 
@@ -95,8 +95,8 @@ class Targeting(Generic[_Machine]):
         the first name.  `any` means the host that triggered the fault.
         """
         machine = self.world.machines.get(target)
-        if machine is None and self.crossing is not None and target in (ANY, self.crossing.observed.get("role")):
-            machine = self.crossing
+        if machine is None and self.trigger is not None and target in (ANY, self.trigger.observed.get("role")):
+            machine = self.trigger
         if machine is not None:
             return machine if machine.alive else None
         holders = [m for m in self.world.machines.values() if m.alive and m.observed.get("role") == target]
@@ -117,7 +117,7 @@ class Targeting(Generic[_Machine]):
         chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
         return [machine for machine in chosen if machine.alive]
 
-    def cross(self, machine: _Machine, *events: str) -> None:
+    def hit(self, machine: _Machine, *events: str) -> None:
         """Count a boundary of `machine` for its armed faults, and inject the first fault that is due."""
         ready: ArmedFault | None = None
         if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and self.has_unsynced(machine):
@@ -132,13 +132,13 @@ class Targeting(Generic[_Machine]):
             # Inject one fault per boundary.  Others that are due wait for the next boundary, so that they happen in sequence.
             for other in self.world.machines.values():
                 other.disarm(ready)
-            outer, self.crossing = self.crossing, machine
+            outer, self.trigger = self.trigger, machine
             try:
                 ready.strike()
             except Exception as error:  # noqa: BLE001  # a fault can be user code
                 self.world.fail(error)
             finally:
-                self.crossing = outer
+                self.trigger = outer
             if self.after_strike is not None:
                 self.after_strike(pausable=events[0] not in ("send", "deliver"))
 

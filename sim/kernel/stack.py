@@ -144,14 +144,14 @@ class NetworkStack:
         here, there = self.machine.name, machine.name
         return machine.powered and not self.network.is_cut(here, there) and not self.network.is_cut(there, here)
 
-    def crosses(self, address: str) -> bool:
+    def leaves_host(self, address: str) -> bool:
         """Pass the `send` boundary for a send to `address`.  Return False if a fault killed the program there."""
         machine = self.machine
         if machine.armed:
             handle = machine.handle
             target = machine_at(self.world, machine, address)
             machine.addressee = "" if target is None else target.name
-            self.world.targeting.cross(machine, "send")
+            self.world.targeting.hit(machine, "send")
             return machine.handle is handle
         return True
 
@@ -325,7 +325,7 @@ class NetworkStack:
         """
         if machine_at(self.world, self.machine, target[0]) is None:
             raise_errno(ENETUNREACH)
-        if self.crosses(target[0]):
+        if self.leaves_host(target[0]):
             self.transmit(Segment(DATAGRAM, source, target, self, 0, data))
 
     def _datagram(self, segment: Segment) -> None:

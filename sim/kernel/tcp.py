@@ -163,7 +163,7 @@ class TcpConnection:
             raise would_block()
         if len(data) > room:
             data = data[:room]
-        if data and self.stack.crosses(self.remote[0]):
+        if data and self.stack.leaves_host(self.remote[0]):
             if not self.sent and data[:2] == _TLS_HANDSHAKE:
                 self.secret = True
                 if self.other is not None:

@@ -295,7 +295,7 @@ class Network:
             return
         target.deliveries += 1
         if target.armed:
-            world.targeting.cross(target, "deliver")
+            world.targeting.hit(target, "deliver")
             if target.handle is not handle:
                 self._drop(message, "dead")
                 return
@@ -326,7 +326,7 @@ class Network:
         world, segment = self._world, message.body
         target.deliveries += 1
         if target.armed and target.alive:
-            world.targeting.cross(target, "deliver")
+            world.targeting.hit(target, "deliver")
         if not target.powered:
             self._drop(message, "dead")
             return

@@ -38,7 +38,7 @@ class _Host(Protocol):
     index: int
     incarnation: int
     disk_operations: int
-    crossings: dict[str, int]
+    hits: dict[str, int]
 
 
 class _World(Protocol):
@@ -225,7 +225,7 @@ class EventLog:
         index = self.next_index()
         self.note((Tag.KILLPOINT, self.world.now, machine.index, name))
         if self.trace is not None:
-            self.traced(index, "killpoint", machine.name, None, {"name": name, "ordinal": machine.crossings[name]})
+            self.traced(index, "killpoint", machine.name, None, {"name": name, "ordinal": machine.hits[name]})
 
     def log(self, level: str, text: str) -> None:
         """Record a line that the running host printed or logged."""

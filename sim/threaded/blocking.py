@@ -26,8 +26,7 @@ def in_main_thread() -> bool:
 
 
 def block(machine: EngineHost, seconds: float) -> None:
-    """Block for `seconds` of the host's time.  This blocks only the calling host thread, or the whole host if called from the event loop.
-    """
+    """Block for `seconds` of the host's time.  This blocks only the calling host thread, or the whole host if called from the event loop."""
     thread = current()
     if thread is None:
         machine.clock.block(seconds)

@@ -102,9 +102,7 @@ def _init(command: argparse.ArgumentParser) -> None:
 
 def _serve(command: argparse.ArgumentParser) -> None:
     command.add_argument("process", metavar="PROCESS", help=_PROCESS)
-    command.add_argument(
-        "--memory", type=_megabytes, metavar="MB", help="refuse new documents above this memory use (default: no limit)"
-    )
+    command.add_argument("--memory", type=_megabytes, metavar="MB", help="refuse new documents above this memory use (default: no limit)")
     command.add_argument("--detach", action="store_true", help="run in the background and log to output.txt in its folder")
 
 

@@ -101,9 +101,7 @@ def folder_of(options: Namespace) -> Path:
     for folder in (Path(options.process), options.cluster / options.process):
         if (folder / NODE).exists():
             return folder
-    raise BadInputError(
-        f"{options.process} is not a process folder: there is no {NODE} in it or in {options.cluster / options.process}"
-    )
+    raise BadInputError(f"{options.process} is not a process folder: there is no {NODE} in it or in {options.cluster / options.process}")
 
 
 async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals | None:

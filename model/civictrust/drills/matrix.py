@@ -219,4 +219,3 @@ class ChaosMatrix:
         reached = next((check for check in report.checks if check.name == drill.expected), None)
         observed = report.reason or (reached.said if reached is not None else "")
         return msgspec.structs.replace(row, observed=observed, passed=report.verdict == "passed", recovered_after=report.to_recover)
-
