@@ -69,7 +69,7 @@ def generate(
         seed: The campaign's seed.
         number: Counts from 0.
         mutant: The name of a planted bug.
-        budget: `QUORUM_SAFE` or `UNLIMITED`.  Each schedule draws one if this is None.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each schedule draws one if this is None.
         where: Injection points to use instead of calibrating.  Only the nemeses that need no calibration are used then.
         nemesis: A nemesis, or names separated by commas, to use instead of the scenario's.
 

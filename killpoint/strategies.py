@@ -46,7 +46,7 @@ def schedules(
     Args:
         scenario: The scenario class.
         mutant: The name of a planted bug.
-        budget: `QUORUM_SAFE` or `UNLIMITED`.  Each schedule draws one by default.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each schedule draws one by default.
         nemesis: A nemesis, or names separated by commas, instead of the scenario's.
 
     Raises:

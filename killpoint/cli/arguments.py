@@ -11,7 +11,7 @@ from typing import NoReturn
 
 from .. import __version__
 from ..errors import BAD_INPUT, BROKEN_PIPE, FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
-from ..sim.schedule import BUDGETS
+from ..sim.base.budgets import BUDGETS
 
 __all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "build_parser", "parse"]
 

@@ -112,7 +112,7 @@ class Cluster:
         mutant: The name of a planted bug.
         settings: Values for the scenario's `settings`.  Each defaults to its first value.
         noise: Random delays, losses and duplicates.  There are none by default.
-        budget: With `QUORUM_SAFE`, a fault that would impair too many hosts is refused.  With `UNLIMITED`, liveness is checked only if
+        budget: With `"quorum-safe"`, a fault that would impair too many hosts is refused.  With `"unlimited"`, liveness is checked only if
             the scenario `survives_outages`.  By default every fault is injected, and liveness is checked if the run stayed quorum-safe.
         check: If False, a violation ends the run without raising, and later steps do nothing.
         persistence: What a power loss can do to a disk, `"posix"` or `"ext4"`.  The default is the scenario's `persistence`.

@@ -90,7 +90,7 @@ class ClusterMachine(BaseMachine):
         """Start the cluster.  Hypothesis calls this once, before the other rules.
 
         Args:
-            budget: `QUORUM_SAFE` or `UNLIMITED`, as for `Cluster`.
+            budget: `"quorum-safe"` or `"unlimited"`, as for `Cluster`.
             noisy: Add random delays, and lose, duplicate and reorder some messages.
             settings: Values for the scenario's `settings`.
             variant: The seed for the random choices of hosts and of the noise.

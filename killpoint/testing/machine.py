@@ -45,7 +45,7 @@ class BaseMachine(RuleBasedStateMachine):
     Attributes:
         scenario: The scenario class.
         mutant: The name of a planted bug.
-        budget: `QUORUM_SAFE` or `UNLIMITED`.  Each run draws one if this is None.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one if this is None.
         examples: The number of schedules, instead of the profile's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.
         fail_on_unknown: Fail the test if a property's verdict is `unknown` in any run.
@@ -305,7 +305,7 @@ def machine(
     Args:
         scenario: The scenario class.
         mutant: The name of a planted bug.
-        budget: `QUORUM_SAFE` or `UNLIMITED`.  Each run draws one by default.
+        budget: `"quorum-safe"` or `"unlimited"`.  Each run draws one by default.
         examples: The number of schedules, instead of the profile's.
         nemesis: A nemesis, or names separated by commas, instead of the scenario's.
         require_sometimes: Fail the test if a `host.sometimes` condition holds in no run.

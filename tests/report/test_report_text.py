@@ -13,6 +13,7 @@ from killpoint.sim.faults import Kill, Partition, PowerLoss
 from killpoint.sim.faults.partition import SHAPES
 from killpoint.sim.host import Host
 from killpoint.sim.record import Record, Statistics, Strike
+from killpoint.sim.recording.outcomes import UnsyncedLoss
 from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 from killpoint.sim.world import World
@@ -178,9 +179,9 @@ def test_changed_settings_are_shown_with_the_schedule() -> None:
 
 
 def test_a_power_loss_on_many_hosts_is_not_truncated() -> None:
-    lost = "; ".join(f"n{number} kept 0 of {number} units not yet synced" for number in range(1, 6))
-    told = text.strike_text(Strike(0, "power-loss", "struck", 1.0, 1, "", ("n1", "n2"), lost), at_length=True)
-    assert told.endswith(lost.replace("units not yet synced", "unsynced changes"))
+    losses = tuple(UnsyncedLoss(0, number) for number in range(1, 6))
+    told = text.strike_text(Strike(0, "power-loss", "struck", 1.0, 1, "", ("n1", "n2"), losses=losses), at_length=True)
+    assert told.endswith("; ".join(f"kept 0 of {number} unsynced changes" for number in range(1, 6)))
 
 
 def test_noise_in_words() -> None:

@@ -1,0 +1,3 @@
+"""The values of `Schedule.budget`.  This module imports nothing, so that the command line can list them quickly."""
+
+QUORUM_SAFE, UNLIMITED = BUDGETS = ("quorum-safe", "unlimited")
