@@ -32,14 +32,14 @@ from track_record import ROOT, Hunt, catalog, subject
 from killpoint.explore.campaign import search
 from killpoint.explore.shrink import Shrinker, runner
 from killpoint.explore.shrink.ordering import Size, load, size
-from killpoint.explore.shrink.passes.table import OPENING, ROUND
+from killpoint.explore.shrink.passes.table import ROUND
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 
-PASSES = list(dict.fromkeys(function.__name__ for step in (OPENING, *ROUND) for function in step.passes))
+PASSES = ["delete_large_chunks", *dict.fromkeys(function.__name__ for step in ROUND for function in step.passes)]
 
 Failure = tuple[type[Scenario], Schedule | None]
 
@@ -72,7 +72,7 @@ class Result(msgspec.Struct):
         return name in DETAIL_PASSES and self.without[name].size > self.outcome.size
 
 
-DETAIL_PASSES = ("weaken_power_losses", "simplify_actions", "simplify_times")
+DETAIL_PASSES = ("simplify_actions", "simplify_times")
 """The passes that never change the load.  They are judged by the rest of the size."""
 
 

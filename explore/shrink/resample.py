@@ -19,15 +19,13 @@ virtual time, so hundreds of them cost as much as a few runs of the original.
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
-from itertools import product
+from collections.abc import Sequence
 from random import Random
 
 import msgspec
 
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
-from ...sim.injecting.targeting import UNSYNCED
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
@@ -41,13 +39,11 @@ __all__ = [
     "TRAIN",
     "Clues",
     "InjectedFault",
-    "draw_spaced_faults",
+    "draw_from_template",
     "in_situation",
     "named_calls",
-    "repeat_decisive_call",
     "resample_schedule",
     "retarget",
-    "torn_write_candidates",
 ]
 
 TRAIN, VOLLEY, BURST = 60, 20, 10
@@ -65,9 +61,6 @@ FARTHEST, EVERY = 2.0, 0.3
 LASTING = (AT_ONCE, 0.3, 1.0, 2.0)
 """The possible fault durations in the `apart` template, in virtual seconds."""
 
-CALLS_BEFORE, CALLS_AFTER, GAP = 4, 2, 0.1
-"""The numbers of calls that `torn_write_candidates` keeps before and after the power loss, and their spacing in virtual seconds."""
-
 FEW, SEVERAL = 2, 6
 """Action counts that select the templates.  Up to `FEW`, only the smallest templates are used.  Up to `SEVERAL`, deletions are preferred.
 """
@@ -79,7 +72,7 @@ REORDERING_NOISE = Noise(latency=5.0, duplicate=0.1, reorder=0.3)
 class InjectedFault(msgspec.Struct, frozen=True):
     """A fault that was injected, the host that it hit, and that host's most recent injection points, latest first.
 
-    `idle` is False only for a power loss that found unsynced data.
+    `idle` is False for a power loss that found unsynced data.  Only `_retired_candidates.py` reads it.
     """
 
     action: Inject
@@ -141,39 +134,6 @@ def named_calls(record: Record) -> tuple[Call, ...]:
     return tuple(found)
 
 
-def repeat_decisive_call(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """Return candidate `number`, which repeats the call that revealed the failure.  The evidence must name at least one call."""
-    return _draw_from_template(clues, scenario, number, "train")
-
-
-def draw_spaced_faults(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
-    """Return candidate `number`, whose faults are far apart in time.  The failing run must have an injected fault."""
-    return _draw_from_template(clues, scenario, number, "apart")
-
-
-def torn_write_candidates(clues: Clues) -> Iterator[Schedule]:
-    """Yield short, noise-free schedules that try to reproduce the last power loss that hit unsynced data.
-
-    Each has a few calls, a power loss during one of them, and possibly a later kill.  Noise differs after each restart, so in a noisy run
-    this simple failure can seem to need many irrelevant restarts.
-    """
-    blow = next((blow for blow in reversed(clues.blows) if not blow.idle), None)
-    if blow is None or not isinstance(blow.action.fault, PowerLoss):
-        return
-    before = [call for call in clues.calls if call.at <= blow.action.at][-CALLS_BEFORE:]
-    calls = before + [call for call in clues.calls if call.at > blow.action.at][:CALLS_AFTER]
-    timed = [move_action(call, round(GAP * place, 3)) for place, call in enumerate(calls, 1)]
-    keeps = dict.fromkeys([blow.action.fault.keep, "prefix:1", "none"])
-    for keep, struck in product(keeps, reversed(timed)):
-        fault = PowerLoss(target=blow.host, keep=keep, duration=AT_ONCE)
-        kills = [Inject(round(call.at + GAP / 10, 3), Kill(target=blow.host, duration=AT_ONCE)) for call in timed if call.at >= struck.at]
-        alone = range(1, 1 + (CROSSED if keep == "none" else 1))
-        for then, ordinal in (*((kill, 1) for kill in kills[::-1]), *((None, ordinal) for ordinal in alone)):
-            loss = Inject(struck.at, fault, Boundary(blow.host, UNSYNCED, ordinal))
-            actions = sorted([*timed, loss, *([] if then is None else [then])], key=time_of)
-            yield clues.schedule.replace(noise=Noise(), overrides=(), actions=tuple(actions))
-
-
 def resample_schedule(clues: Clues, scenario: type[Scenario], number: int) -> Schedule:
     """Return resampled schedule `number`.  The choice of template depends on the available clues and on the number of actions left."""
     count = len(clues.schedule.actions)
@@ -181,27 +141,22 @@ def resample_schedule(clues: Clues, scenario: type[Scenario], number: int) -> Sc
         templates = ["one", "some"]
     elif clues.named:
         templates = ["train", "some", "train", "some", "burst"]
-        templates += [] if count <= SEVERAL else ["train", "one", "again"]
+        if count > SEVERAL:
+            templates += ["train", "one", "again", "apart"]
+    elif count <= SEVERAL:
+        templates = ["some", "one", "some", "burst", "less", "less"]
     else:
-        templates = ["some", "one", "some", "burst"]
-        templates += ["less", "less"] if count <= SEVERAL else ["one", "one", "some", "again"]
+        templates = ["some", "one", "some", "burst", "one", "one", "some", "again", "apart"]
     if not clues.blows:
-        templates = [template for template in templates if template not in ("one", "again")]
-    return _draw_from_template(clues, scenario, number, templates[number % len(templates)])
+        templates = [template for template in templates if template not in ("one", "again", "apart")]
+    return draw_from_template(clues, scenario, number, templates[number % len(templates)])
 
 
-def _draw_from_template(clues: Clues, scenario: type[Scenario], number: int, template: str) -> Schedule:
+def draw_from_template(clues: Clues, scenario: type[Scenario], number: int, template: str) -> Schedule:
+    """Return candidate `number` of a template.  `train` needs a named call; `one`, `again` and `apart` need an injected fault."""
     random = Random(keyed_integer(clues.seed, template, number))
     draw = _Resampler(clues, scenario, random)
-    templates = {
-        "less": draw.less,
-        "train": draw.train,
-        "one": draw.one,
-        "again": draw.again,
-        "burst": draw.burst,
-        "some": draw.some,
-        "apart": draw.apart,
-    }
+    templates = {method.__name__: method for method in (draw.train, draw.one, draw.again, draw.burst, draw.apart, draw.some, draw.less)}
     actions = templates[template]()
     settings = clues.schedule.settings
     if random.random() < (0.5 if template in ("train", "burst") else 0.2):

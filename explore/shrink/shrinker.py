@@ -20,8 +20,8 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from .ordering import load
-from .passes.deletion import delete_idle
-from .passes.table import OPENING, ROUND, Shape, Step, shape_of
+from .passes.deletion import delete_idle, delete_large_chunks
+from .passes.table import ROUND, Shape, Step, shape_of
 from .runner import BudgetSpent, CandidateRunner, Pass
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
@@ -119,9 +119,8 @@ class Shrinker(CandidateRunner):
 
     def _run_rounds(self) -> None:
         self.run_pass(delete_idle)
-        if self._first == 0 and shape_of(self.schedule) in OPENING.shapes:
-            for function in OPENING.passes:
-                self.run_pass(function)
+        if self._first == 0 and shape_of(self.schedule) is Shape.OVER_40:
+            self.run_pass(delete_large_chunks)  # this may save most of the work
         steps = self._steps()
         stalled = 0
         while stalled < len(steps):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import count, pairwise
+from itertools import count
 from random import Random
 
 import msgspec
@@ -12,13 +12,11 @@ from ...properties.history import Value
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
-from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = [
     "arm_at_injection",
-    "gaps_between_events",
     "move_action",
     "renumber_unique",
     "replace_action",
@@ -32,9 +30,6 @@ __all__ = [
     "without_crash",
     "without_repeats",
 ]  # fmt: skip
-
-SHORTEST_LULL = 0.0002
-"""The shortest gap between two events in which a fault is tried, in seconds."""
 
 
 def variant(schedule: Schedule, number: int, scenario: type[Scenario]) -> Schedule:
@@ -166,12 +161,6 @@ def without_action(schedule: Schedule, index: int) -> Schedule:
 def move_action(action: Action, at: float) -> Action:
     """Return a copy of the action at the virtual time `at`."""
     return msgspec.structs.replace(action, at=at)
-
-
-def gaps_between_events(trace: Sequence[TraceEvent], host: str, since: float) -> Iterator[float]:
-    """Yield the midpoints between consecutive events of a host, from the time `since` on."""
-    times = sorted({event.time for event in trace if event.host == host and event.time >= since})
-    return (round((time + later) / 2, 4) for time, later in pairwise(times) if later - time > SHORTEST_LULL)
 
 
 def time_of(action: Action) -> float:

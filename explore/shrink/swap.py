@@ -2,7 +2,6 @@
 
 - Delete one action and change the details of another.  For example, fewer calls with larger arguments may still fill a file.
 - Repeat a fault.  For example, an extra restart may write log entries that otherwise take many calls.
-- Delete one action and move another.  For example, a fault that only delays a call is not needed if the call comes later.
 """
 
 from __future__ import annotations
@@ -21,10 +20,7 @@ from ..generate import draw_argument
 from .ordering import DIGITS
 from .simplify import move_action
 
-__all__ = ["exchanges", "recurrences", "redraw_action", "reorderings"]
-
-APART = 0.1
-"""The gap between two actions of a reordered schedule, in virtual seconds."""
+__all__ = ["exchanges", "recurrences", "redraw_action"]
 
 DRAWS = 6
 """The number of times that each action's details are redrawn."""
@@ -56,21 +52,6 @@ def recurrences(schedule: Schedule) -> Iterator[Schedule]:
             for gap in GAPS:
                 later = (move_action(one, round(one.at + gap, DIGITS)) for one in actions[place:])
                 yield schedule.replace(actions=(*actions[:place], first, *later))
-
-
-def reorderings(schedule: Schedule) -> Iterator[Schedule]:
-    """Yield evenly spaced schedules in which one action is deleted and another changes its position."""
-    actions = schedule.actions
-    for gone in range(len(actions)):
-        rest = actions[:gone] + actions[gone + 1 :]
-        for place, action in enumerate(rest):
-            others = rest[:place] + rest[place + 1 :]
-            for to in range(len(rest)):
-                if to not in (place, place - 1):  # swapping two neighbours needs only one of the two moves
-                    order = (*others[:to], action, *others[to:])
-                    yield schedule.replace(
-                        actions=tuple(move_action(one, round(APART * number, DIGITS)) for number, one in enumerate(order, 1))
-                    )
 
 
 def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], random: Random, *, largest: bool) -> Action:

@@ -9,11 +9,10 @@ from ....sim.schedule import Call, Inject, Schedule
 from ....sim.session import LINGER, Session
 from ..arming import arm_late
 from ..idle_actions import without_idle
-from ..ordering import READABLE
 from ..resample import named_calls
 from ..runner import CandidateRunner
 from ..simplify import arm_at_injection, time_of
-from ..swap import exchanges, recurrences, reorderings
+from ..swap import exchanges, recurrences
 
 HANDFUL = 4
 """Above this many actions, swaps and other settings are tried."""
@@ -77,12 +76,6 @@ def change_settings(runner: CandidateRunner) -> None:
         for value in values:
             changed = runner.schedule.replace(settings={**runner.schedule.settings, name: value})
             runner.speculate(changed, delete_idle, delete_after_arming, delete_actions)
-
-
-def reorder_actions(runner: CandidateRunner) -> None:
-    """In a short schedule, try to delete one action while moving another."""
-    if 2 < len(runner.schedule.actions) <= READABLE:
-        runner.attempt_each(reorderings(runner.schedule))
 
 
 def swap_actions(runner: CandidateRunner) -> None:

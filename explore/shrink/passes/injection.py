@@ -8,32 +8,19 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 
-from msgspec.structs import replace
-
 from ....sim.faults import Kill, PowerLoss
 from ....sim.injecting.targeting import UNSYNCED
 from ....sim.record import Record, Strike
 from ....sim.schedule import Boundary, Inject, Schedule
 from ...calibration import InjectionPoint
 from ..denoise import without_noise
-from ..ordering import READABLE, SHORT, has_noise
+from ..ordering import SHORT, has_noise
 from ..resample import CROSSED, retarget
 from ..runner import CandidateRunner
 from ..simplify import replace_action, time_of, without_action
-from .deletion import delete_actions
 
 ANCHORS = 4
 """The number of injection points before a fault that are tried as its anchor."""
-
-
-def weaken_power_losses(runner: CandidateRunner) -> None:
-    """In a short schedule, try a kill in place of each power loss that lost no data."""
-    if len(runner.schedule.actions) > READABLE:
-        return
-    for index, action, strike in injected_faults(runner):
-        if isinstance(action.fault, PowerLoss) and lost_nothing(strike):
-            kill = Kill(target=action.fault.target, duration=action.fault.duration)
-            runner.attempt(replace_action(runner.schedule, index, replace(action, fault=kill)))
 
 
 def anchor_faults(runner: CandidateRunner) -> None:
@@ -74,21 +61,6 @@ def unanchor_faults(runner: CandidateRunner) -> None:
             runner.attempt_each(_omit_each_other(runner.schedule.replace(actions=actions), actions.index(timed)))
 
 
-def inject_earlier(runner: CandidateRunner) -> None:
-    """Move each fault to the earliest of its recent injection points at which the run still fails, and then delete actions."""
-    for index, action, strike in injected_faults(runner):
-        if action.boundary is None:
-            continue
-        for point in reversed(points_before(runner, strike)):
-            if point.event == action.boundary.event:
-                break
-            if action.boundary.host not in (point.role, *strike.hosts):
-                continue
-            moved = replace(action, boundary=replace(action.boundary, event=point.event, ordinal=1))
-            if runner.speculate(replace_action(runner.schedule, index, moved), delete_actions):
-                break
-
-
 def injected_faults(runner: CandidateRunner) -> Iterator[tuple[int, Inject, Strike]]:
     """Yield the index, action and injection of each fault that hit a host.  The schedule may shrink between two items."""
     for index in range(len(runner.schedule.actions)):
@@ -103,11 +75,6 @@ def strike_of(record: Record, index: int) -> Strike | None:
         if strike.action == index and strike.struck and strike.hosts:
             return strike
     return None
-
-
-def lost_nothing(strike: Strike) -> bool:
-    """Return True unless the fault was a power loss that found unsynced data."""
-    return not strike.losses or any(loss.unsynced == 0 for loss in strike.losses)
 
 
 def points_before(runner: CandidateRunner, strike: Strike) -> tuple[InjectionPoint, ...]:

@@ -2,25 +2,21 @@
 
 from __future__ import annotations
 
-from itertools import chain, islice
+from itertools import chain
 
 from msgspec.structs import replace
 
-from ....sim.schedule import Inject, Noise
+from ....sim.schedule import Noise
 from ..denoise import faults_for, shift_all_actions, shift_one_action, slow_parts, without_noise
 from ..ordering import SHORT, has_noise
 from ..preemptions import preempt_one_line
-from ..resample import retarget
 from ..runner import CandidateRunner
-from ..simplify import gaps_between_events, variant, with_action, without_action, without_crash
+from ..simplify import variant, with_action, without_crash
 from .deletion import delete_actions
-from .injection import inject_earlier, injected_faults, strike_of
+from .injection import strike_of
 
 VARIANTS = 16
 """The number of variants without noise that are tried for a noisy schedule."""
-
-GAPS = 24
-"""The number of gaps between a host's events at which a fault is tried."""
 
 RETIMINGS = 60
 """The number of randomly retimed candidates that are tried in place of noise."""
@@ -48,31 +44,13 @@ def remove_noise(runner: CandidateRunner) -> None:
         list_decisions(runner)
 
 
-def slow_down_component(runner: CandidateRunner) -> None:
-    """Try to replace the noise with one fault, such as a slow disk or link.  This is cheap, although it adds an action."""
-    runner.attempt_each(slow_parts(runner.schedule, runner.scenario))
-
-
 def replace_noise(runner: CandidateRunner) -> None:
     """Try to replace the noise with one fault or with other timings."""
     schedule = runner.schedule
     if not has_noise(schedule):
         return
     retimed = (shift_all_actions(schedule, number) for number in range(RETIMINGS))
-    if runner.attempt_each(chain(slow_parts(schedule, runner.scenario), shift_one_action(schedule), retimed)):
-        inject_earlier(runner)
-
-
-def inject_between_events(runner: CandidateRunner) -> None:
-    """Remove the noise, and try each fault in the gaps between its target's events, where no injection point exists."""
-    for index, action, strike in injected_faults(runner):
-        quiet = without_action(without_noise(runner.schedule), index)
-        trace = runner.observe(quiet, trace=True).trace or ()
-        since = max((earlier.at for earlier in quiet.actions[:index]), default=0.0)
-        fault = retarget(action.fault, strike.hosts[0])
-        for time in islice(gaps_between_events(trace, strike.hosts[0], since), GAPS):
-            if runner.attempt(with_action(quiet, Inject(time, fault))):
-                return
+    runner.attempt_each(chain(slow_parts(schedule, runner.scenario), shift_one_action(schedule), retimed))
 
 
 def list_decisions(runner: CandidateRunner) -> None:

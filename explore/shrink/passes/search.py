@@ -1,27 +1,25 @@
 """Passes that draw new schedules from the failing run.  They help when every deletion shifts the timing of later events.
 
-Most take the number of a batch.  Each batch has different candidates, so the table can put other passes between two batches.
+Each takes the number of a batch.  Each batch has different candidates, so the table can put other passes between two batches.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable
-
 from ....sim.schedule import Call, Schedule
 from ...generate import fault_mix
-from ..denoise import add_slow_component, disturb_calls, shift_all_actions
+from ..denoise import add_slow_component, shift_all_actions
 from ..evolve import Population
 from ..idle_actions import without_idle
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..outages import one_call_each, outage
-from ..resample import Clues, InjectedFault, draw_spaced_faults, named_calls, repeat_decisive_call, resample_schedule, torn_write_candidates
+from ..resample import Clues, InjectedFault, named_calls, resample_schedule
 from ..resample_tail import draw_tail
 from ..runner import CandidateRunner
-from .deletion import delete_actions, reduce_candidate
-from .injection import injected_faults, lost_nothing, points_before
+from .deletion import HANDFUL, delete_actions, reduce_candidate
+from .injection import injected_faults, points_before
 
-REPETITIONS, SPACED_FAULTS, DISTURBANCES, OUTAGES, RESAMPLES = 60, 200, 300, 200, 50
-"""The number of candidates in one batch of each pass.  `resample_tail` uses `RESAMPLES` too."""
+OUTAGES, RESAMPLES = 200, 50
+"""The number of candidates in one batch of `lengthen_outages` and of `resample`."""
 
 RESAMPLES_PER_ACTION = 80
 """The limit on all batches of `resample`, per remaining action.  It is tripled while there are more than `READABLE` actions."""
@@ -33,49 +31,18 @@ STAGNATION = (100, 300, 600, 600, 600)
 """For each evolutionary search, the number of candidates without progress that ends it.  Early ones are short, to give others a turn."""
 
 
-def repeat_last_call(runner: CandidateRunner) -> None:
-    """Try short schedules that repeat the call that revealed the failure."""
-    if named_calls(runner.record):
-        clues = _collect_clues(runner)
-        _reduce_each(runner, (repeat_decisive_call(clues, runner.scenario, number) for number in range(REPETITIONS)))
-
-
-def isolate_torn_write(runner: CandidateRunner) -> None:
-    """Try short schedules around the last power loss that found unsynced data."""
-    _reduce_each(runner, torn_write_candidates(_collect_clues(runner)))
-
-
-def space_faults(runner: CandidateRunner, batch: int) -> None:
-    """Try schedules with widely spaced faults.  Few of them fail and they shrink differently, so all are tried."""
-    clues = _collect_clues(runner)
-    if not clues.blows:
-        return
-    for number in _numbers(batch, SPACED_FAULTS):
-        reduce_candidate(runner, draw_spaced_faults(clues, runner.scenario, number))
-
-
-def disturb_hosts(runner: CandidateRunner, batch: int) -> None:
-    """Try to replace the noise with faults that disturb some hosts around each call."""
-    schedule = runner.schedule
-    points = tuple(dict.fromkeys(point for _, point in runner.hits()))
-    _reduce_each(runner, (disturb_calls(schedule, runner.scenario, points, number) for number in _numbers(batch, DISTURBANCES)))
-
-
 def lengthen_outages(runner: CandidateRunner, batch: int) -> None:
     """Try to replace all faults and noise with one or two long faults."""
+    if load(runner.schedule) <= HANDFUL:
+        return
     clues = _collect_clues(runner)
     if not clues.calls or not fault_mix(runner.scenario, runner.schedule.mutant):
         return
     calls = one_call_each(clues)
     asked = runner.observe(calls, trace=True, judge=False).asked
     hosts = {call.operation: asked.get(index, ()) for index, call in enumerate(calls.actions) if isinstance(call, Call)}
-    _reduce_each(runner, (outage(clues, runner.scenario, hosts, number) for number in _numbers(batch, OUTAGES)))
-
-
-def resample_tail(runner: CandidateRunner, batch: int) -> None:
-    """Try schedules that keep only the last few actions, while the schedule is long or noisy.  Repeat the batch after each success."""
-    while len(runner.schedule.actions) > SHORT or has_noise(runner.schedule):
-        if not _reduce_each(runner, (_draw_tail(runner, number) for number in _numbers(batch, RESAMPLES))):
+    for number in range(batch * OUTAGES, (batch + 1) * OUTAGES):
+        if reduce_candidate(runner, outage(clues, runner.scenario, hosts, number)):
             return
 
 
@@ -103,7 +70,7 @@ def resample(runner: CandidateRunner, batch: int) -> None:
         elif source == 1:
             candidate = resample_schedule(clues, runner.scenario, number)
         else:
-            candidate = draw_tail(runner.record, number)
+            candidate = _draw_tail(runner, number)
         if length <= FEW and len(candidate.actions) > SHORT:
             continue  # a large candidate fails more often, but rarely shrinks below a schedule that is already tiny
         if reduce_candidate(runner, candidate):
@@ -139,20 +106,8 @@ def evolve(runner: CandidateRunner, batch: int) -> None:
             stalled = 0
 
 
-def _numbers(batch: int, size: int) -> range:
-    return range(batch * size, (batch + 1) * size)
-
-
-def _reduce_each(runner: CandidateRunner, candidates: Iterable[Schedule]) -> bool:
-    """Try the candidates until one leads to a smaller schedule.  Return True if one did."""
-    return any(reduce_candidate(runner, candidate) for candidate in candidates)
-
-
 def _collect_clues(runner: CandidateRunner) -> Clues:
     schedule = runner.schedule
-    faults = tuple(
-        InjectedFault(action, strike.hosts[0], points_before(runner, strike), lost_nothing(strike))
-        for _, action, strike in injected_faults(runner)
-    )
+    faults = tuple(InjectedFault(action, strike.hosts[0], points_before(runner, strike)) for _, action, strike in injected_faults(runner))
     calls = tuple(action for action in schedule.actions if isinstance(action, Call))
     return Clues(schedule, named_calls(runner.record), faults, calls, schedule.seed)

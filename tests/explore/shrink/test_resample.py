@@ -8,6 +8,7 @@ from typing import ClassVar
 import msgspec
 import pytest
 from effort import effort
+from killpoint.explore.sketch import far_apart, losses, probe
 from replicated_register import ReplicatedRegister
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
@@ -20,12 +21,9 @@ from killpoint.explore.shrink.resample import (
     VOLLEY,
     Clues,
     InjectedFault,
-    draw_spaced_faults,
     in_situation,
     named_calls,
-    repeat_decisive_call,
     resample_schedule,
-    torn_write_candidates,
 )
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Linearizable, Register
@@ -107,8 +105,8 @@ def test_spaced_faults_hit_each_program_equally_often() -> None:
     told = Clues(Schedule("Locked", seed=1, actions=(*kills, *named)), named, blows, named, 1)
     struck = []
     for number in range(100):
-        drawn = draw_spaced_faults(told, Locked, number)
-        assert drawn == draw_spaced_faults(told, Locked, number)
+        drawn = far_apart(told, Locked, number)
+        assert drawn == far_apart(told, Locked, number)
         assert list(find_unknown_names(drawn, Locked)) == []
         faults = [action for action in drawn.actions if isinstance(action, Inject)]
         assert 3 <= len(faults) <= 7
@@ -124,7 +122,7 @@ def test_the_train_template_repeats_the_decisive_call_and_sometimes_a_fault() ->
     decisive = Call(3.0, "c1", "audit")
     lengths = set()
     for number in range(30):
-        drawn = repeat_decisive_call(clues(named=(CALLS[0], decisive)), CivicTrust, number)
+        drawn = probe(clues(named=(CALLS[0], decisive)), CivicTrust, number)
         train = [action for action in drawn.actions if isinstance(action, Call) and action.operation == "audit"]
         struck = [action for action in drawn.actions if isinstance(action, Inject)]
         assert {call.client for call in train} == set(CivicTrust.client_names())
@@ -143,9 +141,9 @@ def test_repeated_resampling_keeps_unique_arguments_unique() -> None:
     issues = tuple(call for call in CALLS if call.operation == "issue")
     told = clues(named=issues[-3:])
     for number in range(100):
-        drawn = repeat_decisive_call(told, CivicTrust, number)
+        drawn = probe(told, CivicTrust, number)
         calls = tuple(action for action in drawn.actions if isinstance(action, Call) and action.operation == "issue")
-        again = repeat_decisive_call(msgspec.structs.replace(told, schedule=drawn, named=calls[-3:]), CivicTrust, number + 1)
+        again = probe(msgspec.structs.replace(told, schedule=drawn, named=calls[-3:]), CivicTrust, number + 1)
         for schedule in (drawn, again, resample_schedule(clues(), CivicTrust, number)):
             assert len(documents(schedule)) == len(set(documents(schedule)))
         assert len(documents(again)) >= VOLLEY
@@ -237,11 +235,11 @@ def test_a_torn_write_is_drawn_without_the_surrounding_crashes() -> None:
     idle = InjectedFault(Inject(2.0, PowerLoss(target="n1")), "n1", ())
     torn = InjectedFault(Inject(1.25, PowerLoss(target=ANY, keep="subset:7")), "n1", (), idle=False)
     schedule = Schedule("it", 1, (*calls[:4], torn.action, *calls[4:6], idle.action, *calls[6:]), noise=Noise(disk=3.0))
-    found = list(torn_write_candidates(Clues(schedule, (), (torn, idle), calls, 1)))
+    found = list(losses(Clues(schedule, (), (torn, idle), calls, 1)))
     assert len(found) < 100
     for drawn in found:
         assert not drawn.noise
         (loss,) = (action for action in drawn.actions if isinstance(action, Inject) and isinstance(action.fault, PowerLoss))
         assert loss.boundary in [Boundary("n1", "disk:unsynced", ordinal) for ordinal in range(1, 5)]
         assert [call.arguments["value"] for call in drawn.actions if isinstance(call, Call)] == [1, 2, 3, 4, 5, 6]
-    assert list(torn_write_candidates(Clues(schedule, (), (idle,), calls, 1))) == []
+    assert list(losses(Clues(schedule, (), (idle,), calls, 1))) == []

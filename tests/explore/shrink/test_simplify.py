@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from killpoint.explore.simpler import lulls
+
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink.simplify import (
     arm_at_injection,
-    gaps_between_events,
     renumber_unique,
     simpler_actions,
     variant,
@@ -58,7 +59,7 @@ def test_variants_keep_the_actions_and_draw_other_seeds() -> None:
 def test_lulls_lie_between_two_events_of_a_host() -> None:
     happened = [("n1", 0.1), ("n1", 0.3), ("n2", 0.35), ("n1", 0.3001), ("n1", 0.5), ("n1", 0.9)]
     trace = [TraceEvent(index, time, "deliver", host, None, {}) for index, (host, time) in enumerate(happened)]
-    assert [*gaps_between_events(trace, "n1", 0.2)] == [0.4001, 0.7]
+    assert [*lulls(trace, "n1", 0.2)] == [0.4001, 0.7]
 
 
 def test_unique_arguments_are_counted_from_one() -> None:

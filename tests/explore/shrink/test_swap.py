@@ -1,9 +1,10 @@
 """A schedule can lose an action if another action changes or a fault is repeated."""
 
 import msgspec
+from killpoint.explore.exchange import reorderings
 
 from killpoint import Call, Inject, Schedule
-from killpoint.explore.shrink.swap import exchanges, recurrences, reorderings
+from killpoint.explore.shrink.swap import exchanges, recurrences
 from killpoint.model.shardex.scenario import ShardexScenario
 from killpoint.sim.faults import Kill
 from killpoint.sim.session import run
