@@ -215,11 +215,15 @@ def _relabel_uncertain_g0(history: Transactions, read: Callable[[Sequence[Operat
     findings = history.findings
     unknown = {operation.id for operation in history.operations if operation.pending}
     write_cycles = [anomaly for anomaly in findings.anomalies() if anomaly.kind.startswith("G0")]
-    if unknown.isdisjoint(number for anomaly in write_cycles for number in anomaly.operations):
+    if all(unknown.isdisjoint(anomaly.operations) for anomaly in write_cycles):
         return
     for anomaly in write_cycles:
         findings.rename(anomaly.kind, anomaly.kind.replace("G0", "G1c"))
-    certain = read([replace(operation, outcome=FAIL) if operation.pending else operation for operation in history.operations])
+    operations = list(history.operations)
+    for index, operation in enumerate(operations):
+        if operation.pending:
+            operations[index] = replace(operation, outcome=FAIL)
+    certain = read(operations)
     for kind, cycle in classify_cycles(certain.dependencies, [operation.process for operation in certain.operations]):
         if kind.startswith("G0") and findings.wants(kind):
             findings.keep(build_cycle_anomaly(kind, cycle, certain.operations, certain.why))

@@ -114,11 +114,15 @@ class Window:
         """Build the lists of open operations for every return up to and including `rank`."""
         while len(self.mutators) <= rank:
             at = len(self.mutators)
-            gone = self.returning[at - 1] if at else -1
-            reads = self.reads[at - 1] if at else []
-            mutators = self.mutators[at - 1] if at else []
-            new_reads = [number for number in self.called[at] if self._pure[self.classes[number]]]
-            new_mutators = [number for number in self.called[at] if not self._pure[self.classes[number]]]
+            gone, reads, mutators = -1, [], []
+            if at:
+                gone, reads, mutators = self.returning[at - 1], self.reads[at - 1], self.mutators[at - 1]
+            new_reads, new_mutators = [], []
+            for number in self.called[at]:
+                if self._pure[self.classes[number]]:
+                    new_reads.append(number)
+                else:
+                    new_mutators.append(number)
             if new_reads or (at and self._pure[self.classes[gone]]):
                 reads = [read for read in reads if read[2] != gone]
                 reads += [(self.bits[number], self.classes[number], number) for number in new_reads]

@@ -83,8 +83,9 @@ class KeyValue(Specification):
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
         """Merge all strings that are not a prefix of any get's result.  No append can make such a string readable."""
-        gets = [call for call in calls if call.function == "get" and call.known]
-        values = {self.missing if call.result is None else call.result for call in gets} | {call.result for call in gets}
+        values = {call.result for call in calls if call.function == "get" and call.known}
+        if None in values:
+            values.add(self.missing)
         texts = sorted(value for value in values if isinstance(value, str))
         # Pick a placeholder that is not a prefix of any result, and so stays unreadable after appends.
         beginnings = {text[:1] for text in texts}
@@ -94,7 +95,9 @@ class KeyValue(Specification):
             if not isinstance(state, str):
                 return state
             place = bisect_left(texts, state)
-            return state if place < len(texts) and texts[place].startswith(state) else unread
+            if place < len(texts) and texts[place].startswith(state):
+                return state
+            return unread
 
         return reduce
 

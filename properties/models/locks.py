@@ -139,16 +139,20 @@ class FencedMutex(Specification):
         holder, times, known, last = state
         client, token = _client(self, call), _token(call)
         if call.function == "release":
-            if holder == client:
-                return (client, times - 1, known, last) if times > 1 else (NOBODY, 0, False, last)
-            return _refuse_release(holder, client) if call.known else state
+            if holder != client:
+                return _refuse_release(holder, client) if call.known else state
+            if times > 1:
+                return client, times - 1, known, last
+            return NOBODY, 0, False, last
         if holder is not NOBODY and (holder != client or times == self.limit):
             return Refusal("{} holds the lock", holder) if call.known else state
-        if token is not None and known and token != last:
+        if token is None:
+            return client, times + 1, known, last
+        if known and token != last:
             return Refusal("{} holds the lock with token {}, and not {}", holder, last, token)
-        if token is not None and not known and last is not None and token <= last:
+        if not known and last is not None and token <= last:
             return Refusal("token {} was given out before, and {} does not exceed it", last, token)
-        return client, times + 1, known or token is not None, last if token is None else token
+        return client, times + 1, True, token
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Apply the rule of `ReentrantMutex.may_enable`, except that nothing enables an acquire whose token is already too low."""

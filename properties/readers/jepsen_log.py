@@ -185,10 +185,12 @@ def _rows(calls: Sequence[Call]) -> Rows:
     processes, kinds, functions, said, rest = zip(*calls, strict=True)
     codes = bytearray(map(KINDS.__getitem__, kinds))
     if any(rest) or FAIL in codes or INFO in codes or NEMESIS in processes or UNNAMED in functions:
-        for place, (process, _kind, function, value, _other) in enumerate(calls):
+        for place, (process, _kind, function, value, other) in enumerate(calls):
             # In a failed or unknown operation, a keyword is the reason and not the value.
-            reason = codes[place] in (FAIL, INFO) and value[:1] == b":"
-            if (not value and _other) or reason or process == NEMESIS or function == UNNAMED:
+            has_reason = codes[place] in (FAIL, INFO) and value[:1] == b":"
+            is_unparsed = other and not value
+            is_special = process == NEMESIS or function == UNNAMED
+            if has_reason or is_unparsed or is_special:
                 codes[place] = OTHER
     try:
         return Rows(names(processes), bytes(codes), names(functions), values([text or None for text in said], plain_value))

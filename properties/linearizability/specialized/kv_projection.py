@@ -266,7 +266,9 @@ class KeyConflictBuilder:
             ends += [one for one in members if one.invoked == latest][:1]
         # an append's argument is a pair
         appended: list[Value] = [one.argument[1] for one in ends if one.function == "append"]  # type: ignore[index]
-        return [*self._writers_of(head), *ends, *([chain.longest] if appended else [])], [head, *appended]
+        if appended:
+            ends.append(chain.longest)
+        return [*self._writers_of(head), *ends], [head, *appended]
 
 
 @dataclass(frozen=True)
