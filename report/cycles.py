@@ -83,4 +83,3 @@ def _border(centre: tuple[float, float], towards: tuple[float, float]) -> tuple[
     dx, dy = towards[0] - x, towards[1] - y
     share = min(BOX / 2 / abs(dx) if dx else 1e9, TALL / 2 / abs(dy) if dy else 1e9, 1.0)
     return x + dx * share, y + dy * share
-

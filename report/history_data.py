@@ -172,9 +172,7 @@ def _micro(seconds: float) -> int:
     return round(max(min(seconds, 1e12), -1e12) * 1e6)
 
 
-def _columns(
-    operations: Sequence[Operation], processes: dict[str, int], part_of: dict[int, int], texts: _Texts, begin: float
-) -> list[int]:
+def _columns(operations: Sequence[Operation], processes: dict[str, int], part_of: dict[int, int], texts: _Texts, begin: float) -> list[int]:
     finding = {one.function for one in operations if one.outcome is Outcome.OK and one.result is not None}
     rows = []
     event = clock = identity = 0

@@ -24,7 +24,7 @@ _TYPE_KEYS = ("type", "kind", "op", "cmd", "command", "method", "action", "rpc",
 """The keys that usually hold a message's type, the most likely first."""
 
 _NAME = r"[A-Za-z][A-Za-z0-9_.-]{0,31}"
-_TYPE_FIELD = re.compile(rf"""["'](?:{'|'.join(_TYPE_KEYS)})["']\s*:\s*["']({_NAME})["']""")
+_TYPE_FIELD = re.compile(rf"""["'](?:{"|".join(_TYPE_KEYS)})["']\s*:\s*["']({_NAME})["']""")
 _FIRST_WORD = re.compile(r"""[\[("'+\-\s]*(?:\d+[ :|,])?([A-Za-z][A-Za-z_-]{0,23})(?![A-Za-z0-9_-])(?!["']\s*:)""")
 _TOKEN = re.compile(r"(?:([A-Za-z_]+)[\"']?\s*[=:]\s*)?(?:(\d+\.\d+)|(\d+))|[A-Za-z_]+")
 _HTTP_REQUEST = re.compile(r"((?:GET|HEAD|POST|PUT|PATCH|DELETE|OPTIONS|TRACE) (?:/|\*|http://)\S*) HTTP/1\.")

@@ -243,8 +243,7 @@ _BUTTONS = (
 def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None) -> str:
     """Return the toolbar and the containers that the script draws into."""
     bar = "".join(
-        f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>'
-        for key, face, title in _BUTTONS
+        f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>' for key, face, title in _BUTTONS
     )
     if decisive is not None:
         bar += '<button data-key="v" class="go" title="go to the violation (v)">violation</button>'

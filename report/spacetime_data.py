@@ -291,9 +291,7 @@ def _span(span: LaneSpan, lanes: Mapping[str, int], terms: dict[str, int]) -> tu
     return lanes[span.host], style, span.top, span.bottom, label, _intern(terms, span.term) if span.term else -1, span.term
 
 
-def _strikes(
-    record: Record, events: Sequence[TraceEvent], lanes: Mapping[str, int]
-) -> list[tuple[int, str, str, bool, list[int]]]:
+def _strikes(record: Record, events: Sequence[TraceEvent], lanes: Mapping[str, int]) -> list[tuple[int, str, str, bool, list[int]]]:
     actions = record.schedule.actions
     described = {strike.index: strike for strike in record.strikes if strike.action < len(actions)}
     found = []

@@ -143,15 +143,15 @@ def add_slow_component(drawn: Schedule, noisy: Schedule, scenario: type[Scenario
     return without_noise(drawn).replace(actions=(*slow, *drawn.actions))
 
 
-def disturb_calls(schedule: Schedule, scenario: type[Scenario], crossings: Sequence[InjectionPoint], number: int) -> Schedule:
+def disturb_calls(schedule: Schedule, scenario: type[Scenario], points: Sequence[InjectionPoint], number: int) -> Schedule:
     """Return candidate `number`, a schedule without noise in which faults disturb some hosts around each call.
 
     Noise often matters because it decides which majority receives each call.  Here some hosts lose or delay their messages instead, or a
-    host crashes at one of `crossings` during the call.  Kills and partitions are used only if the scenario allows them.
+    host crashes at one of `points` during the call.  Kills and partitions are used only if the scenario allows them.
     """
     random = Random(keyed_integer(schedule.seed, "troubled", number))
     kinds = set(scenario.faults.names())
-    gap, crashes = random.choice(GAPS), random.random() < 0.5 and "kill" in kinds and crossings
+    gap, crashes = random.choice(GAPS), random.random() < 0.5 and "kill" in kinds and points
     alike = _draw_disturbance(gap, kinds, random) if random.random() < 0.5 else None
     actions: list[Action] = []
     at = random.choice([0.0, 0.5])
@@ -163,7 +163,7 @@ def disturb_calls(schedule: Schedule, scenario: type[Scenario], crossings: Seque
             actions += _disturb_hosts(at, alike, gap, scenario, random)
         actions.append(move_action(action, round(at, 3)))
         if disturbed and crashes:
-            actions.append(_draw_crash(round(at, 3), random.choice(crossings), random))
+            actions.append(_draw_crash(round(at, 3), random.choice(points), random))
         at += gap * random.choice([0.5, 1.0, 1.0])
     if not any(isinstance(action, Call) for action in actions):
         for _ in range(random.choice([1, 2, 3])):
@@ -192,10 +192,10 @@ def _disturb_hosts(at: float, alike: Fault | None, gap: float, scenario: type[Sc
         yield Inject(begins, msgspec.structs.replace(alike or _draw_disturbance(gap, kinds, random), target=host))
 
 
-def _draw_crash(at: float, crossing: InjectionPoint, random: Random) -> Inject:
+def _draw_crash(at: float, point: InjectionPoint, random: Random) -> Inject:
     """Return a kill of the host that makes one of the next three hits on this injection point."""
-    actor = crossing.role or ANY
-    boundary = Boundary(actor, crossing.event, random.choice([1, 1, 1, 2, 3]), crossing.phase)
+    actor = point.role or ANY
+    boundary = Boundary(actor, point.event, random.choice([1, 1, 1, 2, 3]), point.phase)
     return Inject(at, Kill(target=actor, duration=random.choice([AT_ONCE, 0.1, 1.0])), boundary)
 
 

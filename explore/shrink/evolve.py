@@ -60,13 +60,13 @@ class _Member:
 class Population:
     """A set of runs that fail in the same way, initially only `record`.
 
-    `crossings` are the boundaries to which faults may be moved.  The candidates depend only on the arguments and on the added runs.  A
+    `points` are the boundaries to which faults may be moved.  The candidates depend only on the arguments and on the added runs.  A
     different `number` gives an independent search.
     """
 
-    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], number: int) -> None:
+    def __init__(self, record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], number: int) -> None:
         self._scenario = scenario
-        self._crossings = crossings
+        self._points = points
         self._random = Random(keyed_integer(record.schedule.seed, "population", number))
         self._members: list[_Member] = []
         self._work: dict[_Source, float] = {}
@@ -83,7 +83,7 @@ class Population:
         parent = min(self._members, key=_Member.rank)
         record = parent.record
         source = min(self._list_sources(record), key=lambda source: self._work.get(source, 0.0))
-        candidate = source(record, self._scenario, self._crossings, self._random)
+        candidate = source(record, self._scenario, self._points, self._random)
         # A source that has just become applicable starts level with the others, so that it does not crowd them out.
         self._level = max(self._level, self._work.get(source, 0.0))
         self._work[source] = self._level + _estimate_work(candidate) / (2 if source in (mutate_schedule, other_calls) else 1)
@@ -110,8 +110,8 @@ class Population:
         return sources
 
 
-def _disturb_calls(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
-    return disturb_calls(record.schedule, scenario, crossings, random.getrandbits(32))
+def _disturb_calls(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
+    return disturb_calls(record.schedule, scenario, points, random.getrandbits(32))
 
 
 def _estimate_work(candidate: Schedule) -> float:

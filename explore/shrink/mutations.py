@@ -39,9 +39,9 @@ LONGEST = 2.0
 """The maximum duration of a changed fault in virtual seconds, as in the bundled fault mixes."""
 
 
-def mutate_schedule(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
-    """Return the schedule of a failing run after a few random edits.  `crossings` are the boundaries to which faults may be moved."""
-    editor = _Editor(record, scenario, crossings, random)
+def mutate_schedule(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
+    """Return the schedule of a failing run after a few random edits.  `points` are the boundaries to which faults may be moved."""
+    editor = _Editor(record, scenario, points, random)
     reductions = [editor.delete, editor.delete, editor.cut, editor.close_gap, *[editor.lower_noise] * has_noise(record.schedule)]
     chosen = random.choices(reductions, k=random.choice([0, 1, 1, 1, 1, 2]))
     for reduce in chosen:
@@ -49,18 +49,18 @@ def mutate_schedule(record: Record, scenario: type[Scenario], crossings: Sequenc
     return editor.varied(least=0 if chosen else 1)
 
 
-def tail(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def tail(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a mutation that keeps only the last few actions and moves them to the start of the run."""
-    editor = _Editor(record, scenario, crossings, random)
+    editor = _Editor(record, scenario, points, random)
     editor.keep_tail()
     if random.random() < 0.5:
         editor.replace_noise()
     return editor.varied()
 
 
-def mutate_without_noise(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def mutate_without_noise(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a mutation in which explicit faults replace all noise."""
-    editor = _Editor(record, scenario, crossings, random)
+    editor = _Editor(record, scenario, points, random)
     if random.random() < 0.5:
         editor.close_gap()
     editor.replace_noise()
@@ -69,9 +69,9 @@ def mutate_without_noise(record: Record, scenario: type[Scenario], crossings: Se
     return editor.varied()
 
 
-def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def other_calls(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a mutation in which new calls replace some old ones.  For example, one flush may replace many writes."""
-    editor = _Editor(record, scenario, crossings, random)
+    editor = _Editor(record, scenario, points, random)
     editor.thin_calls()
     for _ in range(random.choice([1, 1, 2, 3])):
         editor.insert_call()
@@ -81,10 +81,10 @@ def other_calls(record: Record, scenario: type[Scenario], crossings: Sequence[In
 class _Editor:
     """A schedule that is being mutated.  An edit that does not apply does nothing."""
 
-    def __init__(self, record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> None:
+    def __init__(self, record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> None:
         self._scenario = scenario
         self._with_mutant = scenario.mutant(record.schedule.mutant)
-        self._crossings = crossings
+        self._points = points
         self._random = random
         self._header = record.schedule
         self._actions = list(without_idle(record))
@@ -220,11 +220,11 @@ class _Editor:
 
         def change(action: Inject) -> Inject:
             target = getattr(action.fault, "target", None)
-            if not self._is_movable(action) or not self._crossings:
+            if not self._is_movable(action) or not self._points:
                 return action
-            crossing = choose(self._random, [one for one in self._crossings if one.role == target] or self._crossings)
-            actor = crossing.role or ANY
-            return Inject(action.at, replace(action.fault, target=actor), Boundary(actor, crossing.event))
+            point = choose(self._random, [one for one in self._points if one.role == target] or self._points)
+            actor = point.role or ANY
+            return Inject(action.at, replace(action.fault, target=actor), Boundary(actor, point.event))
 
         self._change_fault(change)
 

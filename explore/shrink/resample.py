@@ -325,8 +325,7 @@ class _Resampler:
         return blows[-1 - min(int(self._random.expovariate(0.3)), len(blows) - 1)]
 
     def _draw_aimed_fault(self) -> Inject:
-        """Draw a fault aimed at a recent injection point.  Half of the draws ignore duplicates, and the other half favour frequent points.
-        """
+        """Draw a fault aimed at a recent injection point.  Half of the draws ignore duplicates, and the other half favour frequent points."""
         random = self._random
         there = self._situations
         if there and random.random() < 0.5:

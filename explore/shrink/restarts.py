@@ -59,10 +59,7 @@ def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence
     downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
     # Crashes that are armed together hit successive leaders.  The last is armed later, so that the run lasts until the others have fired.
     times = [0.0] * (READABLE - 1) + [round(known.seconds * READABLE * random.uniform(0.4, 1.2), 3)]
-    actions = tuple(
-        Inject(at, replace(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events)))
-        for at in times
-    )
+    actions = tuple(Inject(at, replace(crash, duration=random.choice(downtimes)), Boundary(leader, random.choice(events))) for at in times)
     return without_noise(record.schedule).replace(seed=random.getrandbits(32), actions=actions)
 
 

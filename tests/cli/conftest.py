@@ -25,6 +25,7 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 def killpoint(capsys: pytest.CaptureFixture[str]) -> Killpoint:
     return in_process(capsys)
 
+
 @pytest.fixture(autouse=True)
 def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
     """Limit shrinking, because these tests check the report of a failure and not its size."""

@@ -246,9 +246,7 @@ def test_a_check_that_ignores_signals_is_killed(name: str) -> None:
     Path("own.py").write_text(OWN.replace("class Stubborn", "class Bare").replace("except Exception:", "except:"))
     code, out, _err = in_a_process_of_its_own("check", "h.edn", "--model", f"own.py:{name}", "--timeout", "0.3")
     assert code == 2
-    assert out == (
-        f"own.py:{name} is undecided: not decided within 0.3 s, before the deadline, and the specification had to be killed.\n"
-    )
+    assert out == (f"own.py:{name} is undecided: not decided within 0.3 s, before the deadline, and the specification had to be killed.\n")
 
 
 @pytest.mark.parametrize(

@@ -41,9 +41,7 @@ def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Ki
 
 
 @pytest.mark.slow
-def test_the_faults_option_applies_and_is_kept_in_the_resume_command(
-    killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch
-) -> None:
+def test_the_faults_option_applies_and_is_kept_in_the_resume_command(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 30, "--faults", "clock-skew,slow-cpu", "--verbose")
     assert ended.code == 0
     assert re.search(r"clock-skew +(0 of )?[1-9]", ended.out)

@@ -164,9 +164,7 @@ def test_the_custom_specification_catches_a_lost_job(tmp_path: Path, monkeypatch
 
 
 @pytest.mark.parametrize("aware", [True, False])
-def test_the_custom_property_resets_after_a_restart(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aware: bool
-) -> None:
+def test_the_custom_property_resets_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aware: bool) -> None:
     unaware = (" or before.incarnation != event.incarnation", "")
     killed = ("faults.pauses()", "faults.kills()")
     forgetful = jobs(tmp_path, monkeypatch, killed, *([] if aware else [unaware]))

@@ -349,9 +349,7 @@ def test_nothing_is_taken_in_the_order_of_a_set() -> None:
 
 def test_taking_in_the_order_of_a_set_is_seen() -> None:
     tree = ast.parse("for x in {1}: pass\n[y for y in {z for z in w}]\n(*set(a), )\nlist(frozenset(b))")
-    assert (
-        len([s for s in taken_in_order(tree) if isinstance(s, ast.Set | ast.SetComp) or called(s) in ("set", "frozenset")]) == 4
-    )
+    assert len([s for s in taken_in_order(tree) if isinstance(s, ast.Set | ast.SetComp) or called(s) in ("set", "frozenset")]) == 4
 
 
 # -- file contents ------------------------------------------------------------------------------------

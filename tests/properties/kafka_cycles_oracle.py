@@ -49,9 +49,7 @@ def transaction_history(source: random.Random, committed: bool) -> list[Operatio
         told = one["told"] if outcome is Outcome.OK or odds < 0.05 else None
         end = clock if outcome is Outcome.OK else None
         times = one["invoked"] / 10, clock / 10
-        operations.append(
-            Operation(one["number"], one["process"], "txn", one["asked"], outcome, told, None, one["invoked"], end, *times)
-        )
+        operations.append(Operation(one["number"], one["process"], "txn", one["asked"], outcome, told, None, one["invoked"], end, *times))
     return sorted(operations, key=lambda one: one.invoked)
 
 

@@ -30,9 +30,7 @@ class Tale:
         self.events.append(event)
         return self
 
-    def end(
-        self, process: str, result: Value = None, outcome: Outcome = OK, error: str | None = None, at: float | None = None
-    ) -> Tale:
+    def end(self, process: str, result: Value = None, outcome: Outcome = OK, error: str | None = None, at: float | None = None) -> Tale:
         invoke = self._open.pop(process)
         self.events.append(Complete(*self._when(at), invoke.process, invoke.operation, outcome, result, error))
         if outcome is INFO:

@@ -91,9 +91,7 @@ def explained(level: str, some: Sequence[Operation], reads: Sequence[Read]) -> b
     )
 
 
-def allowed(
-    level: str, orders: Mapping[str, tuple[int, ...]], written: Mapping[str, Any], reads: Sequence[Read], sessions: Edges
-) -> bool:
+def allowed(level: str, orders: Mapping[str, tuple[int, ...]], written: Mapping[str, Any], reads: Sequence[Read], sessions: Edges) -> bool:
     """Return True if these version orders explain the reads and create no cycle that `level` forbids."""
     edges = {pair for order in orders.values() for pair in combinations(order, 2)}
     edges |= sessions if level == "parallel-snapshot-isolation" else set()

@@ -366,9 +366,7 @@ def _finish(cluster: Cluster, violation: bool) -> Record:
         for e in cluster.trace
     )
     return Record(
-        schedule=Schedule(
-            scenario="civictrust", seed=20261, actions=actions, noise=Noise(latency=1.0), mutant="ack-before-fsync"
-        ),
+        schedule=Schedule(scenario="civictrust", seed=20261, actions=actions, noise=Noise(latency=1.0), mutant="ack-before-fsync"),
         digest="3fa91c02d1e7b6a4",
         ended=cluster.now,
         history=history,

@@ -132,7 +132,7 @@ def test_everything_that_the_script_looks_for_is_on_the_page() -> None:
 
 
 def test_every_button_and_every_key_of_the_legend_does_something() -> None:
-    actions = SCRIPTS[SCRIPTS.index("const actions = {") : SCRIPTS.index("addEventListener(\"keydown\", (event)")]
+    actions = SCRIPTS[SCRIPTS.index("const actions = {") : SCRIPTS.index('addEventListener("keydown", (event)')]
     words = PAGE[: PAGE.index("<script")]
     keys = set(re.findall(r'data-key="([^"]+)"', words)) | set(re.findall(r"<kbd>([^<])</kbd>", words)) - set("14")
     for key in keys:

@@ -96,9 +96,7 @@ OUTWARD = (("a", "b"), ("a", "c"))
 def test_a_partition_has_an_inside_an_outside_and_a_direction(
     links: tuple[tuple[str, str], ...], inside: tuple[str, ...], way: str, words: str, named: bool
 ) -> None:
-    events = trace(
-        (0.1, "cut", None, {"links": links} | ({"inside": inside} if named else {})), (0.2, "heal", None, {"links": links})
-    )
+    events = trace((0.1, "cut", None, {"links": links} | ({"inside": inside} if named else {})), (0.2, "heal", None, {"links": links}))
     (cut,) = cuts(events)
     assert (cut.top, cut.bottom, cut.inside, cut.way) == (0, 1, inside, way)
     assert sorted(cut.outside) == ["b", "c"]

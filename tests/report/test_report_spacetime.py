@@ -52,9 +52,7 @@ def events(data: SpacetimeTable) -> list[tuple[int, float, str, str, int | None,
         said = {}
         for key, text in zip(data.keys[keys], texts, strict=True):
             counters[data.kinds[kind], lane] += text < 0
-            said[key] = (
-                str(counters[data.kinds[kind], lane]) if text < 0 else re.sub("\t", lambda _: str(next(flat)), data.texts[text])
-            )
+            said[key] = str(counters[data.kinds[kind], lane]) if text < 0 else re.sub("\t", lambda _: str(next(flat)), data.texts[text])
             if key == "boundary" and text >= 0:
                 counters[data.kinds[kind], lane] = int(said[key])
         rows.append((clock, height / 10, data.kinds[kind], data.lanes[lane][0] if lane >= 0 else "", cause, said))
@@ -162,9 +160,7 @@ def test_run_text_is_never_decoded_as_a_number() -> None:
 def test_everything_that_the_script_looks_for_is_on_the_page() -> None:
     wanted = re.findall(r'(?:one|all|querySelector|layer)\("(?:g\.|\.)?([a-z]+)', SCRIPTS)
     assert len(wanted) > 15
-    present = set(re.findall(r"<([a-z]+)", PAGE)) | {
-        name for found in re.findall(r'class="([^"]*)"', PAGE) for name in found.split()
-    }
+    present = set(re.findall(r"<([a-z]+)", PAGE)) | {name for found in re.findall(r'class="([^"]*)"', PAGE) for name in found.split()}
     assert set(wanted) <= present
     marks = set(re.findall(r'<g id="(\w+)"', PAGE))
     drawn = SCRIPTS[SCRIPTS.index("const MARKS = {") :]

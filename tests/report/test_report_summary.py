@@ -247,9 +247,7 @@ def test_a_property_that_is_given_twice_is_counted_once_by_its_worst_verdict() -
 def test_a_campaign_without_a_successful_operation_is_not_valid() -> None:
     tally = Tally(schedules=3, operations={"read": {"fail": 1_200}, "write": {}}, properties={"P": {"valid": 3}})
     assert tally.status is Status.UNKNOWN
-    assert tally.warnings[-1] == (
-        "The system never served a client: none of 1,200 operations was ok, so nothing was tested."
-    )
+    assert tally.warnings[-1] == ("The system never served a client: none of 1,200 operations was ok, so nothing was tested.")
     tally.properties["P"]["invalid"] = 1
     assert tally.status is Status.INVALID
     tally.operations["write"]["ok"] = 1

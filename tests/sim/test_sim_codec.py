@@ -33,9 +33,7 @@ FAULTS = st.one_of(
     st.builds(Kill, target=NAMES, duration=DURATIONS),
     st.builds(PowerLoss, target=NAMES, duration=DURATIONS, keep=st.sampled_from(["none", "all", "prefix:3", "subset:9", "units:1,2"])),
     st.builds(Pause, target=NAMES, duration=DURATIONS),
-    st.builds(
-        Partition, target=NAMES, duration=DURATIONS, shape=st.sampled_from(["isolate", "inbound", "outbound", "halves"])
-    ),
+    st.builds(Partition, target=NAMES, duration=DURATIONS, shape=st.sampled_from(["isolate", "inbound", "outbound", "halves"])),
     st.builds(CompromiseKey, issuer=NAMES, duration=DURATIONS),
 )
 SCALARS = st.none() | st.booleans() | st.integers(-(2**63), 2**63 - 1) | st.floats(allow_nan=False) | NAMES

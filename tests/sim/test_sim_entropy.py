@@ -84,5 +84,3 @@ def test_numbers_are_uniform_across_intervals():
             numbers.append(source.random())
     assert 0.45 < sum(numbers) / len(numbers) < 0.55
     assert len(set(numbers)) == 500
-
-

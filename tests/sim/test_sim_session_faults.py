@@ -50,9 +50,7 @@ def test_a_fault_that_does_nothing_changes_nothing_else():
 
     def essence(record):
         return [
-            (event.time, type(event).__name__)
-            for event in record.history
-            if not (isinstance(event, Incident) and event.kind == "strike")
+            (event.time, type(event).__name__) for event in record.history if not (isinstance(event, Incident) and event.kind == "strike")
         ]
 
     assert essence(more) == essence(base)

@@ -61,9 +61,7 @@ def test_a_call_at_the_very_beginning_is_carried_out():
 
 
 def test_a_call_on_a_busy_client_is_skipped_and_counted():
-    record = run(
-        schedule(call(0.1, "c1", "dawdle"), call(0.2, "c1", "read"), call(0.3, "c1", "read"), call(0.5, "c1", "read")), Register
-    )
+    record = run(schedule(call(0.1, "c1", "dawdle"), call(0.2, "c1", "read"), call(0.3, "c1", "read"), call(0.5, "c1", "read")), Register)
     assert record.statistics.busy == 2
     assert [operation.function for operation in record.history.operations] == ["dawdle", "read", "audit"]
 

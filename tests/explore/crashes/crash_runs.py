@@ -30,7 +30,7 @@ def _edit(text: str, old: str, new: str) -> str:
 
 
 WRONG = _block("# store.py")
-STORE = _edit(WRONG, 'nursery.start_soon(log.sync)  # the bug: not awaited', "await log.sync()")
+STORE = _edit(WRONG, "nursery.start_soon(log.sync)  # the bug: not awaited", "await log.sync()")
 """The guide's second example, corrected."""
 
 NAMELESS = _edit(STORE, 'await self.disk.fsync_directory("wal")', "pass")

@@ -53,9 +53,7 @@ TRIGGERS = {
     "fsync-error-left-to-the-next": Trigger(
         "GapsAreReported", (Inject(0.1, FsyncError(target=INDEX, duration=0.05)), add(0.12, 1), power_loss(0.3))
     ),
-    "transaction-in-pieces": Trigger(
-        "WholeTransactions", (power_loss(0.05, "prefix:2", Boundary(INDEX, "disk:fsync", 1)), add(0.1, 1, 3))
-    ),
+    "transaction-in-pieces": Trigger("WholeTransactions", (power_loss(0.05, "prefix:2", Boundary(INDEX, "disk:fsync", 1)), add(0.1, 1, 3))),
     "kept-though-refused": Trigger(
         "RefusedStaysAway",
         (

@@ -204,8 +204,7 @@ def test_a_snapshot_that_cannot_be_written_is_tried_again_and_harms_nothing(host
 
 
 def compact_twice(host, fails_at, dies_at):
-    """Compact with fsyncs failing from one operation on, then lose power during another compaction.  Return whether both faults occurred.
-    """
+    """Compact with fsyncs failing from one operation on, then lose power during another compaction.  Return whether both faults occurred."""
     trouble, machine, reached = DiskEffect(fails="fsync"), host.world.machines["db"], []
 
     def fail():

@@ -45,9 +45,7 @@ def test_a_write_request_matches_the_library(txn: str, namespace: str, agent: st
 
 @quick
 @given(texts, numbers, st.lists(st.tuples(texts, st.none() | objects, numbers), max_size=3))
-def test_a_replay_event_matches_the_library(
-    txn: str, commit_ts: int, rows: list[tuple[str, dict[str, Any] | None, int]]
-) -> None:
+def test_a_replay_event_matches_the_library(txn: str, commit_ts: int, rows: list[tuple[str, dict[str, Any] | None, int]]) -> None:
     operations = [
         public.Operation(key=key, version=version, **({} if value is None else {"value": struct(value)})) for key, value, version in rows
     ]

@@ -322,9 +322,7 @@ def sessions(*rows: str) -> list[Operation]:
     found = []
     for number, row in enumerate(rows):
         process, *words = row.split()
-        parts = tuple(
-            ("append", word[1], int(word[2:])) if word[0] == "a" else ("r", word[1], tuple(map(int, word[2:]))) for word in words
-        )
+        parts = tuple(("append", word[1], int(word[2:])) if word[0] == "a" else ("r", word[1], tuple(map(int, word[2:]))) for word in words)
         found.append(transaction(number, parts, (10 * number, 10 * number + 5), process))
     return found
 

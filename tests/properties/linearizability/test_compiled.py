@@ -206,9 +206,7 @@ def test_more_pending_operations_than_a_word_has_bits() -> None:
     source = random.Random("many pending")
     for size in (61, 62, 63, 130):
         crashed = [operation(number, "write", source.randrange(40), None, (number, None)) for number in range(size)]
-        reads = [
-            operation(size + place, "read", None, source.randrange(40), (1000 + 2 * place, 1001 + 2 * place)) for place in range(12)
-        ]
+        reads = [operation(size + place, "read", None, source.randrange(40), (1000 + 2 * place, 1001 + 2 * place)) for place in range(12)]
         fast, slow = (LinearizationSearch(Register(), [*crashed, *reads], fast=wanted) for wanted in (True, False))
         assert finished(fast, 5) == finished(slow, 1 << 30)
         assert fast.continued is not None

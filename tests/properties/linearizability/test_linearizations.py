@@ -176,9 +176,7 @@ def test_a_history_that_is_not_decided_shows_how_far_the_search_came() -> None:
 
 
 def test_one_hard_part_leaves_the_others_their_share() -> None:
-    hard = [
-        operation(number, "write", number % 3, None, (number, 1000 + number)) for number in range(16)
-    ]
+    hard = [operation(number, "write", number % 3, None, (number, 1000 + number)) for number in range(16)]
     keyed = [msgspec.structs.replace(one, argument=("hard", one.argument)) for one in hard]
     keyed.append(operation(90, "read", ("hard", None), ("hard", 77), (2000, 2001)))
     keyed += [operation(91, "write", ("easy", 1), None, (3000, 3001)), operation(92, "read", ("easy", None), ("easy", 1), (3002, 3003))]

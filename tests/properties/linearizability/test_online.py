@@ -89,6 +89,7 @@ def test_the_monitor_also_stops_early_on_unique_values(which: str) -> None:
 def test_a_long_run_is_followed_with_few_searches(monkeypatch: pytest.MonkeyPatch) -> None:
     """With four clients and three values, every completion fits locally and the whole run is never searched."""
     looked_at = []
+
     class Counted(witness.LinearizationSearch):
         def __init__(self, specification: Specification, operations: list[Operation]) -> None:
             looked_at.append(len(operations))

@@ -300,9 +300,7 @@ WRONG: list[tuple[Specification, str, Value, Value, str]] = [
 
 
 @pytest.mark.parametrize(("specification", "function", "argument", "result", "words"), WRONG)
-def test_malformed_operations_are_rejected(
-    specification: Specification, function: str, argument: Value, result: Value, words: str
-) -> None:
+def test_malformed_operations_are_rejected(specification: Specification, function: str, argument: Value, result: Value, words: str) -> None:
     with pytest.raises(SpecificationError) as error:
         Linearizable(specification).judge([operation(0, function, argument, result)])
     assert words in str(error.value)

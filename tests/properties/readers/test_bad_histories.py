@@ -112,7 +112,7 @@ def test_nemesis_records_become_incidents() -> None:
     """With and without an outcome, a value, an error; in EDN and in a log."""
     isolated = b'[:isolated {"n1" #{"n2"}}]'
     nemesis = b"{:process :nemesis, :type :info, :f :start-partition, :value %s, :time 5, :index 1}\n" % isolated
-    crashed = b"{:type :info, :process :nemesis, :f :kill, :value nil, :error \"no\", :time 7, :index 3}\n"
+    crashed = b'{:type :info, :process :nemesis, :f :kill, :value nil, :error "no", :time 7, :index 3}\n'
     history = history_of(GOOD + nemesis + ENDED[len(GOOD) :].replace(b":index 1", b":index 2") + crashed)
     assert [event for event in history if isinstance(event, Incident)] == [
         Incident(1, 5e-9, "start-partition", None, {"value": ("isolated", (("n1", ("n2",)),))}),
@@ -138,7 +138,7 @@ def test_lines_of_maelstrom_and_of_newer_jepsens() -> None:
         b"2021-02-26 11:42:48,806{GMT}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:txn\t[[:r 1 nil] [:append 9 11]]\n"
         b"INFO [2024-01-01 10:00:00,000] jepsen worker 1 - jepsen.util 1\t:ok\t:txn\t[[:r 1 [2]] [:append 9 11]]\n"
         b"1\t:invoke\tnil\t[[:r 1 nil]]\n"
-        b"1\t:fail\tnil\t[[:r 1 nil]]\t[:abort \"conflict\"]\n"
+        b'1\t:fail\tnil\t[[:r 1 nil]]\t[:abort "conflict"]\n'
         b"1\t:invoke\t:read\t[0 nil]\n"
         b"1\t:info\t:read\t[0 nil]\t:timed-out\n"
     )
@@ -155,7 +155,7 @@ MAELSTROM = {
     "add": ("-3", "-3"),
     "generate": ("nil", '["n1" 5]'),
     "cas": ("[0 [1 2]]", "[0 [1 2]]"),
-    "send": ("[[:send \"9\" 1]]", "[[:send \"9\" [0 1]]]"),
+    "send": ('[[:send "9" 1]]', '[[:send "9" [0 1]]]'),
     "poll": ("[[:poll]]", '[[:poll {"9" [[0 1] [1 5]]}]]'),
     "assign": ('["4" "9"]', '["4" "9"]'),
     "txn": ("[[:w 9 1] [:r 8 nil]]", "[[:w 9 1] [:r 8 2]]"),

@@ -28,10 +28,7 @@ from killpoint.properties.writers import export
 CASES = effort(10_000, 100_000)
 
 OURS = encode_history(History(EVENTS))
-KV = (
-    b'{:process 0, :type :invoke, :f :append, :key "0", :value #x "a\\n"}\n'
-    b'{:process 0, :type :ok, :f :append, :key "0", :value "a"}'
-)
+KV = b'{:process 0, :type :invoke, :f :append, :key "0", :value #x "a\\n"}\n{:process 0, :type :ok, :f :append, :key "0", :value "a"}'
 NEWER = EDN.replace(b"{:process", b"#jepsen.history.Op{:process").replace(b"[#", b"#").replace(b"}]", b"}")
 OTHERS = {form: b"".join(export(decode(io.BytesIO(EDN), "h"), form).parts) for form in ("edn", "elle", "porcupine")}
 LINES = OTHERS["elle"][1:-2].replace(b"},\n", b"}\n")
@@ -39,7 +36,7 @@ SPANS = (
     b'{"client":1,"op":"write","input":3,"start":10,"end":20}\n{"client":2,"op":"read","output":3,"start":1.5e1,"end":null}\n'
     b'{"client":1,"op":"write","input":[4],"start":20,"end":20,"error":"x"}'
 )
-ENDS = b'{:type :ok, :value [[:append :x 1] [:r :y [1]]]}\n{:type :info, :value [[:append :y 1]]}\n{:type :ok :value [[:r :y nil]]}'
+ENDS = b"{:type :ok, :value [[:append :x 1] [:r :y [1]]]}\n{:type :info, :value [[:append :y 1]]}\n{:type :ok :value [[:r :y nil]]}"
 NAMELESS = (
     b"{:type :invoke :f :read :value nil}\n{:type :invoke :f :write :value 1}\n"
     b"{:type :ok :f :write :value 1}\n{:type :ok :f :read :value 1}"

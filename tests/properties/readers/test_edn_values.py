@@ -67,7 +67,7 @@ def test_a_vector_at_the_top_and_a_sequence_of_forms_are_the_same() -> None:
         ("{:a 1}\n]", 2, "no matching opening bracket"),
         ("[{:a\n 1)]", 2, "does not close the '{' of line 1"),
         ("{:a 1}\n{:b [1 2]\n{:c 3}\n", 2, "the '{' that is opened here is never closed"),
-        ("[{:a 1}\n{:b \"" + "x" * (1 << 19) + "\"\n{:c 3}\n", 2, "the '{' that is opened here is never closed"),
+        ('[{:a 1}\n{:b "' + "x" * (1 << 19) + '"\n{:c 3}\n', 2, "the '{' that is opened here is never closed"),
         ("\n\n{:a}", 3, "without a value"),
         ("[1]\n\n[2]", 3, "after the end"),
         ("[1] 2", 1, "after the end"),

@@ -200,9 +200,7 @@ def test_a_counter_has_the_functions_of_redis(tmp_path: Path) -> None:
     ("model", "function", "argument"),
     [("set-full", "remove", 1), ("set-final", "delete", 1), ("bank", "deposit", ["x", 50]), ("counter-bounds", "reset", None)],
 )
-def test_a_workload_rejects_functions_that_it_cannot_ignore(
-    model: str, function: str, argument: object, tmp_path: Path
-) -> None:
+def test_a_workload_rejects_functions_that_it_cannot_ignore(model: str, function: str, argument: object, tmp_path: Path) -> None:
     with pytest.raises(ReadError, match=f"{function} also changes the state"):
         judged(model, ("read", None, []), (function, argument, None), path=tmp_path / "h")
     with pytest.raises(ReadError, match=f"{function} also changes the state"):

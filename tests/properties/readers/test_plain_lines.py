@@ -19,7 +19,7 @@ from killpoint.properties.readers.files import decode
 LINES = effort(10_000, 100_000)
 ATOMS = ["nil", "true", "false", "0", "7", "-3", "12345678901234567890123", "1.5", "1/2", "2.50M", "3N"]
 ATOMS += ["0x1f", ":x", ":a/b", "sym", "1e5"]
-ODD = ["##NaN", r"\a", '"é"', '"a\\nb"', "#{1 2}", "{:a 1}", "(1 2)", "#inst \"2020\"", "#_ 3 4", "^:m 5", "[1 ; x", "]", ":"]
+ODD = ["##NaN", r"\a", '"é"', '"a\\nb"', "#{1 2}", "{:a 1}", "(1 2)", '#inst "2020"', "#_ 3 4", "^:m 5", "[1 ; x", "]", ":"]
 ODD += ["9" * 30, "'x", "1abc", "017"]
 
 NEXT_LINE, BESIDE = "}\n", "} "

@@ -319,9 +319,7 @@ def by_key(*rows: tuple[str, str, str, str, str]) -> str:
         ("counter", [("add", ":x", "5", "5", "ok"), ("read", ":x", "nil", "5", "ok")], Status.VALID),
     ],
 )
-def test_a_key_field_selects_the_object(
-    model: str, rows: list[tuple[str, str, str, str, str]], status: Status, tmp_path: Path
-) -> None:
+def test_a_key_field_selects_the_object(model: str, rows: list[tuple[str, str, str, str, str]], status: Status, tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     path.write_text(by_key(*rows))
     assert check(path, model).status is status

@@ -222,17 +222,17 @@ def test_errors_of_a_recorded_history_are_reported(tmp_path: Path) -> None:
 def test_an_exception_is_an_error_however_it_is_written(tmp_path: Path) -> None:
     path = tmp_path / "h.edn"
     for between in (" ", "\n"):
-        end = f"{{:process 0 :type :info :f :read{between}:exception \"timeout: 3\"}}"
+        end = f'{{:process 0 :type :info :f :read{between}:exception "timeout: 3"}}'
         others = "".join(f"{{:process 1 :type :{kind} :f :read}}\n" for kind in ("invoke", "ok"))
         path.write_text(f"{{:process 0 :type :invoke :f :read}}\n{end}\n{others}")
         assert "timeout 1 time" in check(path, "unhandled-errors").reason
 
 
-@pytest.mark.parametrize("error", ['', ' :error "indeterminate: boom"'])
+@pytest.mark.parametrize("error", ["", ' :error "indeterminate: boom"'])
 def test_errors_are_told_apart_by_their_exceptions(error: str, tmp_path: Path) -> None:
     """Jepsen's interpreter gives every uncaught exception the same error text, and adds the exception."""
     path = tmp_path / "h.edn"
-    via = "#error {{:cause nil, :via [{{:type java.lang.{}, :message \"boom\", :at [a b \"c\" 1]}}], :trace [[a b \"c\" 1]]}}"
+    via = '#error {{:cause nil, :via [{{:type java.lang.{}, :message "boom", :at [a b "c" 1]}}], :trace [[a b "c" 1]]}}'
     lines = []
     for process, kind in enumerate(("IllegalStateException", "IllegalStateException", "NullPointerException")):
         lines.append(f"{{:process {process} :type :invoke :f :read :value nil}}")

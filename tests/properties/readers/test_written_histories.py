@@ -287,23 +287,27 @@ def test_knossos_takes_the_value_of_an_end_for_the_argument() -> None:
 
 def test_only_transactions_have_micro_operations() -> None:
     text = "a"
-    history = History([
-        Invoke(0, 0.0, "0", 0, "read"),
-        Complete(1, 1.0, "0", 0, Outcome.OK, ((text, 1),)),
-        Invoke(2, 2.0, "0", 1, "txn", ((text, 1),)),
-    ])
+    history = History(
+        [
+            Invoke(0, 0.0, "0", 0, "read"),
+            Complete(1, 1.0, "0", 0, Outcome.OK, ((text, 1),)),
+            Invoke(2, 2.0, "0", 1, "txn", ((text, 1),)),
+        ]
+    )
     _begin, second, third, _end = written(history, "edn").splitlines()
     assert b':value [["a" 1]]' in second
     assert b":value [[:a 1]]" in third
 
 
 def test_attempts_that_returned_false_are_failures_for_others() -> None:
-    history = History([
-        Invoke(0, 0.0, "0", 0, "cas", (1, 2)),
-        Complete(1, 1.0, "0", 0, Outcome.OK, False),
-        Invoke(2, 2.0, "0", 1, "write", 1),
-        Complete(3, 3.0, "0", 1, Outcome.OK),
-    ])
+    history = History(
+        [
+            Invoke(0, 0.0, "0", 0, "cas", (1, 2)),
+            Complete(1, 1.0, "0", 0, Outcome.OK, False),
+            Invoke(2, 2.0, "0", 1, "write", 1),
+            Complete(3, 3.0, "0", 1, Outcome.OK),
+        ]
+    )
     assert b":type :fail, :process 0, :f :cas, :value [1 2]" in written(history, "edn")
     assert b"0\t:fail\t:cas\t[1 2]" in written(history, "porcupine")
     assert "attempts that returned false are failures there (1)" in export(history, "elle").notes

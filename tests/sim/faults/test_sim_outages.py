@@ -1,6 +1,5 @@
 """Liveness is checked after a full outage if the scenario promises it and the disks are intact."""
 
-
 from killpoint import Client, Host, Inject, Scenario, Schedule, operation
 from killpoint.properties import Progress
 from killpoint.sim.faults import BitRot, Kill

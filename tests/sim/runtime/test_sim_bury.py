@@ -225,6 +225,7 @@ def test_five_hundred_kills_leave_nothing_behind():
 
 def test_a_dead_host_uses_little_memory_before_teardown():
     """Frames are kept until the end of the run, so they must be small."""
+
     async def program(host):
         async with trio.open_nursery() as nursery:
             nursery.start_soon(trio.sleep_forever)

@@ -228,9 +228,7 @@ def test_a_world_cannot_be_stepped_from_within_one_of_its_hosts():
     assert "cannot be stepped from within one of its own hosts" in crash.detail["message"]
 
 
-@pytest.mark.parametrize(
-    "value", [[1], {"a": 1}, {1}, bytearray(b"x"), object(), (1, [2])], ids=lambda value: type(value).__name__
-)
+@pytest.mark.parametrize("value", [[1], {"a": 1}, {1}, bytearray(b"x"), object(), (1, [2])], ids=lambda value: type(value).__name__)
 def test_observed_values_must_be_immutable(value):
     async def observes(host):
         host.observe(fine=1, state=value)

@@ -132,8 +132,7 @@ CANARIES = {
     ),
     "_entry_queue.EntryQueue, made with its wake-up": lambda: fields(_entry_queue.EntryQueue, "wakeup"),
     "_ki.KIManager, which can be made harmless": lambda: (
-        has(_ki.KIManager, "install", "close")
-        or takes(_ki.KIManager.install, "deliver_cb", "restrict_keyboard_interrupt_to_checkpoints")
+        has(_ki.KIManager, "install", "close") or takes(_ki.KIManager.install, "deliver_cb", "restrict_keyboard_interrupt_to_checkpoints")
     ),
     "_parking_lot.GLOBAL_PARKING_LOT_BREAKER, locks by the task that holds them": lambda: (
         [] if isinstance(_parking_lot.GLOBAL_PARKING_LOT_BREAKER, dict) else ["GLOBAL_PARKING_LOT_BREAKER"]
