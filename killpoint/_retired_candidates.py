@@ -28,7 +28,7 @@ draw_spaced_faults = partial(draw_from_template, template="apart")
 
 def torn_write_candidates(clues: Clues) -> Iterator[Schedule]:
     """Yield short, noise-free schedules that try to reproduce the last power loss that hit unsynced data."""
-    torn = next((fault for fault in reversed(clues.blows) if not fault.idle), None)
+    torn = next((fault for fault in reversed(clues.injected) if not fault.idle), None)
     if torn is None or not isinstance(torn.action.fault, PowerLoss):
         return
     before = [call for call in clues.calls if call.at <= torn.action.at][-CALLS_BEFORE:]

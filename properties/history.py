@@ -361,9 +361,7 @@ class HistoryValidator:
         if event.index <= self._last_index:
             raise HistoryError(f"event {event.index} comes after event {self._last_index}: indices must rise")
         if not event.time >= self._last_time:
-            raise HistoryError(
-                f"event {event.index} is at {event.time} s, after one at {self._last_time} s: time must not go backwards"
-            )
+            raise HistoryError(f"event {event.index} is at {event.time} s, after one at {self._last_time} s: time must not go backwards")
         self._last_index, self._last_time = event.index, event.time
         if isinstance(event, Invoke):
             number = event.operation
@@ -381,9 +379,7 @@ class HistoryValidator:
             self._open[event.process] = number
         elif isinstance(event, Complete):
             if self._open.get(event.process) != event.operation:
-                raise HistoryError(
-                    f"event {event.index} completes operation {event.operation} of {event.process}, which is not open"
-                )
+                raise HistoryError(f"event {event.index} completes operation {event.operation} of {event.process}, which is not open")
             # An `info` operation stays open forever, so its process name cannot be used again.
             if event.outcome is not Outcome.INFO:
                 del self._open[event.process]

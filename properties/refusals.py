@@ -165,4 +165,3 @@ def _register_values(swaps: Sequence[_Swap], operations: Sequence[Operation]) ->
         if isinstance(value, tuple) and value:
             known.add((type(value[-1]), value[-1]))
     return known
-

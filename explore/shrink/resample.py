@@ -77,7 +77,7 @@ class InjectedFault(msgspec.Struct, frozen=True):
 
     action: Inject
     host: str
-    crossings: tuple[InjectionPoint, ...]
+    points: tuple[InjectionPoint, ...]
     idle: bool = True
 
 
@@ -87,31 +87,31 @@ class Clues(msgspec.Struct, frozen=True):
     Attributes:
         schedule: The failing schedule.
         named: The calls that the evidence names, with the decisive call last.
-        blows: The faults that were injected, in order.
+        injected: The faults that were injected, in order.
         calls: All calls of the schedule.
         seed: The seed for drawing candidates.
     """
 
     schedule: Schedule
     named: tuple[Call, ...]
-    blows: tuple[InjectedFault, ...]
+    injected: tuple[InjectedFault, ...]
     calls: tuple[Call, ...]
     seed: int
 
     def situations(self) -> tuple[Inject, ...]:
         """Return each injected fault aimed at each injection point that preceded it, latest first and without duplicates."""
         found: dict[tuple[object, ...], Inject] = {}
-        for blow in reversed(self.blows):
-            for crossing in blow.crossings:
-                there = in_situation(blow, crossing)
+        for injection in reversed(self.injected):
+            for point in injection.points:
+                there = in_situation(injection, point)
                 found.setdefault((type(there.fault), there.boundary), there)
         return tuple(found.values())
 
 
-def in_situation(blow: InjectedFault, crossing: InjectionPoint) -> Inject:
-    """Return the fault aimed at the next hit of `crossing`.  The target is the point's role, or the original host if it had no role."""
-    actor = crossing.role or blow.host
-    return Inject(blow.action.at, retarget(blow.action.fault, actor), Boundary(actor, crossing.event, phase=crossing.phase))
+def in_situation(injection: InjectedFault, point: InjectionPoint) -> Inject:
+    """Return the fault aimed at the next hit of `point`.  The target is the point's role, or the original host if it had no role."""
+    actor = point.role or injection.host
+    return Inject(injection.action.at, retarget(injection.action.fault, actor), Boundary(actor, point.event, phase=point.phase))
 
 
 def retarget(fault: Fault, target: str) -> Fault:
@@ -147,7 +147,7 @@ def resample_schedule(clues: Clues, scenario: type[Scenario], number: int) -> Sc
         templates = ["some", "one", "some", "burst", "less", "less"]
     else:
         templates = ["some", "one", "some", "burst", "one", "one", "some", "again", "apart"]
-    if not clues.blows:
+    if not clues.injected:
         templates = [template for template in templates if template not in ("one", "again", "apart")]
     return draw_from_template(clues, scenario, number, templates[number % len(templates)])
 
@@ -236,17 +236,17 @@ class _Resampler:
         random = self._random
         kinds: dict[tuple[type[Fault], int], list[InjectedFault]] = {}
         programs = list(self._programs.values())
-        for blow in self._clues.blows:
-            program = self._programs.get(blow.host)
-            kinds.setdefault((type(blow.action.fault), programs.index(program) if program in programs else -1), []).append(blow)
+        for injection in self._clues.injected:
+            program = self._programs.get(injection.host)
+            kinds.setdefault((type(injection.action.fault), programs.index(program) if program in programs else -1), []).append(injection)
         at = random.uniform(0.2, 0.6)
         timed: list[Action] = []
         for _ in range(random.randint(*FAULTS_APART)):
-            blows = random.choice(list(kinds.values()))
-            blow = random.choice(blows)
-            roles = [crossing.role for blow in blows for crossing in blow.crossings[:1] if crossing.role]
-            target = random.choice(roles) if roles and random.random() < 0.6 else blow.host
-            fault = blow.action.fault
+            injections = random.choice(list(kinds.values()))
+            injection = random.choice(injections)
+            roles = [point.role for injection in injections for point in injection.points[:1] if point.role]
+            target = random.choice(roles) if roles and random.random() < 0.6 else injection.host
+            fault = injection.action.fault
             if self._kinds and random.random() < 0.4:
                 fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
                 target = getattr(fault, "target", target)
@@ -271,13 +271,17 @@ class _Resampler:
     def some(self) -> list[Action]:
         random = self._random
         actions = self._clues.schedule.actions
-        blows = {repr(blow.action): blow for blow in self._clues.blows if blow.crossings and blow.action.boundary is None}
+        injections = {
+            repr(injection.action): injection
+            for injection in self._clues.injected
+            if injection.points and injection.action.boundary is None
+        }
         situated, lasting = random.choice([0.0, 0.5, 1.0]), random.random() < 0.1
         chosen: list[Action] = []
         for place in self._draw_indexes(len(actions)):
-            blow = blows.get(repr(actions[place]))
-            there = blow is not None and random.random() < situated
-            action = in_situation(blow, random.choice(blow.crossings)) if blow is not None and there else actions[place]
+            injection = injections.get(repr(actions[place]))
+            there = injection is not None and random.random() < situated
+            action = in_situation(injection, random.choice(injection.points)) if injection is not None and there else actions[place]
             chosen.append(self._redraw_duration(action) if isinstance(action, Inject) and lasting else action)
         first = random.choice([0.0, 0.0, 0.0, 0.0, 0.4])
         if chosen and random.random() < 0.3:
@@ -321,8 +325,8 @@ class _Resampler:
 
     def _draw_injected_fault(self) -> InjectedFault:
         """Draw one of the injected faults, preferring recent ones."""
-        blows = self._clues.blows
-        return blows[-1 - min(int(self._random.expovariate(0.3)), len(blows) - 1)]
+        injections = self._clues.injected
+        return injections[-1 - min(int(self._random.expovariate(0.3)), len(injections) - 1)]
 
     def _draw_aimed_fault(self) -> Inject:
         """Draw a fault aimed at a recent injection point.  Half of the draws ignore duplicates, and the other half favour frequent points."""
@@ -330,19 +334,21 @@ class _Resampler:
         there = self._situations
         if there and random.random() < 0.5:
             return self._redraw_duration(there[min(int(random.expovariate(0.3)), len(there) - 1)])
-        blow = self._draw_injected_fault()
-        if not blow.crossings:
-            return self._redraw_duration(blow.action)
-        return self._redraw_duration(in_situation(blow, blow.crossings[min(int(random.expovariate(0.7)), len(blow.crossings) - 1)]))
+        injection = self._draw_injected_fault()
+        if not injection.points:
+            return self._redraw_duration(injection.action)
+        return self._redraw_duration(
+            in_situation(injection, injection.points[min(int(random.expovariate(0.7)), len(injection.points) - 1)])
+        )
 
     def _draw_faults(self, count: int, fresh: float) -> list[Inject]:
         """Draw `count` faults, or none if there are no fault kinds to draw from."""
-        return [self._draw_fault(fresh) for _ in range(count)] if self._kinds or self._clues.blows else []
+        return [self._draw_fault(fresh) for _ in range(count)] if self._kinds or self._clues.injected else []
 
     def _draw_fault(self, fresh: float) -> Inject:
         """Draw a new fault with probability `fresh`, usually aimed at the first role.  Otherwise reuse a fault of the failing run."""
         random = self._random
-        if self._clues.blows and (random.random() >= fresh or not self._kinds):
+        if self._clues.injected and (random.random() >= fresh or not self._kinds):
             return self._draw_aimed_fault() if random.random() < 0.5 else self._redraw_duration(self._draw_injected_fault().action)
         fault = draw_from_mix(random.choice(self._kinds), random, self._cast)
         if self._cast.roles and random.random() < 0.6:

@@ -35,13 +35,13 @@ PREFIX = 20
 """The number of actions that a random restart takes from a generated schedule."""
 
 
-def generate_prefix(record: Record, scenario: type[Scenario], _crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def generate_prefix(record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return the first actions of a newly generated schedule."""
     fresh = generate(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant)
     return without_noise(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 
-def generate_contention_prefix(record: Record, scenario: type[Scenario], _crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def generate_contention_prefix(record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a schedule in which clients contend under partial broadcasts or across a bridge.  One such fault may replace several
     partitions.
     """
@@ -49,13 +49,13 @@ def generate_contention_prefix(record: Record, scenario: type[Scenario], _crossi
     return without_noise(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 
-def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def leader_crashes(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a schedule that crashes each new leader at a boundary.  Fall back to a mutation if the scenario has no leader to crash."""
     known = cached_failover(scenario)
     if known is None or not known.after or (crash := _draw_leader_crash(record, scenario, random)) is None:
-        return mutate_schedule(record, scenario, crossings, random)
+        return mutate_schedule(record, scenario, points, random)
     leader = scenario.roles[0]
-    events = sorted({crossing.event for crossing in prefer_killpoints(known.after, random)})
+    events = sorted({point.event for point in prefer_killpoints(known.after, random)})
     downtimes = [AT_ONCE, AT_ONCE, round(known.seconds / 2, 4), round(known.seconds * 2, 4)]
     # Crashes that are armed together hit successive leaders.  The last is armed later, so that the run lasts until the others have fired.
     times = [0.0] * (READABLE - 1) + [round(known.seconds * READABLE * random.uniform(0.4, 1.2), 3)]
@@ -63,7 +63,7 @@ def leader_crashes(record: Record, scenario: type[Scenario], crossings: Sequence
     return without_noise(record.schedule).replace(seed=random.getrandbits(32), actions=actions)
 
 
-def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def quick_failovers(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a few of the calls that the evidence names, close together, while leaders restart.
 
     The first leader usually crashes during the first call, so that its client retries.  A restart changes the leader faster than a timeout,
@@ -71,7 +71,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequenc
     """
     known, crash = cached_failover(scenario), _draw_leader_crash(record, scenario, random)
     if known is None or crash is None:
-        return mutate_schedule(record, scenario, crossings, random)
+        return mutate_schedule(record, scenario, points, random)
     leader, clients = scenario.roles[0], scenario.client_names()
     calls = _draw_few_calls(named_calls(record), random)
     at, gap = known.seconds * random.uniform(2.0, 4.0), known.seconds * log_uniform(random, 0.3, 2.0)
@@ -82,8 +82,8 @@ def quick_failovers(record: Record, scenario: type[Scenario], crossings: Sequenc
         actions.append(replace(call, at=round(at, 3), client=random.choice(clients[1:] or clients) if place else clients[0]))
         at += gap * random.random()
     times = [action.at for action in actions[:-1]]
-    places = [crossing for crossing in find_injection_points(scenario) if crossing.role == leader]
-    serving = [crossing for crossing in places if crossing.sort == "killpoint"] or places
+    places = [point for point in find_injection_points(scenario) if point.role == leader]
+    serving = [point for point in places if point.sort == "killpoint"] or places
     for number in range(READABLE - len(calls)):
         fault = replace(crash, duration=AT_ONCE)
         if serving and random.random() < (0.2 if number else 0.7):
@@ -113,7 +113,7 @@ def _draw_leader_crash(record: Record, scenario: type[Scenario], random: Random)
     return replace(crash, target=cast.roles[0])
 
 
-def one_round(record: Record, scenario: type[Scenario], crossings: Sequence[InjectionPoint], random: Random) -> Schedule:
+def one_round(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return one timed fault of the parent, one fault that waits for a boundary, and the last call.  Fall back to a mutation if a fault is
     missing.
 
@@ -123,7 +123,7 @@ def one_round(record: Record, scenario: type[Scenario], crossings: Sequence[Inje
     faults = [action for action in actions if isinstance(action, Inject)]
     timed, waiting = [one for one in faults if one.boundary is None], [one for one in faults if one.boundary is not None]
     if known is None or not timed or not waiting:
-        return mutate_schedule(record, scenario, crossings, random)
+        return mutate_schedule(record, scenario, points, random)
     at = round(known.seconds * random.uniform(2.0, 4.0), 3)
     calls = [replace(action, at=2 * at) for action in actions if isinstance(action, Call)]
     few = (replace(random.choice(timed), at=at), replace(random.choice(waiting), at=at), *calls[-1:])

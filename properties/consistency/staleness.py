@@ -135,9 +135,7 @@ class BoundedStaleness:
                 completed[place] = number
             else:
                 invoked[place] = number
-        return [
-            msgspec.structs.replace(one, invoked=invoked[place], completed=completed[place]) for place, one in enumerate(operations)
-        ]
+        return [msgspec.structs.replace(one, invoked=invoked[place], completed=completed[place]) for place, one in enumerate(operations)]
 
 
 @dataclass(frozen=True)

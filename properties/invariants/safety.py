@@ -169,9 +169,7 @@ class _DuplicateMonitor:
                 return self._invalid(item, where, Evidence("duplicate", lines, (*both,), (event.index,)))
         return None
 
-    def _check_distinct(
-        self, items: tuple[Value, ...], source: str, event: Event, operation: Operation | None = None
-    ) -> Verdict | None:
+    def _check_distinct(self, items: tuple[Value, ...], source: str, event: Event, operation: Operation | None = None) -> Verdict | None:
         self._items += len(items)
         if len(set(items)) == len(items):
             return None

@@ -21,8 +21,7 @@ __all__ = ["find_first_invalid_event", "history_prefix"]
 
 
 def history_prefix(operations: Sequence[Operation], end: int, *, inclusive: bool) -> list[Operation]:
-    """Return the prefix of a history before the event `end`, or through it if `inclusive`.  Operations open at that point become pending.
-    """
+    """Return the prefix of a history before the event `end`, or through it if `inclusive`.  Operations open at that point become pending."""
     known = []
     for one in operations:
         if one.invoked >= end:

@@ -90,8 +90,7 @@ class Prefixes(Specification):
         return state if state == NOWHERE else self._append(state, text)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it.
-        """
+        """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it."""
         if call.function != "get" or other.function == "get":
             return call.function != "get"
         awaited = self._result_states[self._store.missing if call.result is None else call.result]

@@ -67,8 +67,7 @@ class KeyValue(Specification):
         raise SpecificationError(f"{self.name}: append joins strings, not {render(state)} and {render(value)}")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it.
-        """
+        """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it."""
         awaited = self.missing if call.result is None else call.result
         if call.function != "get" or other.function == "get" or not isinstance(awaited, str) or not isinstance(state, str):
             return call.function != "get" or other.function != "get"

@@ -49,8 +49,7 @@ class OwnedMutex(Specification):
         return _refuse_release(state, client)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases.
-        """
+        """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases."""
         if call.function == "acquire":
             return other.function == "release" and _client(self, other) == state
         return other.function == "acquire" and _client(self, other) == _client(self, call)
@@ -99,8 +98,7 @@ class ReentrantMutex(Specification):
         return _refuse_release(holder, client) if call.known else state
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases.
-        """
+        """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases."""
         assert isinstance(state, tuple)
         if call.function == "acquire":
             return other.function == "release" and _client(self, other) == state[0]

@@ -203,13 +203,7 @@ class MultiRegister(Specification):
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
         """Replace every value that was never read from its key with one placeholder."""
-        read = {
-            part[1:]
-            for call in calls
-            if call.known
-            for part in self.parts(call.result or call.argument)
-            if part[0] in ("read", "r")
-        }
+        read = {part[1:] for call in calls if call.known for part in self.parts(call.result or call.argument) if part[0] in ("read", "r")}
 
         def reduce(state: State) -> State:
             assert isinstance(state, frozenset)

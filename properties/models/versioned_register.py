@@ -61,8 +61,7 @@ class VersionedRegister(Specification):
         return version + 1, new
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
-        """Return False if `other` is a read, or if the register has already reached the version that `call` needs.  Versions only increase.
-        """
+        """Return False if `other` is a read, or if the register has already reached the version that `call` needs.  Versions only increase."""
         assert isinstance(state, tuple)
         returned_version, returned_value = self.answer(call)
         if other.function == "read" or (call.function == "read" and (returned_version, returned_value) == (None, None)):

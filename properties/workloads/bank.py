@@ -133,9 +133,7 @@ class Bank(Workload):
     def _note(findings: Findings, kind: str, read: Operation, what: str) -> None:
         findings.note(kind, lambda: f"{describe_completion(read)} {what}", read)
 
-    def _note_total(
-        self, findings: Findings, read: Operation, total: int, assumed: str, operations: Sequence[Operation]
-    ) -> None:
+    def _note_total(self, findings: Findings, read: Operation, total: int, assumed: str, operations: Sequence[Operation]) -> None:
         if findings.counts["wrong-total"] >= MAX_DESCRIBED:
             findings.note("wrong-total", lambda: "", read)
             return

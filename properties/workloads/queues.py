@@ -149,8 +149,10 @@ class TotalQueue(Workload):
         most = "at most " if any(one.pending for one in put) else ""
         findings.note(
             "duplicate",
-            lambda: f"element {render(value)} came out {count_noun(taken, 'time')}, last with {describe_completion(dequeue)}, "
-            f"and had been put in {most}{count_noun(len(put), 'time')} by then",
+            lambda: (
+                f"element {render(value)} came out {count_noun(taken, 'time')}, last with {describe_completion(dequeue)}, "
+                f"and had been put in {most}{count_noun(len(put), 'time')} by then"
+            ),
             *before,
             dequeue,
         )
@@ -182,4 +184,3 @@ def _list_missing(missing: Sequence[Operation]) -> str:
     """List the first few missing elements and their enqueues."""
     parts = [f"{render(one.argument)}, put in by {describe_completion(one)}" for one in missing[:MAX_DESCRIBED]]
     return "; ".join([*parts, *([f"and {len(missing) - MAX_DESCRIBED} more"] if len(missing) > MAX_DESCRIBED else [])])
-

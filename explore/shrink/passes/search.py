@@ -79,7 +79,7 @@ def resample(runner: CandidateRunner, batch: int) -> None:
 
 def evolve(runner: CandidateRunner, batch: int) -> None:
     """Run an evolutionary search until the schedule is readable or the search stagnates."""
-    points = [point for fault in _collect_clues(runner).blows for point in fault.crossings]
+    points = [point for fault in _collect_clues(runner).injected for point in fault.points]
     population = Population(runner.record, runner.scenario, points, batch)
     tried = {repr(runner.schedule)}
     stalled = 0

@@ -65,9 +65,7 @@ def start_compiled_search(
 class Compiled:
     """A compiled search, with the same `run` method as `Search`."""
 
-    def __init__(
-        self, code: Any, window: Window, steps: TransitionTable, goal: int, remembered: int, limits: tuple[int, int]
-    ) -> None:
+    def __init__(self, code: Any, window: Window, steps: TransitionTable, goal: int, remembered: int, limits: tuple[int, int]) -> None:
         self._code = code
         self._tables = _build_tables(code, window, steps, goal, limits)
         self._memory = _memory(code, self._tables, remembered)

@@ -330,8 +330,7 @@ class _Chains:
         return self._cycle_conflict(self._find_cycle(next(value for value in self.writers if value not in reached)))
 
     def _find_cycle(self, value: Value) -> list[Value]:
-        """Follow the cas operations backwards from `value`, and return the values of the cycle found.  Return [] if the chain has a start.
-        """
+        """Follow the cas operations backwards from `value`, and return the values of the cycle found.  Return [] if the chain has a start."""
         seen: dict[Value, None] = {}
         while value not in seen:
             writer = self.writers.get(value)

@@ -44,4 +44,3 @@ NONE = Conflict(())
 def returned(operation: Operation) -> int:
     """Return the event index of an operation's completion, or `NEVER` if it is pending."""
     return NEVER if operation.completed is None else operation.completed
-

@@ -37,6 +37,7 @@ from .value_intervals import Lifetimes, empty_conflict, lifetimes
 
 __all__ = ["conflict"]
 
+
 def conflict(specification: Stack, operations: Sequence[Operation], sweeps: Any = None) -> Conflict | None:
     """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide.
 

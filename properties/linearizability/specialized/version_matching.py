@@ -60,8 +60,7 @@ class _Matching:
                 self.writes.setdefault(one.argument, []).append(place)
 
     def take_latest(self, one: Missing) -> bool:
-        """Match a version of known value to the latest fitting write, leaving earlier writes for earlier versions.  Return True on success.
-        """
+        """Match a version of known value to the latest fitting write, leaving earlier writes for earlier versions.  Return True on success."""
         places = self.writes.get(one.value, [])
         at = bisect_left(places, bisect_left(self.calls, one.until))
         if at:

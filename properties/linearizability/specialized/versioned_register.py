@@ -147,4 +147,3 @@ class _Versions:
         # checked to be a pair
         held = one.argument[0] if one.function == "cas" else self.values.get(version - 1, (None, None))[0]  # type: ignore[index]
         return VersionedRegister((version - 1, held))
-

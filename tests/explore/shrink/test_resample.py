@@ -34,10 +34,10 @@ from killpoint.sim.record import Record
 from killpoint.sim.schedule import Boundary, Call, Inject, Noise, Schedule
 from killpoint.sim.session import run
 
-CROSSING = InjectionPoint("election", "follower", "killpoint", "raft-after-send")
+POINT = InjectionPoint("election", "follower", "killpoint", "raft-after-send")
 WHOLE = next(s for number in range(50) if len((s := generate(CivicTrust, 1, number)).actions) > 60 and s.noise)
 CALLS = tuple(action for action in WHOLE.actions if isinstance(action, Call))
-BLOWS = tuple(InjectedFault(action, "n1", (CROSSING,)) for action in WHOLE.actions if isinstance(action, Inject))
+BLOWS = tuple(InjectedFault(action, "n1", (POINT,)) for action in WHOLE.actions if isinstance(action, Inject))
 
 
 async def counter(host: Host) -> None:
@@ -60,8 +60,8 @@ async def echo(host: Host) -> None:
         message.reply(message.body)
 
 
-def clues(count: int = len(WHOLE.actions), *, named: tuple[Call, ...] = (), blows: tuple[InjectedFault, ...] = BLOWS) -> Clues:
-    return Clues(WHOLE.replace(actions=WHOLE.actions[:count]), named, blows, CALLS, 7)
+def clues(count: int = len(WHOLE.actions), *, named: tuple[Call, ...] = (), injected: tuple[InjectedFault, ...] = BLOWS) -> Clues:
+    return Clues(WHOLE.replace(actions=WHOLE.actions[:count]), named, injected, CALLS, 7)
 
 
 @pytest.mark.parametrize("count", [2, 5, 60])
@@ -100,9 +100,9 @@ class Locked(Scenario):
 
 def test_spaced_faults_hit_each_program_equally_often() -> None:
     kills = [Inject(0.1 * number, Kill(target=f"n{number % 3 + 1}")) for number in range(70)] + [Inject(8.0, Kill(target="lock"))]
-    blows = tuple(InjectedFault(kill, kill.fault.target, ()) for kill in kills)
+    injected = tuple(InjectedFault(kill, kill.fault.target, ()) for kill in kills)
     named = Call(7.0, "c1", "put", {"key": "x", "value": 3}), Call(9.0, "c1", "get", {"key": "y"})
-    told = Clues(Schedule("Locked", seed=1, actions=(*kills, *named)), named, blows, named, 1)
+    told = Clues(Schedule("Locked", seed=1, actions=(*kills, *named)), named, injected, named, 1)
     struck = []
     for number in range(100):
         drawn = far_apart(told, Locked, number)
@@ -186,14 +186,14 @@ def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.Mo
 
 
 def test_an_aimed_fault_targets_the_role() -> None:
-    blow = InjectedFault(Inject(0.3, PowerLoss(target="n1", keep="all")), "n1", (CROSSING,))
+    injection = InjectedFault(Inject(0.3, PowerLoss(target="n1", keep="all")), "n1", (POINT,))
     there = Boundary("follower", "raft-after-send", 1, "election")
-    assert in_situation(blow, CROSSING) == Inject(0.3, PowerLoss(target="follower", keep="all"), there)
-    alone = in_situation(blow, InjectionPoint("", "", "message", "send"))
+    assert in_situation(injection, POINT) == Inject(0.3, PowerLoss(target="follower", keep="all"), there)
+    alone = in_situation(injection, InjectionPoint("", "", "message", "send"))
     assert alone == Inject(0.3, PowerLoss(target="n1", keep="all"), Boundary("n1", "send"))
-    theft = in_situation(InjectedFault(Inject(0.3, CompromiseKey(issuer="court")), "n1", ()), CROSSING)
+    theft = in_situation(InjectedFault(Inject(0.3, CompromiseKey(issuer="court")), "n1", ()), POINT)
     assert theft.fault == CompromiseKey(issuer="court")
-    twice = Clues(WHOLE, (), (blow, blow, InjectedFault(Inject(0.4, Kill(target="n1")), "n1", (CROSSING,))), (), 1)
+    twice = Clues(WHOLE, (), (injection, injection, InjectedFault(Inject(0.4, Kill(target="n1")), "n1", (POINT,))), (), 1)
     assert [type(action.fault) for action in twice.situations()] == [Kill, PowerLoss]
 
 

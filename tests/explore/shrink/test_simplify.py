@@ -21,7 +21,7 @@ from killpoint.sim.recording.trace import TraceEvent
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule, TaskNoise
 
 
-def test_a_pinned_fault_waits_for_the_next_crossing_and_any_host_has_a_name() -> None:
+def test_a_pinned_fault_waits_for_the_next_hit_and_any_host_has_a_name() -> None:
     strike = Strike(0, "kill", "struck", 1.25, 70, "idle", ("n2",))
     waiting = Inject(0.5, Kill(target=ANY, duration=1.0), Boundary(ANY, "send", 7, "idle"))
     assert arm_at_injection(waiting, strike) == Inject(1.25, Kill(target="n2", duration=1.0), Boundary("n2", "send", 1, "idle"))
