@@ -16,7 +16,20 @@ from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
-from ..sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
+from ..sim.schedule import (
+    Action,
+    Call,
+    DelayNoise,
+    DiskNoise,
+    Inject,
+    MessageNoise,
+    Noise,
+    Override,
+    PreemptNoise,
+    Schedule,
+    TaskNoise,
+    TcpNoise,
+)
 from .formatting import clean, duration, event_text, format_action_time, format_count, idle_text, instant, loss_text, seconds, value_text
 from .hosts import TracedHostState, states_at
 from .verdicts import columns, indent_lines, operation_lines, verdict_lines
@@ -148,7 +161,7 @@ def schedule_lines(
         what = action_text(action, at_length=True, cut_short=place in short)
         rows.append((action.at, (format_action_time(action.at), *what, "; ".join(results.get(place, ())))))
     rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
-    timed = [override for override in schedule.overrides if isinstance(override, MessageNoise | PreemptNoise | TcpNoise)]
+    timed = [override for override in schedule.overrides if isinstance(override, DelayNoise | MessageNoise | PreemptNoise | TcpNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row[0])
     rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
@@ -243,6 +256,9 @@ def override_text(override: Override) -> str:
         return _describe_tcp_noise(override)
     if isinstance(override, PreemptNoise):
         return clean(f"preempt {override.host} for {duration(override.seconds)} before {override.file}:{override.line}", 200)
+    if isinstance(override, DelayNoise):
+        where = f" at {override.where}" if override.where else ""
+        return clean(f"delay a {override.what} of {override.host} by {duration(override.seconds)}{where}", 200)
     if isinstance(override, DiskNoise):
         return f"a disk operation of {override.host} takes {duration(override.latency)}"
     return f"{override.host} runs some tasks in another order"
@@ -274,9 +290,8 @@ def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
 
 def noise_text(noise: Noise) -> str:
     """Return `noise 0`, or the nonzero noise levels: `noise: latency 1.0, loss 0.05`."""
-    parts = [f"{name} {getattr(noise, name):g}" for name in noise.__struct_fields__ if getattr(noise, name)]
-    if noise.tcp:
-        parts[-1] += " (split and merged writes)"
+    remarks = {"tcp": " (split and merged writes)"}
+    parts = [f"{name} {getattr(noise, name):g}{remarks.get(name, '')}" for name in noise.__struct_fields__ if getattr(noise, name)]
     return f"noise: {', '.join(parts)}" if parts else "noise 0"
 
 

@@ -43,6 +43,7 @@ from .schedule import (
     Action,
     Boundary,
     Call,
+    DelayNoise,
     DiskNoise,
     Inject,
     MessageNoise,
@@ -389,7 +390,7 @@ class _Decoder:
         overrides: list[Override] = []
         for place, item in enumerate(self._field(document, "overrides", list, [])):
             try:
-                override: Override = msgspec.convert(item, MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise)
+                override: Override = msgspec.convert(item, Override)
                 overrides.append(_check_override(override))
             except (msgspec.ValidationError, ValueError) as error:
                 raise self.fail(f"override {place}: {error}", "overrides", place) from None
@@ -407,7 +408,7 @@ def _check_override(override: Override) -> Override:
                 raise ValueError(f"{str(override.order)[:60]} is not an order of {len(override.order)} tasks: list each position once")
         case DiskNoise():
             seconds = (override.latency,)
-        case PreemptNoise():
+        case PreemptNoise() | DelayNoise():
             seconds = (override.seconds,)
         case TcpNoise():
             if override.first < 0:

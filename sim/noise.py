@@ -19,7 +19,7 @@ from hashlib import blake2b
 from math import log
 from typing import TypeAlias
 
-from .base.decisions import DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import DelayNoise, DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
 
 __all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
@@ -95,7 +95,7 @@ class NoiseSource:
 
     __slots__ = (
         *("_disk", "_key", "_links", "_messages", "_preemptions", "_tasks", "_write_counts", "_writes"),
-        *("amount", "forced", "keep", "kept", "preempts", "quiet"),
+        *("amount", "delays", "forced", "keep", "kept", "preempts", "quiet"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
@@ -108,8 +108,12 @@ class NoiseSource:
         self._preemptions: dict[tuple[object, ...], PreemptNoise] = {}
         self._writes: dict[tuple[object, ...], TcpNoise] = {}
         self._write_counts: dict[tuple[str, str], tuple[float, int]] = {}
+        self.delays: dict[tuple[object, ...], DelayNoise] = {}
+        """The overrides of timers and jobs, by key."""
         for override in overrides:
             match override:
+                case DelayNoise():
+                    self.delays[override.key] = override
                 case MessageNoise():
                     self._messages[override.key] = override
                 case TaskNoise():
@@ -139,8 +143,8 @@ class NoiseSource:
         self.forced.append(preemption)
         self.preempts = True
 
-    def _draw(self, name: str) -> tuple[float, float, float, float]:
-        """Return four numbers in [0, 1)."""
+    def draw(self, name: str) -> tuple[float, float, float, float]:
+        """Return four numbers in [0, 1) that depend only on the seed and `name`."""
         a, b, c, d = _WORDS.unpack(blake2b(name.encode(), digest_size=32, key=self._key).digest())
         return a * _UNIT, b * _UNIT, c * _UNIT, d * _UNIT
 
@@ -189,7 +193,7 @@ class NoiseSource:
         self._write_counts[sender, to] = time, ordinal + 1
         decision = self._writes.get(("tcp", sender, to, incarnation, time, ordinal))
         if decision is None and self.amount.tcp:
-            whether, how, where, length = self._draw(f"w|{sender}|{to}|{incarnation}|{time!r}|{ordinal}")
+            whether, how, where, length = self.draw(f"w|{sender}|{to}|{incarnation}|{time!r}|{ordinal}")
             if whether < self.amount.tcp:
                 first = _choose_split(size, how, where)
                 longest = _LONGEST_SPLIT if first else _LONGEST_MERGE
@@ -210,7 +214,7 @@ class NoiseSource:
                 return forced.order
         if not self.amount.tasks:
             return None
-        whether, which, *_ = self._draw(f"t|{host}|{incarnation}|{batch}")
+        whether, which, *_ = self.draw(f"t|{host}|{incarnation}|{batch}")
         if whether >= self.amount.tasks:
             return None
         places, order, rest = list(range(size)), [], int(which * 2**53)
@@ -240,7 +244,7 @@ class NoiseSource:
             return override
         if not self.amount.tasks or ordinal >= _MAX_HITS:
             return None
-        whether, short, length, _ = self._draw(f"p|{host}|{incarnation}|{time!r}|{file}|{line}|{ordinal}")
+        whether, short, length, _ = self.draw(f"p|{host}|{incarnation}|{time!r}|{file}|{line}|{ordinal}")
         if whether * (1 + ordinal) * (1 + streak) ** 2 >= self.amount.tasks:
             return None
         seconds = _LONGEST_PREEMPTION * (0.001**length if short < 0.3 else length)
@@ -256,7 +260,7 @@ class NoiseSource:
                 return forced.latency
         if not self.amount.disk:
             return 0.0
-        latency = -log(max(1.0 - self._draw(f"d|{host}|{ordinal}")[0], _LEAST)) * self.amount.disk * 0.001
+        latency = -log(max(1.0 - self.draw(f"d|{host}|{ordinal}")[0], _LEAST)) * self.amount.disk * 0.001
         if self.keep:
             self.kept.append(DiskNoise(host, ordinal, latency))
         return latency

@@ -202,6 +202,8 @@ class Scenario:
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
         preemption: Whether the threads of a host are preempted between the lines of your own files.  The default is True.
+        preempt_packages: The installed packages in which threads are preempted.  The default, None, means all.
+        preempt_exclude: The installed packages in which threads are never preempted.
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
         tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
@@ -233,6 +235,8 @@ class Scenario:
     persistence: ClassVar[str] = POSIX
     loop: ClassVar[str] = "trio"
     preemption: ClassVar[bool] = True
+    preempt_packages: ClassVar[Sequence[str] | None] = None
+    preempt_exclude: ClassVar[Sequence[str]] = ()
     hash_seed: ClassVar[int | None] = None
     tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
     check_hangs: ClassVar[bool] = True

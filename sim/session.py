@@ -21,6 +21,7 @@ from ..properties.history import INFO, OK, Complete, History, Invoke, Outcome, V
 from ..properties.invariants.safety import add_no_crash
 from ..properties.judged import Judged
 from ..properties.verdict import Property, Verdict
+from .base.decisions import PreemptionScope
 from .base.frames import defined_at
 from .budget import impaired
 from .devices.clock import UPTIME
@@ -173,7 +174,7 @@ class Session:
             loop=kind.loop,
         )
         self.world.scenario = self.scenario
-        self.world.preemption = kind.preemption
+        self.world.preemption = PreemptionScope(kind.preempt_packages, kind.preempt_exclude) if kind.preemption else None
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
         for name in kind.client_names():

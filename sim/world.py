@@ -30,7 +30,7 @@ from math import inf
 from typing import Any
 
 from ..properties.history import Value
-from .base.decisions import Noise
+from .base.decisions import Noise, PreemptionScope
 from .base.exit_status import CLEAN_STATUSES
 from .control.activation import Drive
 from .control.cpu import stall_machine
@@ -125,7 +125,7 @@ class World:
         self.stopped: bool = False
         self.machines: dict[str, Machine] = {}
         self.scenario: Hooks | None = None
-        self.preemption = True
+        self.preemption: PreemptionScope | None = PreemptionScope()
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.errors = ErrorLog()

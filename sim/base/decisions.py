@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 import msgspec
 
-__all__ = ["DiskNoise", "MessageNoise", "Noise", "Override", "PreemptNoise", "TaskNoise", "TcpNoise"]
+__all__ = ["DelayNoise", "DiskNoise", "MessageNoise", "Noise", "Override", "PreemptNoise", "PreemptionScope", "TaskNoise", "TcpNoise"]
 
 
 class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -19,6 +21,9 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
             threads are preempted.
         disk: The mean latency of a disk operation, in milliseconds.
         tcp: The probability that a TCP write is split in two, or held back and merged with the following writes.
+        timers: The probability that a timer of asyncio or trio is late, or that a timeout expires at an `await`.
+        jobs: The probability that a job in an executor or a worker thread takes some virtual time.
+        threads: How often threads are preempted within lines and inside installed packages.
     """
 
     latency: float = 0.0
@@ -28,9 +33,19 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     tasks: float = 0.0
     disk: float = 0.0
     tcp: float = 0.0
+    timers: float = 0.0
+    jobs: float = 0.0
+    threads: float = 0.0
 
     def __bool__(self) -> bool:
-        return bool(self.latency or self.loss or self.duplicate or self.reorder or self.tasks or self.disk or self.tcp)
+        return any(msgspec.structs.astuple(self))
+
+
+class PreemptionScope(msgspec.Struct, frozen=True):
+    """The installed packages in which threads are preempted: those in `include`, or all if it is None, except those in `exclude`."""
+
+    include: Sequence[str] | None = None
+    exclude: Sequence[str] = ()
 
 
 class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message", omit_defaults=True, forbid_unknown_fields=True):
@@ -127,4 +142,28 @@ class TcpNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="tcp", forbid
         return ("tcp", self.sender, self.to, self.incarnation, self.time, self.ordinal)
 
 
-Override = MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise
+class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", omit_defaults=True, forbid_unknown_fields=True):
+    """Something in a host happens `seconds` later than it would without noise.
+
+    Attributes:
+        what: `timer` for a late timer, `job` for the duration of an executor's job, `timeout` for a stall that lets a timeout expire.
+        time: The virtual time at which the delay is decided.
+        ordinal: Counts the host's decisions of this kind at that `time`.
+        where: The source line concerned, as `file:line`, for reports.  It is not part of the decision's identity.
+    """
+
+    host: str
+    incarnation: int
+    what: str
+    time: float
+    ordinal: int
+    seconds: float
+    where: str = ""
+
+    @property
+    def key(self) -> tuple[object, ...]:
+        """The identity of the decision."""
+        return ("delay", self.host, self.incarnation, self.what, self.time, self.ordinal)
+
+
+Override = DelayNoise | MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise

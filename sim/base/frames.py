@@ -27,7 +27,7 @@ FOREIGN = "_killpoint_foreign"
 
 _HERE = Path(__file__)
 _TOPS = _HERE.parents[2], _HERE.resolve().parents[2]
-_RUNNERS = ("sim/", "real/", "explore/crashes/script.py")
+_RUNNERS = ("sim/", "real/", "explore/crashes/script.py", "explore/marked/")
 _OURS = tuple(f"{top.as_posix()}/{name}" for top in _TOPS for name in _RUNNERS)
 _SIMULATOR = tuple(f"{top.as_posix()}/sim/" for top in _TOPS)
 _EXPLORE = tuple(f"{top.as_posix()}/explore/" for top in _TOPS)

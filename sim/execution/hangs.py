@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["Prober", "add_waits", "describe_waits", "find_silence"]
+__all__ = ["Prober", "add_waits", "describe_waits", "find_silence", "report_stuck"]
 
 _WAITS = (0.0, 2.0, 8.0, 20.0, 90.0, 480.0)
 """The virtual seconds before each round of probes."""
@@ -203,6 +203,14 @@ def add_waits(verdict: Verdict, waits: Sequence[str]) -> Verdict:
     if evidence is None or not ("no-progress:" in evidence.kind or evidence.kind.endswith("in-flight")):
         return verdict
     return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, *waits)))
+
+
+def report_stuck(machine: Machine) -> None:
+    """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks."""
+    assert machine.engine is not None
+    machine.engine.check_deadlocks()
+    if not machine.world.stopped:
+        machine.world.crash(machine, "Deadlock", "\n".join(describe_waits([machine])), "", ())
 
 
 def describe_waits(machines: Iterable[Machine]) -> list[str]:

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from ..fault import ANY
 from ..faults.scripted import Split
-from ..schedule import Action, Call, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
+from ..schedule import Action, Call, DelayNoise, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario
@@ -84,7 +84,7 @@ def _hosts_of(override: Override) -> tuple[str, ...]:
     match override:
         case MessageNoise() | TcpNoise():
             return (override.sender, override.to)
-        case TaskNoise() | DiskNoise() | PreemptNoise():
+        case TaskNoise() | DiskNoise() | PreemptNoise() | DelayNoise():
             return (override.host,)
 
 

@@ -14,6 +14,7 @@ from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
 
 if TYPE_CHECKING:
+    from ..base.decisions import PreemptionScope
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
     from .finalizers import FinalizerTracker
@@ -198,7 +199,7 @@ class EngineWorld(Protocol):
     slices: int
     stopped: bool
     loop: str
-    preemption: bool
+    preemption: PreemptionScope | None
     noise: NoiseSource
     trap: TaskTrap
     errors: ErrorLog

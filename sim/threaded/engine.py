@@ -237,7 +237,7 @@ class ThreadEngine:
 
     def _may_preempt(self) -> bool:
         """Return False during teardown, for a scenario that opts out, and for clients, whose operations share the scenario object."""
-        return not self.poisoned and self.machine.role != "client" and self.world.preemption
+        return not self.poisoned and self.machine.role != "client" and self.world.preemption is not None
 
     def _forget(self, thread: SimThread) -> None:
         del self.threads[thread]
