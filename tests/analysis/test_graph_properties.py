@@ -28,6 +28,7 @@ class Graphed(Volatile):
     properties: ClassVar = [writes_stay]
 
 
+@pytest.mark.slow
 def test_a_graph_property_is_searched_and_shrunk() -> None:
     record = search(Graphed, seed=0, examples=50)
     assert record is not None

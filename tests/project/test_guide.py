@@ -163,6 +163,7 @@ def test_the_custom_specification_catches_a_lost_job(tmp_path: Path, monkeypatch
     assert "the oldest job is" in "\n".join(record.failure.evidence.lines if record.failure.evidence else ())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("aware", [True, False])
 def test_the_custom_property_resets_after_a_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, aware: bool) -> None:
     unaware = (" or before.incarnation != event.incarnation", "")

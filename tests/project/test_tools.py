@@ -52,6 +52,7 @@ def test_coverage_reports_each_module_once_under_its_source_path(script: Path, t
     assert files["model/wal/framing.py"]["summary"]["percent_covered"] > 15
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("path", "function"), [("sim/noise.py", "keyed_bytes"), ("model/wal/framing.py", "encode")])
 def test_a_breakpoint_set_by_path_is_hit(script: Path, path: str, function: str) -> None:
     tree = modules(path.partition("/")[0])[path]
@@ -75,6 +76,7 @@ def planted() -> int:
 '''
 
 
+@pytest.mark.slow
 def test_doctest_finds_examples_by_the_path_that_people_type(tmp_path: Path) -> None:
     for name in ("killpoint", *LINKED, "conftest.py", "pyproject.toml"):
         source, target = ROOT / name, tmp_path / name

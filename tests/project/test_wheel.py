@@ -37,6 +37,7 @@ def test_the_wheel_holds_every_module_under_one_name(distribution: Path) -> None
         assert all(archive.read(name) == (ROOT / name).read_bytes() for name in names)
 
 
+@pytest.mark.slow
 def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
     files = [path for folder in ("assets", "templates") for path in (ROOT / "report" / folder).iterdir()]
     assets = {packaged(path.relative_to(ROOT).as_posix()) for path in files}
@@ -46,6 +47,7 @@ def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
         }
 
 
+@pytest.mark.slow
 def test_the_wheel_is_described(distribution: Path) -> None:
     with wheel(distribution) as archive:
         (description,) = (name for name in archive.namelist() if name.endswith("METADATA"))
@@ -67,6 +69,7 @@ def test_the_source_distribution_holds_files_and_no_links(distribution: Path) ->
     assert {"README.md", "LICENSE", "pyproject.toml"} <= set(members)
 
 
+@pytest.mark.slow
 def test_the_installed_package_is_the_wheel_and_its_commands_work(installed: Path, tmp_path: Path) -> None:
     def told(*command: str | Path) -> str:
         return subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=True).stdout
@@ -77,6 +80,7 @@ def test_the_installed_package_is_the_wheel_and_its_commands_work(installed: Pat
     assert told(installed, "-c", "from importlib.util import find_spec; print(find_spec('sim'))").strip() == "None"
 
 
+@pytest.mark.slow
 def test_a_checkout_without_symbolic_links_imports_and_builds_the_same_wheel(distribution: Path, tmp_path: Path) -> None:
     for name in (*LINKED, "killpoint"):
         shutil.copytree(ROOT / name, tmp_path / name, symlinks=True, ignore=shutil.ignore_patterns("__pycache__"))

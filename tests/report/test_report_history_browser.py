@@ -16,6 +16,7 @@ from killpoint.properties.linearizability.linearizations import orders_of
 from killpoint.report import history as page_module
 
 
+@pytest.mark.slow
 @needs_browser
 def test_a_violation_is_in_sight_when_the_page_opens_and_the_keys_lead_along_the_order(tmp_path: Path) -> None:
     found = asked(
@@ -103,6 +104,7 @@ def test_a_violation_on_one_of_many_keys_is_wide_enough_to_be_read_when_the_page
     assert found["again"] >= 30
 
 
+@pytest.mark.slow
 @needs_browser
 def test_the_page_gives_the_times_that_the_terminal_gives(tmp_path: Path) -> None:
     evidence = Linearizable(Register()).judge(STALE.operations).evidence
@@ -112,6 +114,7 @@ def test_the_page_gives_the_times_that_the_terminal_gives(tmp_path: Path) -> Non
     assert "10.700 s to 10.900 s" in found["facts"]
 
 
+@pytest.mark.slow
 @needs_browser
 def test_an_undecided_history_is_not_drawn_as_invalid(tmp_path: Path) -> None:
     parts = [replace(part, status=Status.UNKNOWN) for part in orders_of(Register(), STALE.operations)]
@@ -135,6 +138,7 @@ def test_an_undecided_history_is_not_drawn_as_invalid(tmp_path: Path) -> None:
     assert "cannot be placed" not in found["why"]
 
 
+@pytest.mark.slow
 @needs_browser
 def test_pointing_searching_and_choosing_a_part(tmp_path: Path) -> None:
     history = history_of(

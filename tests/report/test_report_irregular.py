@@ -82,6 +82,7 @@ def test_lines_near_the_violation_are_preferred():
     assert "role=starting" not in str(failed.explain())
 
 
+@pytest.mark.slow
 @needs_browser
 def test_the_diagram_draws_and_labels_an_irregular_heartbeat_among_folded_ones(tmp_path: Path):
     script = """

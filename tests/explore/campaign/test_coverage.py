@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from explore_scenarios import OneServer
 
 from killpoint.explore.campaign import search
@@ -40,6 +41,7 @@ def test_a_repeated_situation_is_not_new() -> None:
     assert str(novelty).startswith("None of the last 3 reached a new situation")
 
 
+@pytest.mark.slow
 def test_a_small_system_soon_shows_nothing_new() -> None:
     novelty = Novelty()
 

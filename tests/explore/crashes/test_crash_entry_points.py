@@ -97,6 +97,7 @@ def test_a_scenario_class_is_swept_with_the_options(written: Written) -> None:
     assert "Not tried: power losses" in report
 
 
+@pytest.mark.slow
 def test_bad_arguments_are_refused(written: Written) -> None:
     with pytest.raises(ValueError, match="define it at the top level of a file"):
         check_crashes(lambda: None, lambda: None)

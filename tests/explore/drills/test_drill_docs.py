@@ -60,6 +60,7 @@ def test_the_example_defines_a_drill() -> None:
     assert isinstance(names["made"], Drill)
 
 
+@pytest.mark.slow
 def test_the_program_of_a_drill_runs() -> None:
     *_, program = blocks("docs/how-to/drills.md", "py")
     exec(program, {})

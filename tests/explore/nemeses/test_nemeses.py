@@ -35,6 +35,7 @@ def usage(scenario, count=100, **options):
     return Counter(name for number in range(count) for name in generate_named(scenario, 1, number, **options).nemeses)
 
 
+@pytest.mark.slow
 def test_every_built_in_nemesis_is_used_by_default_for_some_scenario():
     used = usage(CivicTrust, 300) + usage(ReplicatedRegister, 300)
     assert set(used) == set(available())
@@ -116,6 +117,7 @@ def test_a_mistake_in_a_nemesis_is_reported_in_one_sentence(function, complaint)
         generate(ReplicatedRegister, 1, 0, nemesis=function)
 
 
+@pytest.mark.slow
 def test_a_nemesis_that_does_not_apply_is_refused_by_name_and_reported_otherwise():
     class NoPartitions(OneServer):
         nemesis = nemeses.first_of(partial(isolate_then_read), nemeses.DEFAULT)

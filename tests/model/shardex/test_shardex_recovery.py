@@ -25,6 +25,7 @@ def flip(path, at):
     path.write_bytes(data)
 
 
+@pytest.mark.slow
 def test_a_crash_is_detected_and_nothing_is_lost(tmp_path):
     with made(tmp_path / "index", range(20)) as index:
         recovery = CrashRecovery(tmp_path / "index")

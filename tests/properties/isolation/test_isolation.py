@@ -323,6 +323,7 @@ def test_long_histories_full_of_anomalies_are_decided() -> None:
     assert analyse(long_history(3_000, "rw-register", 60), "rw-register").anomalies
 
 
+@pytest.mark.slow
 def test_a_long_cycle_is_abbreviated() -> None:
     """A thousand transactions, each of which misses what the next appends."""
     size = 1000

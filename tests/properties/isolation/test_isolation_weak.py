@@ -188,6 +188,7 @@ def test_a_session_ends_where_an_outcome_is_unknown() -> None:
     assert Isolation("causal-consistency", "rw-register").judge([crashed, seen, again]).status is Status.VALID
 
 
+@pytest.mark.slow
 def test_many_transactions_of_many_sessions_take_no_longer_than_their_product() -> None:
     """5,000 transactions of 50 sessions take less than a second; a closure of all pairs would take minutes."""
     source = random.Random(1)

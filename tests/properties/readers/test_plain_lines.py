@@ -66,6 +66,7 @@ def complaint(text: str) -> str:
     return caught.value.what
 
 
+@pytest.mark.slow
 def test_plain_lines_are_read_as_the_full_reader_reads_them() -> None:
     source = random.Random("plain lines")
     plain = 0
@@ -97,6 +98,7 @@ def history_of(data: str, *, gaps: bool) -> History | str:
         return str(error)
 
 
+@pytest.mark.slow
 def test_files_are_read_the_same_with_and_without_a_shortcut(monkeypatch: pytest.MonkeyPatch) -> None:
     """The files mix plain and irregular lines, with or without a vector around them.  Errors must agree too, including their line."""
     source = random.Random("plain files")

@@ -273,6 +273,7 @@ def test_the_random_logs_have_every_anomaly() -> None:
     assert found == {*KINDS} - {*CYCLES, "precommitted-read", "int-nonmonotonic-send", "unseen"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("isolated_sends", [False, True])
 def test_transaction_cycles_agree_with_brute_force(isolated_sends: bool) -> None:
     met = set()

@@ -2,6 +2,8 @@
 
 from typing import ClassVar
 
+import pytest
+
 from killpoint import Client, Disk, Host, Scenario, faults, operation
 from killpoint.explore.campaign import search
 from killpoint.properties import Bank, Compose, Status, TotalQueue, UniqueIds
@@ -51,6 +53,7 @@ class Accounts(Scenario):
         return await client.request("bank", None, timeout=1.0)
 
 
+@pytest.mark.slow
 def test_money_lost_in_a_kill_is_detected() -> None:
     record = search(Accounts, seed=0, examples=200)
     assert record is not None
@@ -85,5 +88,6 @@ class Careful(Accounts):
     killpoints = ()
 
 
+@pytest.mark.slow
 def test_an_atomic_bank_keeps_its_total() -> None:
     assert search(Careful, seed=0, examples=10) is None
