@@ -6,6 +6,7 @@ A reference has one of these forms:
 - `path/to/file.py:ClassName` or `package.module:ClassName`
 - the path of a plain script that defines `main` and `check`
 - `path/to/file.py:first,second`, for a script whose two functions have other names
+- `path/to/test_file.py::test_name`, for a pytest test
 """
 
 from __future__ import annotations
@@ -176,6 +177,8 @@ def _load(reference: str) -> object:
     installed = scenario_names()
     if reference in installed:
         return installed[reference].load()
+    if ".py::" in reference:
+        return _load_test(reference)
     file, functions = _split_script(reference)
     if file.endswith(".py") and is_script(file, functions):
         return load_script(file, functions)
@@ -195,6 +198,18 @@ def _load(reference: str) -> object:
         have = ", ".join(_scenarios_of(module)) or "none"
         raise UnknownScenarioError(f"{file} has nothing called {name!r}; its scenarios: {have}")
     return getattr(module, name)
+
+
+def _load_test(reference: str) -> type[Scenario]:
+    from .marked.loading import load_test  # noqa: PLC0415  # it needs pytest
+
+    file = reference.partition("::")[0]
+    if not Path(file).is_file():
+        raise UnknownScenarioError(f"there is no file {file}")
+    try:
+        return load_test(reference)
+    except LookupError as error:
+        raise UnknownScenarioError(f"the test {reference!r} cannot be loaded: {error}") from None
 
 
 def _explain_missing_class(file: str) -> str:

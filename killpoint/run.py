@@ -455,6 +455,8 @@ def read(path: Path, scenario: type[Scenario] | None = None) -> tuple[Filed, typ
 def reference_from(reference: str, path: Path) -> str:
     """Resolve the scenario reference of the schedule at `path`, so that it works from the working directory.  See `load`."""
     source, colon, name = (reference, "", "") if reference.endswith(".py") else reference.rpartition(":")
+    if ".py::" in reference:  # a pytest test
+        source, colon, name = reference.partition("::")
     if source.endswith(".py") and not Path(source).exists():
         for folder in path.resolve().parents:
             if (folder / source).exists():

@@ -497,7 +497,8 @@ class Session:
         """Advance from the last action to the start of the recovery phase."""
         start = self.world.now if self._lingers_from is None else self._lingers_from
         with self.world.drive:
-            self.world.run_to(start + max(LINGER, self._header.calm_at - start), last=True)
+            if self._actions or self._clients or self._header.calm_at:
+                self.world.run_to(start + max(LINGER, self._header.calm_at - start), last=True)
             self.scenario._prolong_phase(self.world)
 
     def _calm_down(self) -> None:

@@ -18,6 +18,7 @@ import pytest
 
 from ..errors import is_bad_input
 from ..explore.options import PROFILES, ExploreOptions, as_seed, current, use
+from .marker import MARKED
 from .stale_schedules import Explored
 from .summary import INTERRUPTED, PREFIX, write_summary
 
@@ -25,7 +26,7 @@ if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
     from _pytest.terminal import TerminalReporter
 
-pytest_plugins = ["killpoint.pytest_plugin.post_mortem"]
+pytest_plugins = ["killpoint.pytest_plugin.marker", "killpoint.pytest_plugin.post_mortem"]
 
 __tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 
@@ -237,7 +238,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if isinstance(path, Path) and isinstance(replay, str):
         notes.update(schedule=str(path), replay=replay)
     of_machine = hasattr(getattr(item, "cls", None), "killpoint_machine")
-    if of_machine and isinstance(failed, Exception) and (replay or getattr(ours, "in_its_own_words", False) or is_bad_input(failed)):
+    is_marked = MARKED in item.stash and item.stash[MARKED].failure is None
+    explains_itself = replay or getattr(ours, "in_its_own_words", False)
+    if (of_machine or is_marked) and isinstance(failed, Exception) and (explains_itself or is_bad_input(failed)):
         report.longrepr = _message_only(call)
     if "statistics" in notes:
         item.hypothesis_statistics = notes.pop("statistics")  # type: ignore[attr-defined]  # Hypothesis's plugin prints it

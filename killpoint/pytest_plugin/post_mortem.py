@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from ..errors import is_bad_input
+from .marker import MARKED
 
 if TYPE_CHECKING:
     import pdb
@@ -58,6 +59,8 @@ class _HostPostMortem:
     def _debug_in_host(self, node: pytest.Item | pytest.Collector, call: pytest.CallInfo[Any], report: Any) -> bool:
         """Open the debugger in the failing host.  Return False if the error does not come from a schedule that fails."""
         error = call.excinfo.value if call.excinfo is not None else None
+        if MARKED in node.stash:
+            error = node.stash[MARKED].failure or error
         path = getattr(error, "path", None)
         if not isinstance(path, Path | str) or not str(path).endswith(".json") or "killpoint.sim.session" not in sys.modules:
             return False

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -23,6 +24,9 @@ PREFIX = "killpoint_"
 INTERRUPTED = pytest.StashKey[tuple[str, dict[str, str]]]()
 """The id and the notes of the test that Ctrl-C has stopped.  pytest makes no report for it."""
 
+Notes = Sequence[tuple[str, dict[str, str]]]
+"""The id and the notes of each test."""
+
 _DETAILED = 5
 """With more passing tests than this, the summary leaves out their counts of faults and operations."""
 
@@ -31,6 +35,8 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
     """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
     passed, failed = _collect_notes(terminal, "passed"), _collect_notes(terminal, "failed")
     lines = _describe_explored(passed) if config.option.verbose >= 0 else []
+    if config.getoption("killpoint_all"):
+        lines = _count_suite(terminal, passed, failed) + (lines if config.option.verbose > 0 else [])
     interrupted = config.stash.get(INTERRUPTED, None)
     if interrupted is not None:
         lines += _describe_explored([interrupted], "interrupted: ")
@@ -53,6 +59,17 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
             terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
 
 
+def _count_suite(terminal: TerminalReporter, passed: Notes, failed: Notes) -> list[str]:
+    """Count what became of the tests under `--killpoint-all`."""
+    counts = Counter(notes["unexplored"] for _, notes in _collect_notes(terminal, "skipped") if "unexplored" in notes)
+    lines = [
+        f"findings: {sum('schedule' in notes for _, notes in failed):,}",
+        f"explored without a failure: {sum('summary' in notes for _, notes in passed):,}",
+        f"nothing to reorder, because they start no thread or event loop: {sum('sequential' in notes for _, notes in passed):,}",
+    ]
+    return lines + [f"skipped, {category}: {count:,} (-rs lists them)" for category, count in sorted(counts.items())]
+
+
 def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, dict[str, str]]]:
     """Return Killpoint's properties for each test with this outcome.  Other plugins may have added properties of any shape."""
     found = []
@@ -64,7 +81,7 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
     return found
 
 
-def _describe_explored(passed: Sequence[tuple[str, dict[str, str]]], prefix: str = "") -> list[str]:
+def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
     details = ("struck", "checked", "novelty") if len(explored) <= _DETAILED else ("checked", "novelty")

@@ -9,7 +9,7 @@ from __future__ import annotations
 import errno
 import traceback
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Callable, Collection
 from opcode import opname
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -66,12 +66,14 @@ class ErrorLog:
         counts: How often each (handling, exception, source line) occurred.
         tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
         reporting: The exception whose crash is being recorded, for a debugger.
+        on_report: Called with each exception that becomes a crash.
     """
 
     def __init__(self) -> None:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
         self.tolerated: Collection[type[BaseException] | str] = NETWORK_ERRORS
         self.reporting: BaseException | None = None
+        self.on_report: Callable[[BaseException], None] = lambda _error: None
 
     def count(self, handling: Handling, error: BaseException) -> None:
         """Count an exception at the line that raised it."""
@@ -104,6 +106,7 @@ class ErrorLog:
             machine.world.drive.abort(problem)
             return
         self.reporting = error
+        self.on_report(error)
         try:
             machine.world.crash(machine, *crash)
         finally:

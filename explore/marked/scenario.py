@@ -1,0 +1,137 @@
+"""The scenario of a marked test: one host that runs the test once, and schedules that consist only of noise."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from functools import partial
+from hashlib import sha256
+from pathlib import Path
+from random import Random
+from typing import TYPE_CHECKING, ClassVar
+
+import trio
+
+from ...sim.devices.clock import UPTIME
+from ...sim.execution.hangs import report_stuck
+from ...sim.injecting.membership import REMOVED
+from ...sim.noise import keyed_integer
+from ...sim.runtime.host_errors import unwrap_group
+from ...sim.runtime.watchdog import NeverYieldsError
+from ...sim.scenario import Scenario
+from ...sim.schedule import DelayNoise, Noise, Schedule
+from ...sim.threaded.waiter import calling_thread
+from ..calibration import log_uniform
+from ..errors import NemesisRefusedError
+from ..nemeses.preemptions import add_preemptions
+from ..nemeses.timing import add_timing_noise
+from .body import Body, BodyRun, is_async
+
+if TYPE_CHECKING:
+    from ...sim.machine import SimHost
+    from ...sim.world import World
+
+__all__ = ["CONCURRENT", "TIMED_OUT", "MarkedTest", "make_scenario"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
+
+HOST = "test"
+
+MAX_WAKE_UPS = 50_000
+"""The number of distinct instants at which a test may run.  It bounds a test that polls for ever."""
+
+CONCURRENT = "the test starts a thread or an event loop"
+TIMED_OUT = "a timeout that was made to expire ends the test"
+"""The names of two conditions in a run's statistics."""
+
+
+class MarkedTest(Scenario):
+    """The base class of the scenarios that `make_scenario` returns."""
+
+    reference: ClassVar[str] = ""
+    """The test's file and name, as pytest takes them."""
+    file: ClassVar[Path]
+    calm = 0.0
+    tolerates = 1
+    _serves_clients = False
+
+    @classmethod
+    def client_names(cls) -> tuple[str, ...]:
+        """Return no names, because nothing calls the host."""
+        return ()
+
+    @classmethod
+    def code_digest(cls) -> str:
+        """Return a digest of the test's file."""
+        return sha256(cls.file.read_bytes()).hexdigest()[:16]
+
+    @classmethod
+    def _definition(cls) -> tuple[str, str]:
+        return str(cls.file), cls.reference.partition("::")[2]
+
+    @classmethod
+    def _own_reference(cls) -> str:
+        return cls.reference
+
+    @classmethod
+    def _check_nemesis(cls, nemesis: object) -> None:
+        if nemesis is not None:
+            raise NemesisRefusedError(f"{cls.label()} is a marked test, and nemeses need clients", "leave out the nemesis")
+
+    @classmethod
+    def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule:  # noqa: ARG003  # there are no faults to limit
+        """Return a schedule with noise, except for number 0, which reorders nothing."""
+        schedule = Schedule(cls.reference, seed=keyed_integer(seed, "noise", number) >> 1, uptime=UPTIME)
+        if number == 0:
+            return schedule
+        random = Random(keyed_integer(seed, "marked", number))
+        schedule = schedule.replace(noise=Noise(tasks=round(log_uniform(random, 0.05, 0.6), 2)))
+        return add_timing_noise(add_preemptions(schedule, cls, random), random)
+
+    def _prolong_phase(self, world: World) -> None:
+        machine = world.machines[HOST]
+        for _ in range(MAX_WAKE_UPS):
+            if world.stopped or not machine.alive:
+                break
+            if not world.heap:
+                report_stuck(machine)
+                break
+            world.run_to(max(world.now, world.heap[0][0]), last=True)
+        else:
+            world.crash(machine, "Hang", f"the test has not returned after {MAX_WAKE_UPS:,} wake-ups", "", ())
+        machine.role = REMOVED  # or the recovery phase would restart the test
+
+
+def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str, object]) -> type[MarkedTest]:
+    """Return the scenario of a test.  `settings` are attributes of `Scenario`, and must include `loop`."""
+
+    async def run_on_trio(host: SimHost) -> None:
+        host.sometimes(CONCURRENT)
+        await BodyRun(body, partial(_report, host)).run()
+
+    def run_on_threads(host: SimHost) -> None:
+        run = BodyRun(body, partial(_report, host))
+        if is_async(body.function):
+            run.run_on_asyncio()
+        else:
+            run.run_blocking()
+        engine = calling_thread().engine
+        host.sometimes(CONCURRENT, engine.count("ident") > 2 or engine.count("task") > 1 or settings["loop"] == "trio")
+        host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
+        host.world.unretrieved.check(host.world.machines)
+        engine.finished = engine.halted = True  # pytest does not wait for the threads that a test leaves behind
+
+    on_trio = is_async(body.function) and settings["loop"] == "trio"
+    members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
+    return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
+
+
+def _report(host: SimHost, error: BaseException) -> None:
+    """Record an exception of the test as a crash.  Raise it again if it is an interruption or part of the host's teardown."""
+    if host.fenced or isinstance(error, KeyboardInterrupt | NeverYieldsError):
+        raise error
+    world = host.world
+    forced = any(isinstance(decision, DelayNoise) and decision.what == "timeout" for decision in world.noise.kept)
+    if forced and isinstance(unwrap_group(error), TimeoutError | trio.TooSlowError):
+        host.sometimes(TIMED_OUT)  # any guard against hangs fails like this
+    elif not world.stopped:
+        world.errors.report(world.machines[HOST], error)

@@ -1,0 +1,87 @@
+"""The hooks of `@pytest.mark.killpoint` and `--killpoint-all`.  PYTEST_DONT_REWRITE
+
+A marked item gets another `runtest`, so it does not matter how pytest-asyncio, pytest-trio or anyio would have called the test.  The
+simulator is imported only if some test is marked.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from functools import partial
+from typing import Any
+
+import pytest
+
+__all__ = ["MARKED"]
+
+__tracebackhide__ = True
+
+MARKED: pytest.StashKey[MarkedItem] = pytest.StashKey()
+
+_HELP = "killpoint(examples=200, loop='asyncio'): run the test many times in a simulated host, with different thread and task orders"
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add `--killpoint-all`."""
+    parser.getgroup("killpoint").addoption("--killpoint-all", action="store_true", help="treat every test as marked with `killpoint`")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Declare the marker."""
+    config.addinivalue_line("markers", _HELP)
+
+
+@pytest.hookimpl(trylast=True)
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """Take over the marked test functions.  The tests of machines are simulations already."""
+    everything = config.getoption("killpoint_all")
+    for item in items:
+        if not isinstance(item, pytest.Function) or hasattr(item.cls, "killpoint_machine"):
+            continue
+        if everything or item.get_closest_marker("killpoint"):
+            item.runtest = partial(_run, item)  # type: ignore[method-assign]
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
+    """Start collecting the fixtures of a marked test."""
+    if isinstance(item, pytest.Function) and getattr(item.runtest, "func", None) is _run:
+        from .marked_item import MarkedItem  # noqa: PLC0415  # heavy
+
+        item.stash[MARKED] = MarkedItem(item)
+    return (yield)
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True, specname="pytest_fixture_setup")
+def pytest_remember_fixture(fixturedef: pytest.FixtureDef[Any], request: pytest.FixtureRequest) -> Generator[None, object, object]:
+    """Note a fixture's function and arguments, before the plugin of an event loop replaces them."""
+    marked = request.node.stash.get(MARKED, None)
+    if marked is not None:
+        marked.originals[fixturedef] = fixturedef.func, fixturedef.argnames
+    return (yield)
+
+
+@pytest.hookimpl(tryfirst=True)
+def pytest_fixture_setup(fixturedef: pytest.FixtureDef[Any], request: Any) -> object:
+    """Return a placeholder for a fixture that each run sets up itself, and None for any other."""
+    marked = request.node.stash.get(MARKED, None)
+    if marked is None:
+        return None
+    placeholder = marked.defer_fixture(fixturedef, request)
+    if placeholder is not None:
+        fixturedef.cached_result = placeholder, fixturedef.cache_key(request), None
+    return placeholder
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Show the schedule and the explanation below pytest's usual traceback."""
+    report = yield
+    marked = item.stash.get(MARKED, None)
+    if marked is not None and call.when == "call" and marked.failure is not None and hasattr(report.longrepr, "addsection"):
+        report.longrepr.addsection("killpoint", str(marked.failure))  # type: ignore[union-attr]
+    return report
+
+
+def _run(item: pytest.Item) -> None:
+    item.stash[MARKED].run()
