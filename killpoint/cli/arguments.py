@@ -174,6 +174,7 @@ def _add_crashes_options(command: argparse.ArgumentParser) -> None:
     )
     command.add_argument("--noise", action="store_true", help="add disk latency, and delay, reorder and duplicate messages")
     command.add_argument("--together", action="store_true", help="crash all hosts at once, so that no replica can hide a data loss")
+    command.add_argument("--failure-list", type=Path, help=argparse.SUPPRESS)  # how `check_crashes` learns the saved schedules
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
     command.add_argument("--again", action="store_true", help="crash a second time, at every injection point of the recovery")
     command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help=_JOBS)

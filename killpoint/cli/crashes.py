@@ -65,6 +65,8 @@ def run(options: Namespace) -> int:
         if not stopped:
             sweep.shrink(progress, interrupt)
     (sweep.print_json if options.json else sweep.print)(stopped=stopped)
+    if options.failure_list is not None:
+        options.failure_list.write_bytes(msgspec.json.encode(sweep.list_files()))
     if sweep.tally.violations:
         return FAILED
     if stopped:
@@ -305,6 +307,10 @@ class _Sweep:
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
         return shlex.join([*words, "--resume"])
+
+    def list_files(self) -> list[str]:
+        """Return the paths of the saved failures, in the order of the report."""
+        return [str(path) for path in (*(finding.path for finding in self._findings.values()), *self._unshrunk.values())]
 
     def print(self, *, stopped: bool) -> None:
         """Print the table, then the failures, with the most important information last."""

@@ -23,7 +23,7 @@ from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.text import failing_lines, output_lines, run_lines, strike_text
 from ..run import Run
-from ..sim.execution.schedule_validation import find_unknown_names
+from ..sim.execution.schedule_validation import find_unknown_names, find_unknown_names_in
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.fs.models import MODELS
@@ -603,8 +603,9 @@ class Cluster:
     # -- shared by all steps ----------------------------------------------------------------------
 
     def _validate(self, action: Action) -> None:
-        for _field, _index, problem in find_unknown_names(Schedule("", 0, (action,)), self._kind):
-            raise ScenarioError(problem.removeprefix("action 0: "))
+        problem = next(find_unknown_names_in(action, self._kind), None)
+        if problem is not None:
+            raise ScenarioError(problem)
 
     def _apply(self, *actions: Action) -> None:
         self._ensure_open()

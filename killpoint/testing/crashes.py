@@ -6,11 +6,12 @@ and the modules that the tests have imported must not carry state into it.
 
 from __future__ import annotations
 
+import json
 import os
-import re
 import shlex
 import subprocess
 import sys
+import tempfile
 from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Literal
@@ -25,8 +26,6 @@ from .errors import PropertyFailedError, UndecidedError
 __all__ = ["check_crashes"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
-
-_REPLAY = re.compile(r"^Replay: +(killpoint replay .+)$", re.MULTILINE)
 
 
 def check_crashes(
@@ -92,19 +91,20 @@ def check_crashes(
     command += [f"--{name}" for name, value in flags.items() if value]
     environment = {**fresh_environment(0), "PYTHONIOENCODING": "utf-8", "NO_COLOR": "1"}
     environment.pop("FORCE_COLOR", None)
-    done = subprocess.run(  # noqa: S603  # our own command
-        [*command, "--", reference], env=environment, capture_output=True, encoding="utf-8", errors="replace", check=False
-    )
+    with tempfile.NamedTemporaryFile() as file:
+        command += [f"--failure-list={file.name}", "--", reference]
+        done = subprocess.run(command, env=environment, capture_output=True, encoding="utf-8", errors="replace", check=False)  # noqa: S603
+        failures = json.loads(file.read() or "null")  # None unless the sweep has finished: a program may end the process with code 0
     report, complaint = done.stdout.rstrip(), done.stderr.strip()
-    if done.returncode == VALID and "\nEvery property held" in report:  # a program may end the process with code 0 by itself
+    if done.returncode == VALID and failures is not None:
         return report
-    if done.returncode == FAILED and (replay := _REPLAY.search(report)):
+    if done.returncode == FAILED and failures:
         lines = [f"{reference} fails the crash sweep.", *report.splitlines()]
-        raise PropertyFailedError(lines, Path(shlex.split(replay[1])[-1]), replay[1])
+        raise PropertyFailedError(lines, Path(failures[0]), f"killpoint replay {shlex.quote(failures[0])}")
     if done.returncode == UNKNOWN:
         raise UndecidedError(f"The result of the crash sweep of {reference} is unknown.\n{report}")
     if done.returncode == BAD_INPUT:
-        raise UsageError(complaint.rpartition("killpoint: ")[2])
+        raise UsageError(complaint)
     raise UndecidedError(f"The crash sweep of {reference} did not finish (exit code {done.returncode}).\n{report}\n{complaint}")
 
 

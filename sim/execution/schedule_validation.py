@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     Operations = Mapping[str, OperationSpec]
 
-__all__ = ["find_unknown_names", "operations_of"]
+__all__ = ["find_unknown_names", "find_unknown_names_in", "operations_of"]
 
 SEVERAL = ("minority", "majority", "all")
 """Targets that select several hosts.  See `Targeting.resolve_several`."""
@@ -32,8 +32,7 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
     for name in schedule.settings:
         if name not in scenario.settings:
             yield "settings", -1, f"{scenario.label()} has no setting {name!r}{_list_choices(scenario.settings)}"
-    hosts = dict.fromkeys((*scenario.hosts, *scenario.client_names(), *scenario.outsiders))
-    operations = operations_of(scenario, schedule.mutant)
+    hosts, operations = _list_hosts(scenario), operations_of(scenario, schedule.mutant)
     for place, action in enumerate(schedule.actions):
         for message in _check_action(action, scenario, hosts, operations):
             yield "actions", place, f"action {place}: {message}"
@@ -41,6 +40,15 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         for host in _hosts_of(override):
             if host not in hosts:
                 yield "overrides", place, f"override {place}: there is no host {host!r}{_list_choices(hosts)}"
+
+
+def find_unknown_names_in(action: Action, scenario: type[Scenario]) -> Iterator[str]:
+    """Yield a message for each name in one action that the scenario lacks."""
+    return _check_action(action, scenario, _list_hosts(scenario), scenario.operations())
+
+
+def _list_hosts(scenario: type[Scenario]) -> Mapping[str, None]:
+    return dict.fromkeys((*scenario.hosts, *scenario.client_names(), *scenario.outsiders))
 
 
 def operations_of(scenario: type[Scenario], mutant: str | None) -> Operations:
