@@ -26,7 +26,8 @@ __all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash"]
 class NoCrash:
     """No host's program ends with an unexpected exception, which the history records as an `Incident` of kind `crash`.
 
-    Cost: one comparison per event.  The evidence's kind is `crash:` followed by the exception's class name.
+    Cost: one comparison per event.  The evidence's kind is `crash:` followed by the exception's class name, or by `Deadlock`, `Hang` or
+    `Unfinished` for a program that waits for ever.
 
     Attributes:
         allowed: The names of exception classes that are part of the design, such as `"Fenced"`.
@@ -54,6 +55,13 @@ FRAME = re.compile(r'File "(.+)", line (\d+), in (\S+)')
 CALLERS = 3
 """The number of calling frames shown for a crash."""
 
+HANGS = {
+    "Deadlock": "is deadlocked",
+    "Hang": "can never return: nothing is left that could wake it",
+    "Unfinished": "did not return",
+}
+"""The kinds of crash that the simulator records for a program that waits, with the end of the verdict's reason."""
+
 
 def _texts(value: Value) -> tuple[Value, ...]:
     return value if isinstance(value, tuple) else ()
@@ -80,10 +88,10 @@ class _CrashMonitor:
             self._allowed[kind] += 1
             return None
         message = str(event.detail.get("message", ""))
-        if kind == "Deadlock" and not event.detail.get("traceback"):  # found by the simulator, and not an exception of that name
+        if kind in HANGS and not event.detail.get("traceback"):  # found by the simulator, and not an exception of that name
             waits = (f"{event.host} at {event.time:.3f} s:", *(f"    {line}" for line in message.split("\n")))
-            evidence = Evidence("crash:Deadlock", waits, events=(event.index,), hosts=(event.host,) if event.host else ())
-            return Verdict(self._property.name, Status.INVALID, f"the program of {event.host} is deadlocked", evidence)
+            evidence = Evidence(f"crash:{kind}", waits, events=(event.index,), hosts=(event.host,) if event.host else ())
+            return Verdict(self._property.name, Status.INVALID, f"the program of {event.host} {HANGS[kind]}", evidence)
         where = str(event.detail.get("where", ""))
         lines = [f"{event.host} at {event.time:.3f} s: {error}{f': {message}' if message else ''}"]
         lines += [f"    at {where}"] if where else []

@@ -1,53 +1,52 @@
-"""Find a cycle in the graph of waiting threads or tasks, and report it as a crash of the kind `Deadlock`.
+"""Find the threads and tasks that wait for each other, and report them as a crash of the kind `Deadlock`.
 
-`trio_deadlocks.py` and `threaded/deadlocks.py` build the graph for the two engines.
+`trio_deadlocks.py` and `threaded/deadlocks.py` list the waits of the two engines.  A wait may need all of several waiters, as at the end of
+a nursery, or any one of them, as for a job in an executor's queue.  Graph reduction (Holt, 1972) handles both: it removes each waiter that
+can go on, until only those that can never go on are left.
 """
 
 from __future__ import annotations
 
-import asyncio
 import dis
 from collections.abc import Iterable, Sequence
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NamedTuple
-
-import trio
+from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_program
+from .wait_text import WaitText
+from .waits import Wait
 
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["Wait", "calls_release", "find_cycle", "is_plain_lock", "report_cycle"]
-
-_FRAMES = 8
-"""The number of frames shown for each waiter."""
-
-_ASYNC_LOCKS = {asyncio.Lock: "asyncio.Lock", trio.Lock: "trio.Lock", trio.StrictFIFOLock: "trio.StrictFIFOLock"}
+__all__ = ["calls_release", "find_deadlocked", "is_plain_lock", "report_cycle"]
 
 
-class Wait(NamedTuple):
-    """`waiter` cannot go on before `blocker` does.  `lock` is None for a join.  `frames` is the waiter's stack, the outermost first."""
-
-    waiter: Any
-    blocker: Any
-    lock: object
-    frames: Sequence[FrameType]
-
-
-def find_cycle(waits: dict[Any, list[Wait]]) -> list[Wait]:
-    """Return one cycle, or an empty list.  Waiters that lead to no cycle are peeled off first."""
+def find_deadlocked(waits: Iterable[Wait]) -> list[Wait]:
+    """Return the waits that can never end because of a cycle: first those of one cycle in its order, and then the others."""
+    left = {wait.waiter: wait for wait in waits if wait.needs and not wait.is_timed}
     while True:
-        left = {waiter: kept for waiter, edges in waits.items() if (kept := [wait for wait in edges if wait.blocker in waits])}
-        if len(left) == len(waits):
+        kept = {waiter: wait for waiter, wait in left.items() if _find_blocker(wait, left) is not None}
+        if len(kept) == len(left):
             break
-        waits = left
+        left = kept
+    if not left:
+        return []
     path: dict[Any, Wait] = {}
-    waiter = next(iter(left), None)
-    while waiter is not None and waiter not in path:
-        path[waiter] = left[waiter][0]
-        waiter = path[waiter].blocker
-    return list(path.values())[list(path).index(waiter) :] if path else []
+    waiter = next(iter(left))
+    while waiter not in path:
+        path[waiter] = left[waiter]
+        waiter = _find_blocker(left[waiter], left)
+    cycle = list(path)[list(path).index(waiter) :]
+    return [left[waiter] for waiter in dict.fromkeys([*cycle, *left])]
+
+
+def _find_blocker(wait: Wait, blocked: dict[Any, Wait]) -> Any:
+    """Return a member of a group that `wait` needs and whose members are all blocked, or None."""
+    for group in wait.needs:
+        if all(waiter in blocked for waiter in group):
+            return group[0]
+    return None
 
 
 def calls_release(frames: Iterable[FrameType]) -> bool:
@@ -61,44 +60,10 @@ def is_plain_lock(resource: object) -> bool:
     return hasattr(resource, "acquire") and not hasattr(resource, "_is_owned")
 
 
-def report_cycle(machine: EngineHost, cycle: Sequence[Wait]) -> None:
+def report_cycle(machine: EngineHost, deadlocked: Sequence[Wait]) -> None:
     """Record a crash whose message has a line for each wait, followed by the waiter's stack."""
-    lines = []
-    for wait in cycle:
-        blocker = "itself" if wait.blocker is wait.waiter else _name_waiter(wait.blocker)
-        reason = f"{blocker} to end" if wait.lock is None else f"{_name_lock(wait)}, held by {blocker}"
-        lines.append(f"{_name_waiter(wait.waiter)} waits for {reason}")
-        own = [frame for frame in reversed(wait.frames) if is_program(frame.f_code.co_filename)]
-        lines += [f"    at {frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}" for frame in own[:_FRAMES]]
-    machine.world.crash(machine, "Deadlock", "\n".join(lines), "", ())
-
-
-def _name_waiter(waiter: Any) -> str:
-    if isinstance(waiter, trio.lowlevel.Task):
-        own = (frame for frame, _ in waiter.iter_await_frames() if is_program(frame.f_code.co_filename))
-        named_by_us = waiter.name.startswith(("killpoint.sim.", "<"))
-        return f"task {next((frame.f_code.co_qualname for frame in own), waiter.name) if named_by_us else waiter.name}"
-    return f"task {waiter.get_name()}" if hasattr(waiter, "get_coro") else f"thread {waiter.name}"
-
-
-def _name_lock(wait: Wait) -> str:
-    """Return the type of a lock, with the name under which the waiter's code knows it."""
-    kinds = (name for base, name in _ASYNC_LOCKS.items() if isinstance(wait.lock, base))
-    kind = next(kinds, "Lock" if is_plain_lock(wait.lock) else "RLock")
-    for frame in reversed(wait.frames):
-        if is_program(frame.f_code.co_filename):
-            used = frame.f_code.co_names
-            variables = {name: frame.f_globals[name] for name in used if name in frame.f_globals} | dict(frame.f_locals)
-            attributes = {f"{name}.{field}": _attributes(value).get(field) for name, value in variables.items() for field in used}
-            for name, value in (variables | attributes).items():
-                if value is wait.lock:
-                    return f"{kind} `{name}`"
-    return f"an unnamed {kind}"
-
-
-def _attributes(value: object) -> Any:
-    """Return the instance attributes of an object without calling its `__getattr__`."""
-    try:
-        return object.__getattribute__(value, "__dict__")
-    except (AttributeError, TypeError):
-        return {}
+    assert machine.engine is not None
+    text = WaitText(deadlocked)
+    relevant = {wait.waiter for wait in text.select_relevant()}
+    shown = [wait for wait in deadlocked if wait.waiter in relevant]
+    machine.world.crash(machine, "Deadlock", "\n".join(text.describe(shown or deadlocked)), "", ())

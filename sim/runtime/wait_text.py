@@ -1,0 +1,140 @@
+"""Describe the waits of a host: one sentence for each thread or task, followed by its stack."""
+
+from __future__ import annotations
+
+import linecache
+from collections.abc import Iterator, Sequence
+from types import FrameType
+from typing import Any
+
+from ..base.frames import is_installed, is_program
+from .stacks import list_program_entries
+from .variable_names import list_variables
+from .waits import Wait
+
+__all__ = ["WaitText"]
+
+_STACKS, _FRAMES, _NAMES = 12, 6, 4
+"""The most stacks that are shown for a host, the most frames for a stack, and the most waiters that one sentence names."""
+_SEARCHED = 100
+"""The most waiters whose variables are searched for a resource."""
+
+
+class WaitText:
+    """The descriptions of all waits of one host."""
+
+    def __init__(self, waits: Sequence[Wait]) -> None:
+        self._waits = {wait.waiter: wait for wait in waits}
+        self._variables: dict[FrameType, list[tuple[str, object]]] = {}
+
+    def select_relevant(self) -> list[Wait]:
+        """Return the waiters that run the program's code and those that they wait for, with the user's own code first."""
+        shown = [wait for wait in self._waits.values() if wait.is_users or _list_program_frames(wait)]
+        seen = {wait.waiter for wait in shown}
+        for wait in shown:  # the list grows
+            for blocker in wait.blockers:
+                if blocker not in seen and blocker in self._waits:
+                    seen.add(blocker)
+                    shown.append(self._waits[blocker])
+        # A framework can have many idle tasks.
+        return sorted(shown, key=_is_in_packages)
+
+    def describe(self, waits: Sequence[Wait], prefix: str = "") -> list[str]:
+        """Return the lines for some of the waits.  Waiters with the same stack and resource are shown once."""
+        groups: dict[object, list[Wait]] = {}
+        for wait in waits:
+            places = tuple((frame.f_code, frame.f_lineno) for frame in wait.frames)
+            # The identity only groups waits, so it affects neither the order nor the text.
+            held = id(wait.resource) if wait.blockers else None
+            groups.setdefault((places, wait.goal, held, *wait.blockers), []).append(wait)
+        lines = []
+        for first, *others in list(groups.values())[:_STACKS]:
+            more = f" (and {len(others)} more)" if others else ""
+            lines.append(f"{prefix}{first.name}{more} {self._describe_goal(first)}")
+            lines += _describe_stack(first)
+        if len(groups) > _STACKS:
+            lines.append(f"{prefix}{len(groups) - _STACKS} more stacks are not shown")
+        return lines
+
+    def _describe_goal(self, wait: Wait) -> str:
+        template = wait.goal.phrase + wait.note
+        text = template.format(self._name_resource(wait), blockers=self._name_waiters(wait, wait.blockers))
+        if wait.is_timed and wait.resource is not None:
+            text += ", with a timeout"
+        if wait.blockers:
+            return text
+        wakers = list(self._find_wakers(wait))
+        return f"{text}; {self._name_waiters(wait, wakers)} could end this wait" if wakers else text
+
+    def _name_waiters(self, wait: Wait, waiters: Sequence[Any]) -> str:
+        names = ["itself" if waiter is wait.waiter else self._waits[waiter].name for waiter in waiters if waiter in self._waits]
+        if len(names) > _NAMES:
+            names[_NAMES - 1 :] = [f"{len(names) - _NAMES + 1} more"]
+        if len(names) < 2:
+            return "".join(names)
+        return f"{', '.join(names[:-1])} and {names[-1]}"
+
+    def _name_resource(self, wait: Wait) -> str:
+        """Return the type of the awaited object, with the name under which the program's code knows it."""
+        if wait.resource is None:
+            return ""
+        frames = _list_program_frames(wait)
+        if not frames:  # as in `gather(event.wait())`
+            frames = [frame for other in self._list_searched() for frame in _list_program_frames(other)]
+        for frame in sorted(frames, key=lambda frame: is_installed(frame.f_code.co_filename)):
+            for name, value in self._list_variables(frame):
+                if value is wait.resource:
+                    return f"{wait.goal.kind} `{name}`"
+        return f"an unnamed {wait.goal.kind}"
+
+    def _find_wakers(self, wait: Wait) -> Iterator[Any]:
+        """Yield the other waiters that are in a function which refers to the resource and names a method that would end the wait."""
+        if not wait.goal.wakers:
+            return
+        for other in self._list_searched():
+            if other.resource is not wait.resource and any(self._can_wake(frame, wait) for frame in _list_program_frames(other)):
+                yield other.waiter
+
+    def _can_wake(self, frame: FrameType, wait: Wait) -> bool:
+        wakers = wait.goal.wakers
+        # A `with` statement releases a semaphore without naming a method.
+        if "__exit__" not in wakers and not any(name in wakers for name in frame.f_code.co_names):
+            return False
+        return any(_is_same_resource(value, wait.resource) for _, value in self._list_variables(frame))
+
+    def _list_searched(self) -> list[Wait]:
+        return list(self._waits.values())[:_SEARCHED]
+
+    def _list_variables(self, frame: FrameType) -> list[tuple[str, object]]:
+        if frame not in self._variables:
+            self._variables[frame] = list_variables(frame)
+        return self._variables[frame]
+
+
+def _is_same_resource(value: Any, resource: Any) -> bool:
+    """Return True for the resource itself, and for the other end of a memory channel."""
+    if value is resource:
+        return True
+    names = {type(value).__name__, type(resource).__name__}
+    return names == {"MemorySendChannel", "MemoryReceiveChannel"} and value._state is resource._state
+
+
+def _list_program_frames(wait: Wait) -> list[FrameType]:
+    """Return the program's frames, the innermost first."""
+    return [frame for frame in reversed(wait.frames) if is_program(frame.f_code.co_filename)]
+
+
+def _is_in_packages(wait: Wait) -> bool:
+    return all(is_installed(frame.f_code.co_filename) for frame in _list_program_frames(wait))
+
+
+def _describe_stack(wait: Wait) -> list[str]:
+    """Return the program's innermost frame and the user's own frames around it, each with its source line."""
+    entries = list_program_entries(reversed(wait.frames))
+    callers = entries[1:]
+    own = [entry for entry in callers if not is_installed(entry.frame.f_code.co_filename)]
+    lines = []
+    for entry in [*entries[:1], *(own or callers)][:_FRAMES]:
+        source = linecache.getline(entry.frame.f_code.co_filename, entry.line).strip()
+        lines.append(f"    at {entry}: {source}" if source else f"    at {entry}")
+    return lines
