@@ -83,16 +83,17 @@ class BodyRun:
 
     def run_on_asyncio(self) -> None:
         """Run an `async def` test on a new loop.  Plain fixtures that precede the async ones run outside it, so they can run it too."""
-        with asyncio.Runner() as runner:
-            runner.get_loop()  # makes it the current loop
-            try:
-                for fixture in takewhile(lambda each: not is_async(each.function), self._body.fixtures):
-                    self.resolve(fixture)
-                runner.run(self.run())
-            except BaseException as error:  # noqa: BLE001  # `report` raises those that are not the test's
-                self._report(error)
-            finally:
-                run_to_end(self._tear_down(0))
+        loop = asyncio.new_event_loop()
+        asyncio.set_event_loop(loop)
+        try:
+            for fixture in takewhile(lambda each: not is_async(each.function), self._body.fixtures):
+                self.resolve(fixture)
+            loop.run_until_complete(self.run())
+        except BaseException as error:  # noqa: BLE001  # `report` raises those that are not the test's
+            self._report(error)
+        finally:
+            run_to_end(self._tear_down(0))
+        _close_loop(loop)
 
     async def run(self) -> None:
         """Set up the remaining fixtures, call the test, and tear those fixtures down."""
@@ -163,6 +164,14 @@ class BodyRun:
             self._report(error)
         finally:
             await self._tear_down(remaining)
+
+
+def _close_loop(loop: Any) -> None:
+    """Close a loop as `asyncio.run` does.  Most tests leave nothing to shut down, and skipping that saves a fifth of a short run."""
+    if asyncio.all_tasks(loop) or loop._asyncgens or loop._default_executor:
+        with asyncio.Runner(loop_factory=lambda: loop):
+            pass
+    loop.close()
 
 
 def _finish_generator(generator: Generator[object, None, None], name: str) -> None:

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import os
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -106,14 +108,16 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
 
     async def run_on_trio(host: SimHost) -> None:
         host.sometimes(CONCURRENT)
-        await BodyRun(body, partial(_report, host)).run()
+        with _own_environment():
+            await BodyRun(body, partial(_report, host)).run()
 
     def run_on_threads(host: SimHost) -> None:
         run = BodyRun(body, partial(_report, host))
-        if is_async(body.function):
-            run.run_on_asyncio()
-        else:
-            run.run_blocking()
+        with _own_environment():
+            if is_async(body.function):
+                run.run_on_asyncio()
+            else:
+                run.run_blocking()
         engine = calling_thread().engine
         host.sometimes(CONCURRENT, engine.count("ident") > 2 or engine.count("task") > 1 or settings["loop"] == "trio")
         host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
@@ -123,6 +127,22 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
+
+
+@contextmanager
+def _own_environment() -> Iterator[None]:
+    """Let the block change a copy of `os.environ`, which child processes and C code do not see."""
+    variables = dict(vars(os.environ)["_data"])
+    swaps: list[tuple[dict[str, object], str, object]] = [(vars(os.environ), "_data", variables), (vars(os.environb), "_data", variables)]
+    swaps += [(vars(os), name, lambda *_arguments: None) for name in ("putenv", "unsetenv")]
+    originals = [(namespace, name, namespace[name]) for namespace, name, _ in swaps]
+    for namespace, name, value in swaps:
+        namespace[name] = value
+    try:
+        yield
+    finally:
+        for namespace, name, value in originals:
+            namespace[name] = value
 
 
 def _report(host: SimHost, error: BaseException) -> None:

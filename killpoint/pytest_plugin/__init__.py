@@ -18,7 +18,7 @@ import pytest
 
 from ..errors import is_bad_input
 from ..explore.options import PROFILES, ExploreOptions, as_seed, current, use
-from .marker import MARKED
+from .marker import MARKED, is_marked
 from .stale_schedules import Explored
 from .summary import INTERRUPTED, PREFIX, write_summary
 
@@ -146,6 +146,8 @@ def pytest_pycollect_makeitem(collector: pytest.Module | pytest.Class, name: str
 def pytest_itemcollected(item: pytest.Item) -> None:
     """Mark the tests of machines, so that `-m invariants` and `-k invariants` select them whatever their names."""
     kind = getattr(getattr(item, "cls", None), "killpoint_machine", None)
+    if is_marked(item):
+        item.config.stash.setdefault(_TESTS, {})[Explored(_test_name(item), item.nodeid, "", None)] = None
     if kind is not None:
         item.add_marker("invariants")
         if hasattr(kind, "reference"):
@@ -238,9 +240,9 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if isinstance(path, Path) and isinstance(replay, str):
         notes.update(schedule=str(path), replay=replay)
     of_machine = hasattr(getattr(item, "cls", None), "killpoint_machine")
-    is_marked = MARKED in item.stash and item.stash[MARKED].failure is None
+    without_traceback = MARKED in item.stash and item.stash[MARKED].failure is None
     explains_itself = replay or getattr(ours, "in_its_own_words", False)
-    if (of_machine or is_marked) and isinstance(failed, Exception) and (explains_itself or is_bad_input(failed)):
+    if (of_machine or without_traceback) and isinstance(failed, Exception) and (explains_itself or is_bad_input(failed)):
         report.longrepr = _message_only(call)
     if "statistics" in notes:
         item.hypothesis_statistics = notes.pop("statistics")  # type: ignore[attr-defined]  # Hypothesis's plugin prints it

@@ -7,12 +7,14 @@ simulator is imported only if some test is marked.
 from __future__ import annotations
 
 from collections.abc import Generator
-from functools import partial
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import pytest
 
-__all__ = ["MARKED"]
+if TYPE_CHECKING:
+    from .marked_item import MarkedItem
+
+__all__ = ["MARKED", "is_marked"]
 
 __tracebackhide__ = True
 
@@ -31,24 +33,21 @@ def pytest_configure(config: pytest.Config) -> None:
     config.addinivalue_line("markers", _HELP)
 
 
-@pytest.hookimpl(trylast=True)
-def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Take over the marked test functions.  The tests of machines are simulations already."""
-    everything = config.getoption("killpoint_all")
-    for item in items:
-        if not isinstance(item, pytest.Function) or hasattr(item.cls, "killpoint_machine"):
-            continue
-        if everything or item.get_closest_marker("killpoint"):
-            item.runtest = partial(_run, item)  # type: ignore[method-assign]
+def is_marked(item: pytest.Item) -> bool:
+    """Return True for a test function that runs in a host.  The tests of machines are simulations already."""
+    if not isinstance(item, pytest.Function) or hasattr(item.cls, "killpoint_machine"):
+        return False
+    return item.config.getoption("killpoint_all") or item.get_closest_marker("killpoint") is not None
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_setup(item: pytest.Item) -> Generator[None, None, None]:
-    """Start collecting the fixtures of a marked test."""
-    if isinstance(item, pytest.Function) and getattr(item.runtest, "func", None) is _run:
+    """Take over a marked test, and start collecting its fixtures."""
+    if isinstance(item, pytest.Function) and is_marked(item):
         from .marked_item import MarkedItem  # noqa: PLC0415  # heavy
 
-        item.stash[MARKED] = MarkedItem(item)
+        marked = item.stash[MARKED] = MarkedItem(item)
+        item.runtest = marked.run  # type: ignore[method-assign]
     return (yield)
 
 
@@ -81,7 +80,3 @@ def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) ->
     if marked is not None and call.when == "call" and marked.failure is not None and hasattr(report.longrepr, "addsection"):
         report.longrepr.addsection("killpoint", str(marked.failure))  # type: ignore[union-attr]
     return report
-
-
-def _run(item: pytest.Item) -> None:
-    item.stash[MARKED].run()

@@ -42,6 +42,8 @@ def orphans(folder: Path, tests: Iterable[Explored]) -> list[Path]:
     known = list(tests)
     found = []
     for path, schedule in _schedules(folder):
+        if "::" in str(schedule.get("scenario")):
+            continue  # of a test function, which may be explored only under `--killpoint-all`
         name = path.stem.rpartition("-")[0]
         scenario, mutant = _class_name(str(schedule.get("scenario"))), schedule.get("mutant")
         labels = {scenario.lower(), *(test.label.lower() for test in known if test.is_of(schedule))}

@@ -43,7 +43,11 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 EXAMPLES, LEAST, SECONDS = 200, 5, 10.0
 """By default a test runs `EXAMPLES` times.  A slow one stops after `SECONDS` of real time, once it has run `LEAST` times."""
 
+_SLOW_RUN = 0.1
+"""The real seconds per run from which shrinking is announced."""
+
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
+_UNSUPPORTED = "cannot be simulated"
 _LIMITS = ("crash:NeverYields", "crash:Flood", "crash:LivelockError")
 """The kinds of evidence of a test that exceeds a limit of the simulator."""
 
@@ -60,7 +64,7 @@ class NotExploredError(AssertionError):
     @classmethod
     def for_unsupported(cls, reason: str) -> NotExploredError:
         """Return the error of a test that the simulator cannot run."""
-        return cls("cannot be simulated", reason)
+        return cls(_UNSUPPORTED, reason)
 
 
 class MarkedSearch:
@@ -91,6 +95,7 @@ class MarkedSearch:
         self._tally = Tally(needs_calls=False)
         self._leaks: list[str] = []
         self._concurrent = True
+        self._started = time.monotonic()
         self.error: BaseException | None = None
 
     def run(self) -> PropertyFailedError | None:
@@ -141,7 +146,7 @@ class MarkedSearch:
         if record.failure is not None:
             self._refuse_unmarked(record)
             path = save(record, self._scenario, self._options.folder, self._name)
-            return self._describe(record, path, "It fails without any reordering")
+            return self._describe(record, path, f"It {_classify(record)}")
         self._leaks = find_changes(before, take_snapshot(self._shared))
         self._require_independent_runs()
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
@@ -157,10 +162,7 @@ class MarkedSearch:
         reason = record.failure.reason
         if self.error is not None:
             reason = clean(f"{type(self.error).__name__}: {self.error}".partition("\n")[0], 200)
-        refused = any(error.handling in (Handling.REFUSED, Handling.ESCAPED) for error in record.errors)
-        if refused or record.failure.signature[1] in _LIMITS:
-            raise NotExploredError.for_unsupported(reason)
-        raise NotExploredError("fails without any reordering", reason)
+        raise NotExploredError(_classify(record), reason)
 
     def _require_independent_runs(self) -> None:
         """Raise `NotExploredError` if the schedule without noise, which has passed, now fails."""
@@ -226,7 +228,7 @@ class MarkedSearch:
         if not self._concurrent and not self._explicit:
             self._options.notes["sequential"] = "yes"
             return None
-        due = time.monotonic() + SECONDS
+        due = self._started + SECONDS
         for number in range(1, self._examples or EXAMPLES):
             if self._examples is None and number >= LEAST and time.monotonic() >= due:
                 break
@@ -257,7 +259,8 @@ class MarkedSearch:
         return self._make_report(finding.record, finding.path, [*lines, *output_lines(finding.record), tried], seed)
 
     def _announce_saved(self, path: Path) -> None:
-        self._options.tell(format_saved_notice(path))
+        if time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules:  # otherwise the report follows at once
+            self._options.tell(format_saved_notice(path))
 
     def _describe(self, record: Record, path: Path, heading: str) -> PropertyFailedError:
         lines = [f"{heading}: {path}; {conditions_text(record, seed=False)}.", *run_lines(record), *output_lines(record)]
@@ -301,6 +304,15 @@ class MarkedSearch:
             report = check_determinism(reference, schedules=options.determinism, seed=options.seed)
             if report.divergence is not None:
                 raise NotDeterministicError("\n".join(divergence_lines(reference, report)))
+
+
+def _classify(record: Record) -> str:
+    """Return the category of a failure that needs no noise."""
+    assert record.failure is not None
+    refused = any(error.handling in (Handling.REFUSED, Handling.ESCAPED) for error in record.errors)
+    if refused or record.failure.signature[1] in _LIMITS:
+        return _UNSUPPORTED
+    return "fails without any reordering"
 
 
 def _hide_simulator(error: BaseException) -> None:
