@@ -95,13 +95,15 @@ class NoiseSource:
 
     __slots__ = (
         *("_disk", "_key", "_links", "_messages", "_preemptions", "_tasks", "_write_counts", "_writes"),
-        *("amount", "delays", "forced", "keep", "kept", "preempts", "quiet"),
+        *("amount", "calmed", "delays", "forced", "keep", "kept", "preempts", "quiet"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
         self._key = seed.to_bytes(16, "little", signed=True)
         self._links: dict[tuple[str, str, int], blake2b] = {}
         self.amount = noise
+        self.calmed = False
+        """True from the recovery phase on."""
         self._messages: dict[tuple[object, ...], MessageNoise] = {}
         self._tasks: dict[tuple[object, ...], TaskNoise] = {}
         self._disk: dict[tuple[object, ...], DiskNoise] = {}
@@ -134,7 +136,7 @@ class NoiseSource:
 
     def calm(self) -> None:
         """Turn noise off for the rest of the run.  Overrides still apply."""
-        self.amount = Noise()
+        self.amount, self.calmed = Noise(), True
         self.quiet = not self._messages
         self.preempts = bool(self._preemptions)
 
