@@ -9,7 +9,6 @@ Probes come after the verdicts.  They are not part of the history, the trace or 
 
 from __future__ import annotations
 
-import linecache
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from itertools import count
 from typing import TYPE_CHECKING, NamedTuple
@@ -18,25 +17,22 @@ from msgspec.structs import replace
 
 from ...properties.history import INFO, Complete, Event, History, Invoke, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
-from ..base.frames import is_installed
-from ..runtime.stacks import StackEntry, TaskStack, task_stacks
+from ..runtime.wait_text import WaitText
 from ..scenario import OperationSpec, unique
 from ..schedule import Action, Call
+from .stuck import CycleWatch, report_busy, report_stuck
 
 if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["Prober", "add_waits", "describe_waits", "find_silence", "report_stuck"]
+__all__ = ["CycleWatch", "Prober", "add_waits", "describe_waits", "find_silence", "report_busy", "report_stuck"]
 
 _WAITS = (0.0, 2.0, 8.0, 20.0, 90.0, 480.0)
 """The virtual seconds before each round of probes."""
 
 _ENOUGH_SECONDS, _ENOUGH_EVENTS = 30.0, 20_000
 """Probing ends early once it has taken both this many virtual seconds and this many events.  Waiting for an idle system costs nothing."""
-
-_STACKS, _FRAMES = 12, 6
-"""The most stacks that are shown for a host, and the most frames for a stack."""
 
 
 class Silence(NamedTuple):
@@ -205,43 +201,11 @@ def add_waits(verdict: Verdict, waits: Sequence[str]) -> Verdict:
     return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, *waits)))
 
 
-def report_stuck(machine: Machine) -> None:
-    """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks."""
-    assert machine.engine is not None
-    machine.engine.check_deadlocks()
-    if not machine.world.stopped:
-        machine.world.crash(machine, "Deadlock", "\n".join(describe_waits([machine])), "", ())
-
-
 def describe_waits(machines: Iterable[Machine]) -> list[str]:
-    """Return lines with the stack of each thread and task that runs a program's code.  Equal stacks of a host are shown once."""
+    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack."""
     lines = []
     for machine in machines:
-        groups: dict[tuple[str, ...], list[TaskStack]] = {}
-        for stack in task_stacks(machine):
-            groups.setdefault(tuple(map(str, stack.entries)), []).append(stack)
-        # The user's own code comes first, because a framework can have many idle tasks.
-        ordered = sorted(groups.values(), key=lambda stacks: not any(map(_is_own, stacks[0].entries)))
-        for stacks in ordered[:_STACKS]:
-            first = stacks[0]
-            others = f" (and {len(stacks) - 1} more)" if len(stacks) > 1 else ""
-            lines.append(f"{machine.name}: {first.kind} {first.name}{others} waits")
-            lines += _describe_stack(first)
-        if len(ordered) > _STACKS:
-            lines.append(f"{machine.name}: {len(ordered) - _STACKS} more stacks are not shown")
-    return lines
-
-
-def _is_own(entry: StackEntry) -> bool:
-    return not is_installed(entry.frame.f_code.co_filename)
-
-
-def _describe_stack(stack: TaskStack) -> list[str]:
-    """Return the innermost frame and the user's own frames around it, each with its source line."""
-    innermost, *callers = reversed(stack.entries)
-    own = [entry for entry in callers if _is_own(entry)]
-    lines = []
-    for entry in [innermost, *(own or callers)][:_FRAMES]:
-        source = linecache.getline(entry.frame.f_code.co_filename, entry.line).strip()
-        lines.append(f"    at {entry}: {source}" if source else f"    at {entry}")
+        if machine.engine is not None:
+            text = WaitText(machine.engine.list_waits())
+            lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
     return lines

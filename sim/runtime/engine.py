@@ -21,6 +21,7 @@ if TYPE_CHECKING:
     from .host_errors import ErrorLog
     from .stacks import TaskStack
     from .trio_driver import TaskTrap
+    from .waits import Wait
 
 __all__ = [
     "TIMED_OUT",
@@ -123,6 +124,9 @@ class Engine(Protocol):
 
     def list_stacks(self) -> list[TaskStack]:
         """Return the stack of each task and thread that runs the program's code, the oldest first."""
+
+    def list_waits(self) -> list[Wait]:
+        """Return what each task and thread waits for, the oldest first."""
 
     def check_deadlocks(self) -> None:
         """Report a cycle of waits that has outlasted the run, once."""

@@ -43,7 +43,7 @@ from .engine import AppProcess, EngineHost, LivelockError
 from .finalizers import abandon
 from .host_threads import frames_awaited_by
 from .stacks import TaskStack, list_program_entries, list_running_frames
-from .trio_deadlocks import find_task_cycle
+from .trio_deadlocks import find_task_cycle, list_task_waits
 from .trio_parts import (
     FewInstruments,
     HostGenerators,
@@ -60,6 +60,7 @@ from .trio_parts import (
 )
 from .trio_signals import interrupt_main_task
 from .wait_cycles import report_cycle
+from .waits import Wait
 from .watchdog import call_and_interrupt
 
 __all__ = ["HostClock", "LivelockError", "ProcessEngine", "TaskTrap", "TrioEngine", "close_coroutine", "driving"]
@@ -382,6 +383,10 @@ class TrioEngine:
         if not self.deadlocked and (cycle := find_task_cycle(self.tasks())):
             self.deadlocked = True
             report_cycle(self._machine, cycle)
+
+    def list_waits(self) -> list[Wait]:
+        """Return what each task waits for."""
+        return list_task_waits(self.tasks())
 
     def list_stacks(self) -> list[TaskStack]:
         """Return the stack of each task that runs the program's code."""

@@ -63,7 +63,7 @@ def is_plain_lock(resource: object) -> bool:
 def report_cycle(machine: EngineHost, deadlocked: Sequence[Wait]) -> None:
     """Record a crash whose message has a line for each wait, followed by the waiter's stack."""
     assert machine.engine is not None
-    text = WaitText(deadlocked)
+    text = WaitText([*machine.engine.list_waits(), *deadlocked])
     relevant = {wait.waiter for wait in text.select_relevant()}
     shown = [wait for wait in deadlocked if wait.waiter in relevant]
     machine.world.crash(machine, "Deadlock", "\n".join(text.describe(shown or deadlocked)), "", ())

@@ -20,9 +20,10 @@ from ..runtime.engine import AppProcess, LivelockError, TimeLimiter
 from ..runtime.process_state import state_of
 from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
 from ..runtime.trio_driver import close_coroutine
+from ..runtime.waits import Wait
 from .carriers import GreenletCarrier, choose_carrier
 from .context import here
-from .deadlocks import check_at_end
+from .deadlocks import check_at_end, list_waits
 from .lost_tasks import TaskCollector
 from .preemption import Preemptor
 from .thread import SimThread
@@ -313,6 +314,10 @@ class ThreadEngine:
     def check_deadlocks(self) -> None:
         """Report a cycle of threads or tasks, once."""
         check_at_end(self)
+
+    def list_waits(self) -> list[Wait]:
+        """Return what each thread and asyncio task waits for."""
+        return list_waits(self)
 
     def list_stacks(self) -> list[TaskStack]:
         """Return the stacks of the threads, and then those of the suspended asyncio tasks."""

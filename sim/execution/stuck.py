@@ -1,0 +1,74 @@
+"""Report a program that was to return and does not.
+
+| function       | when                                                    | kind of crash              |
+| -------------- | ------------------------------------------------------- | -------------------------- |
+| `report_stuck` | nothing is left that could wake the program             | `Deadlock` or `Hang`       |
+| `CycleWatch`   | other threads or tasks still run, beside a cycle        | `Deadlock`                 |
+| `report_busy`  | the program still runs at a limit that its caller chose | `Deadlock` or `Unfinished` |
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from ..runtime.wait_cycles import find_deadlocked, report_cycle
+from ..runtime.wait_text import WaitText
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["CycleWatch", "report_busy", "report_stuck"]
+
+PATIENCE = 60.0
+"""The virtual seconds for which a cycle must last if a third party could end it, for example by cancelling a task."""
+
+
+def report_stuck(machine: Machine) -> None:
+    """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks."""
+    _report(machine, "Hang", [])
+
+
+def report_busy(machine: Machine, reason: str) -> None:
+    """Record that the program of a host still runs at a limit.  `reason` is the first line of the report."""
+    _report(machine, "Unfinished", [reason])
+
+
+def _report(machine: Machine, kind: str, heading: list[str]) -> None:
+    assert machine.engine is not None
+    waits = machine.engine.list_waits()
+    text = WaitText(waits)
+    relevant = text.select_relevant()
+    deadlocked = find_deadlocked(waits)
+    if deadlocked:
+        kind = "Deadlock"
+        order = {wait.waiter: place for place, wait in enumerate(deadlocked)}
+        relevant.sort(key=lambda wait: order.get(wait.waiter, len(order)))
+    machine.world.crash(machine, kind, "\n".join([*heading, *text.describe(relevant or waits)]), "", ())
+
+
+class CycleWatch:
+    """Finds a cycle of waits in a host whose other threads or tasks keep running."""
+
+    def __init__(self, machine: Machine) -> None:
+        self._machine = machine
+        self._since: dict[tuple[Any, ...], float] = {}
+        """When each wait of a cycle was first seen, by its waiter and the position of its frames."""
+
+    def check(self) -> bool:
+        """Report a cycle that nothing can end, or one that has lasted for `PATIENCE`.  Return True if one was reported.
+
+        Call it between events.  Cost: a look at the stacks of all threads and tasks of the host.
+        """
+        machine = self._machine
+        if machine.engine is None:
+            return False
+        now = machine.world.now
+        deadlocked = find_deadlocked(machine.engine.list_waits())
+        keys = [(wait.waiter, *((frame, frame.f_lasti) for frame in wait.frames)) for wait in deadlocked]
+        self._since = {key: self._since.get(key, now) for key in keys}
+        lasting = [wait for wait, key in zip(deadlocked, keys, strict=True) if wait.is_certain or now - self._since[key] >= PATIENCE]
+        if not find_deadlocked(lasting):
+            return False
+        self._since.clear()
+        report_cycle(machine, deadlocked)
+        return True
