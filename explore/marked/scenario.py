@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, ClassVar
 import trio
 
 from ...sim.devices.clock import UPTIME
-from ...sim.execution.hangs import report_stuck
+from ...sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from ...sim.injecting.membership import REMOVED
 from ...sim.noise import keyed_integer
 from ...sim.runtime.host_errors import unwrap_group
@@ -40,6 +40,8 @@ HOST = "test"
 
 MAX_WAKE_UPS = 50_000
 """The number of distinct instants at which a test may run.  It bounds a test that polls for ever."""
+
+_CHECK_CYCLES_EVERY = 200
 
 CONCURRENT = "the test starts a thread or an event loop"
 TIMED_OUT = "a timeout that was made to expire ends the test"
@@ -91,15 +93,18 @@ class MarkedTest(Scenario):
 
     def _prolong_phase(self, world: World) -> None:
         machine = world.machines[HOST]
-        for _ in range(MAX_WAKE_UPS):
+        cycles = CycleWatch(machine)
+        for count in range(1, MAX_WAKE_UPS + 1):
             if world.stopped or not machine.alive:
                 break
             if not world.heap:
                 report_stuck(machine)
                 break
+            if count % _CHECK_CYCLES_EVERY == 0 and cycles.check():
+                break
             world.run_to(max(world.now, world.heap[0][0]), last=True)
         else:
-            world.crash(machine, "Hang", f"the test has not returned after {MAX_WAKE_UPS:,} wake-ups", "", ())
+            report_busy(machine, f"it has woken up {MAX_WAKE_UPS:,} times, which is the limit for one run of a test")
         machine.role = REMOVED  # or the recovery phase would restart the test
 
 

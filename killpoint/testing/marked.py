@@ -48,7 +48,7 @@ _SLOW_RUN = 0.1
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
 _UNSUPPORTED = "cannot be simulated"
-_LIMITS = ("crash:NeverYields", "crash:Flood", "crash:LivelockError")
+_LIMITS = ("crash:NeverYields", "crash:Flood", "crash:LivelockError", "crash:Unfinished")
 """The kinds of evidence of a test that exceeds a limit of the simulator."""
 
 
