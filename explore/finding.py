@@ -24,6 +24,7 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.graph_check import GraphCheck
 from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.formatting import format_count
+from ..report.races import RaceReport, race_report_lines
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines
 from ..report.verdicts import indent_lines
@@ -36,6 +37,7 @@ from .campaign.check_timeout import seconds_in
 from .conditions import declared_conditions
 from .determinism.confirm import Confirmation, confirm
 from .explain.crashes import explain_crashes
+from .explain.races import explain_races
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
@@ -72,6 +74,7 @@ class Finding(msgspec.Struct, frozen=True):
     graph_check: GraphCheck | None = None
     ext4: Ext4Check | None = None
     crash_report: CrashReport | None = None
+    race_report: RaceReport | None = None
 
     @property
     def record(self) -> Record:
@@ -100,6 +103,7 @@ class Finding(msgspec.Struct, frozen=True):
             f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
         )
         lines += run_lines(record) or indent_lines(["(no action is needed)"])
+        lines += race_report_lines(self.race_report)
         lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
         return lines
 
@@ -237,4 +241,5 @@ def shrink_and_save(
     shrunk = msgspec.structs.replace(shrunk, record=add_contacted_hosts(shrunk.record, scenario))
     ext4 = compare_with_ext4(shrunk.record, scenario, shrinker.interrupted)
     report = explain_crashes(shrunk.record, scenario, shrinker.interrupted)
-    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4, report)
+    races = None if shrinker.interrupted() else explain_races(shrunk.record, scenario)
+    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4, report, races)

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Literal
 from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
 from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
 from .explore.catalog import UnknownScenarioError, find_scenario
+from .explore.explain.races import explain_races
 from .explore.graph_confirm import confirm_on_graph
 from .explore.stale import stale_warning, variant_warning
 from .properties._support.atomic_write import write_atomically
@@ -27,6 +28,7 @@ from .properties.history import History
 from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
 from .report.causal_past import fault_events, past_lines
+from .report.races import RaceReport, race_report_lines
 from .report.spacetime import spacetime_fragment, spacetime_html
 from .report.text import run_lines, timeline_lines, verdict_lines
 from .sim import codec
@@ -83,9 +85,13 @@ class Explanation:
     Attributes:
         verdict: The violation.
         graph: The causal past as a networkx graph.
+        races: The interleaving of threads and tasks that the failure depends on, or None.
     """
 
-    def __init__(self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None) -> None:
+    def __init__(
+        self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None, races: RaceReport | None = None
+    ) -> None:
+        self.races = races
         self.verdict = verdict
         self.graph = graph
         self._record = record
@@ -108,7 +114,7 @@ class Explanation:
 
     def __str__(self) -> str:
         verdict = verdict_lines(self.verdict, self._record.history)
-        return "\n".join([*verdict, "Causal past:", *self._lines])
+        return "\n".join([*verdict, *race_report_lines(self.races), "Causal past:", *self._lines])
 
     def __repr__(self) -> str:
         return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
@@ -324,10 +330,15 @@ class Run:
         """The first violation as found in the history graph: a cycle or a duplicate.  None if no property failed."""
         return confirm_on_graph(self.record, self.scenario)
 
+    @cached_property
+    def race_report(self) -> RaceReport | None:
+        """The interleaving of threads and tasks that the failure depends on, or None.  The first access reruns the schedule."""
+        return explain_races(self.record, self.scenario)
+
     def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
         """Compute the causal past of the events and operations in the first violation.
 
-        If the evidence names neither, the causal past of the run's last event is used.
+        If the evidence names neither, the causal past of the run's last event is used.  A race is also shown as an interleaving of lines.
 
         Args:
             limit: The most lines of events to print, or None for all.  The default prints 40, plus every message that was late, duplicated
@@ -347,7 +358,7 @@ class Run:
         named: list[Node] = [("event", index) for index in evidence.events]
         named += [("operation", number) for number in evidence.operations]
         ends = [node for node in named if node in graph] or [("event", self.trace[-1].index)]
-        return Explanation(self.record, verdict, causal_past(graph, *ends), limit)
+        return Explanation(self.record, verdict, causal_past(graph, *ends), limit, self.race_report)
 
     def at(self, time: str | float) -> Moment:
         """Capture the state of every host at a virtual time.  This reruns the schedule up to that time.

@@ -11,6 +11,7 @@ from ..explore.explain.crashes import explain_crashes
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.formatting import instant
+from ..report.races import race_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
@@ -128,7 +129,11 @@ def _format_report(replayed: Run, asked: float | None, *, everything: bool, vari
     elif unknown:
         # The first violation stops a run, so the other properties' reasons add nothing.
         lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
-    lines += [*failing_lines(record), *crash_report_lines(explain_crashes(record, replayed.scenario))]
+    lines += [
+        *failing_lines(record),
+        *race_report_lines(replayed.race_report),
+        *crash_report_lines(explain_crashes(record, replayed.scenario)),
+    ]
     return [*lines, _describe_comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 
 
@@ -157,6 +162,7 @@ def _document(replayed: Run) -> dict[str, object]:
         "ended": replayed.record.ended,
         "failure": None if failure is None else verdict_to_dict(failure),
         "crash_report": explain_crashes(replayed.record, replayed.scenario),
+        "race_report": replayed.race_report,
         "verdicts": [verdict_to_dict(verdict) for verdict in replayed.verdicts],
         "strikes": replayed.record.strikes,
         "operations": list(replayed.operations),

@@ -11,12 +11,14 @@ from hypothesis import Phase
 
 from ..explore.annotated_run import add_contacted_hosts
 from ..explore.explain.crashes import explain_crashes
+from ..explore.explain.races import explain_races
 from ..explore.ext4_check import ext4_lines
 from ..explore.finding import compare_with_ext4, file_name, format_saved_notice, save, shrink_and_save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
 from ..explore.shrink.shrinker import Shrinker
 from ..report.crash_report import crash_report_lines
 from ..report.formatting import format_count
+from ..report.races import race_report_lines
 from ..report.text import conditions_text, failing_lines, output_lines, run_lines, schedule_lines
 from ..sim.record import Record
 from .config import Config
@@ -52,7 +54,7 @@ def report_run(
 ) -> PropertyFailedError:
     """Describe a failing run that is saved in `path`."""
     lines = [*failing_lines(record), f"{heading}: {path}; {conditions_text(record, seed=False)}:"]
-    lines += [*run_lines(add_contacted_hosts(record, kind.scenario)), *_disk_lines(record, kind)]
+    lines += [*run_lines(add_contacted_hosts(record, kind.scenario)), *_explain(record, kind)]
     lines += [*output_lines(record), *_commands(config, path, again, tried)]
     return PropertyFailedError(lines, path, config.options.replay_command(path), kind.scenario, record)
 
@@ -77,7 +79,7 @@ def report_steps(
     elif run.actions:
         schedule = ["Schedule:", *schedule_lines(run)]
     if isinstance(error, PropertyFailedError) and isinstance(run, Record):
-        schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + _disk_lines(run, kind)
+        schedule += graph_lines(confirm_on_graph(run, kind.scenario)) + _explain(run, kind)
         lines = [*failing_lines(run), *getattr(error, "__notes__", ()), *schedule, *ending]
         return PropertyFailedError(lines, path, replay, kind.scenario, run)
     error.add_note("\n".join([*schedule, *ending]))
@@ -85,8 +87,9 @@ def report_steps(
     return error
 
 
-def _disk_lines(record: Record, kind: type[BaseMachine]) -> list[str]:
-    return crash_report_lines(explain_crashes(record, kind.scenario)) + ext4_lines(compare_with_ext4(record, kind.scenario))
+def _explain(record: Record, kind: type[BaseMachine]) -> list[str]:
+    races = race_report_lines(explain_races(record, kind.scenario))
+    return races + crash_report_lines(explain_crashes(record, kind.scenario)) + ext4_lines(compare_with_ext4(record, kind.scenario))
 
 
 def _commands(config: Config, path: Path, again: str, tried: int) -> list[str]:

@@ -1,0 +1,112 @@
+"""Describe the instructions of a code object: their lines, the depth of the value stack, and whether CPython switches threads there."""
+
+from __future__ import annotations
+
+import dis
+import inspect
+import sys
+from types import CodeType
+from typing import NamedTuple
+
+__all__ = ["Instruction", "describe_code"]
+
+_CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX")
+_ENDS = ("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
+"""The instructions after which the next one is not executed."""
+_JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs))
+_SILENT = frozenset(
+    {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
+    | {"MAKE_CELL", "COPY_FREE_VARS", "RETURN_VALUE", "RETURN_CONST", "LOAD_CONST", "RERAISE", "POP_EXCEPT", "COPY", "SWAP", "NOT_TAKEN"}
+    | {"STORE_FAST", "JUMP_FORWARD", "END_FOR", "POP_ITER", "PUSH_EXC_INFO", "CALL_INTRINSIC_1", "PUSH_NULL"}
+)
+"""The instructions that do not show that a line runs.  Many of them only pass control through a frame, as each `await` of a chain does."""
+_SUBSCRIPT = "[]"
+
+
+class Instruction(NamedTuple):
+    """One instruction.
+
+    Attributes:
+        name: Its name in `dis`.  A subscript is `BINARY_SUBSCR` in every version.
+        argument: Its numeric argument.
+        symbol: The name of the attribute or variable that it concerns, or "".
+        line: Its line, or 0 if it has none.
+        top: The index of the first free slot of the frame's variables and value stack before it runs, or 0 if that is not known.
+        visible: Whether its execution is shown as a step on its line.
+        switches: Whether CPython with the GIL can switch threads when it ends.
+    """
+
+    name: str
+    argument: int
+    symbol: str
+    line: int
+    top: int
+    visible: bool
+    switches: bool
+    positions: dis.Positions | None
+
+
+def describe_code(code: CodeType) -> dict[int, Instruction]:
+    """Return the instructions of a code object by their offsets."""
+    listed = list(dis.get_instructions(code))
+    depths = _compute_depths(code, listed)
+    variables = len({*code.co_varnames, *code.co_cellvars}) + len(code.co_freevars)
+    exits = _find_exit_calls(listed)
+    described: dict[int, Instruction] = {}
+    prefix = None
+    for each in listed:
+        if each.opname == "EXTENDED_ARG":
+            prefix = each.offset if prefix is None else prefix
+            continue
+        name = each.opname
+        if name == "BINARY_OP" and each.argrepr == _SUBSCRIPT:
+            name = "BINARY_SUBSCR"
+        line = (each.positions and each.positions.lineno) or 0
+        top = variables + depths[each.offset] if each.offset in depths else 0
+        symbol = each.argval if isinstance(each.argval, str) else ""
+        visible = bool(line) and name not in _SILENT and each.offset not in exits
+        switches = name in _CALLS or ("JUMP_BACKWARD" in name and name != "JUMP_BACKWARD_NO_INTERRUPT")
+        # Python 3.11 reports an instruction with a long argument at its prefix.
+        offset = prefix if prefix is not None and sys.version_info < (3, 12) else each.offset
+        described[offset] = Instruction(name, each.arg or 0, symbol, line, top, visible, switches, each.positions)
+        prefix = None
+    return described
+
+
+def _find_exit_calls(listed: list[dis.Instruction]) -> set[int]:
+    """Return the offsets of the calls of `__exit__(None, None, None)`.  They have the line of the `with`, which would seem to run twice."""
+    offsets: set[int] = set()
+    for place in range(3, len(listed)):
+        arguments, call = listed[place - 3 : place], listed[place]
+        if call.opname not in ("PRECALL", "CALL") or any(each.opname != "LOAD_CONST" or each.argval is not None for each in arguments):
+            continue
+        if all(each.positions == call.positions for each in arguments):  # written arguments have their own columns
+            offsets.update(each.offset for each in listed[place : place + 2] if each.opname in ("PRECALL", "CALL"))
+    return offsets
+
+
+def _compute_depths(code: CodeType, listed: list[dis.Instruction]) -> dict[int, int]:
+    """Return the depth of the value stack before each reachable instruction, as the compiler computes it.
+
+    Return nothing if the depths are inconsistent, because reading a wrong slot of a frame could crash the interpreter.
+    """
+    places = {each.offset: place for place, each in enumerate(listed)}
+    is_generator = code.co_flags & (inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR)
+    # Before 3.13, `stack_effect` leaves out the value that the first `send` pushes.
+    pending = [(0, 1 if is_generator and sys.version_info < (3, 13) else 0)]
+    pending += [(entry.target, entry.depth + 1 + entry.lasti) for entry in vars(dis.Bytecode(code))["exception_entries"]]
+    depths: dict[int, int] = {}
+    while pending:
+        offset, depth = pending.pop()
+        if offset not in places or not 0 <= depth <= code.co_stacksize or depths.get(offset, depth) != depth:
+            return {}
+        if offset in depths:
+            continue
+        depths[offset] = depth
+        place = places[offset]
+        each = listed[place]
+        if each.opcode in _JUMPS:
+            pending.append((each.argval, depth + dis.stack_effect(each.opcode, each.arg, jump=True)))
+        if each.opname not in _ENDS and place + 1 < len(listed):
+            pending.append((listed[place + 1].offset, depth + dis.stack_effect(each.opcode, each.arg, jump=False)))
+    return depths

@@ -1,0 +1,233 @@
+"""Choose the few steps of a timeline that show a race, and turn them into an `Interleaving`."""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from types import CodeType
+
+from ....report.races import Interleaving, Interruption, Place, RaceStep, SharedVariable
+from ....sim.base.frames import is_installed
+from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, overlap
+from .files import shorten_path
+from .names import name_variable, read_source_line
+from .timeline import WHOLE, Actor, Disturbance, Timeline
+
+__all__ = ["Focus", "build_interleaving", "examine", "examine_end"]
+
+STEPS = 14
+"""The number of steps up to which an interleaving is filled with context."""
+VARIABLES = 3
+"""The most variables that an interleaving names."""
+_TAIL = 200
+"""How many of the last steps are searched for a conflict if nothing has disturbed the run."""
+_CHECK_REACH = 8
+"""How many steps before a write are searched for a read of the same variable."""
+_CONTEXT = 3
+"""How far from an essential step the context reaches, in steps."""
+
+
+@dataclass(eq=False)
+class Focus:
+    """A gap that may explain the failure.  `essential` holds the positions of the steps that show it, apart from its conflicts."""
+
+    timeline: Timeline
+    disturbance: Disturbance | None
+    gap: Gap
+    conflicts: list[Conflict]
+    essential: list[int]
+
+    @property
+    def span(self) -> tuple[int, int]:
+        """The first and the last position that it concerns."""
+        positions = [self.gap.start, *self.essential]
+        positions += [each.position for conflict in self.conflicts[:VARIABLES] for each in conflict.accesses]
+        return min(positions), max(positions)
+
+
+def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
+    """Return the conflicts across a disturbance, and the steps at which the actors stopped and continued."""
+    gap = find_gap(timeline, disturbance.actor, disturbance.position)
+    essential = [*gap.before[-1:], *gap.after[:1]]
+    for other in disturbance.ahead:
+        waited = find_gap(timeline, other, disturbance.position)
+        essential += [*waited.before[-1:], *waited.after[:1]]
+    conflicts = find_conflicts(timeline, gap)
+    if not conflicts:
+        essential += _list_last_steps(timeline, range(gap.start, gap.end))[-3:]
+    return Focus(timeline, disturbance, gap, conflicts, essential)
+
+
+def examine_end(timeline: Timeline) -> Focus:
+    """Return the last steps of a timeline, and the last variable that changed while an actor that used it was waiting."""
+    steps = timeline.steps
+    tail = range(max(len(steps) - _TAIL, 0), len(steps))
+    essential = _list_last_steps(timeline, tail)[-4:]
+    for position in reversed(tail[1:]):
+        waiting = steps[position - 1].actor
+        if waiting is steps[position].actor:
+            continue
+        gap = find_gap(timeline, waiting, position)
+        conflicts = [each for each in find_conflicts(timeline, gap) if _is_stale_read(each)]
+        if conflicts:
+            return Focus(timeline, None, gap, conflicts, [*essential, position - 1])
+    return Focus(timeline, None, find_gap(timeline, steps[-1].actor, len(steps)), [], essential)
+
+
+def _is_stale_read(conflict: Conflict) -> bool:
+    """Return True if an actor reads a variable, waits while another writes it, and then uses it again."""
+    if conflict.before is None or conflict.before.access.writes:
+        return False
+    return conflict.after is not None
+
+
+def _list_last_steps(timeline: Timeline, positions: range) -> list[int]:
+    """Return the position of each actor's last step among `positions`, in order."""
+    return sorted({timeline.steps[position].actor: position for position in positions}.values())
+
+
+def build_interleaving(foci: Sequence[Focus]) -> Interleaving:
+    """Return the interleaving of some overlapping foci of one timeline."""
+    timeline = foci[0].timeline
+    conflicts = _choose_conflicts(foci)
+    names = [_name_conflict(timeline, conflict) for conflict in conflicts]
+    essential = {position for focus in foci for position in focus.essential}
+    essential |= {each.position for conflict in conflicts for each in conflict.accesses}
+    essential |= {position for conflict in conflicts[:1] for position in _find_earlier_reads(timeline, conflict)}
+    essential |= {caller for position in essential if (caller := _find_own_step(timeline, position)) is not None}
+    shown = _add_context(timeline, essential)
+    labels = _label_actors(timeline.actors)
+    disturbances = _choose_disturbances(foci, shown)
+    rows: list[tuple[int, RaceStep | Interruption]] = [(each.position, _describe(timeline, each, labels)) for each in disturbances]
+    for previous, position in zip([None, *shown], shown, strict=False):
+        skipped = 0 if previous is None else position - previous - 1
+        rows.append((position, _describe_step(timeline, position, labels, zip(conflicts, names, strict=True), skipped)))
+    rows.sort(key=lambda row: row[0])
+    variables = [_describe_variable(timeline, conflict, name, labels) for conflict, name in zip(conflicts, names, strict=True)]
+    preempted = [focus for focus in foci if focus.disturbance is not None and focus.disturbance.kind == "preemption"]
+    indivisible = next(filter(None, (find_indivisible(timeline, focus.gap, focus.conflicts) for focus in preempted)), None)
+    return Interleaving(
+        host=timeline.host,
+        rows=tuple(row for _, row in rows),
+        variables=tuple(variables),
+        free_threaded=indivisible is not None if preempted else None,
+        indivisible=tuple(_place_step(timeline, position) for position in indivisible or ()),
+    )
+
+
+def _choose_conflicts(foci: Sequence[Focus]) -> list[Conflict]:
+    """Return the best conflict on each of the likeliest variables."""
+    chosen: list[Conflict] = []
+    for conflict in sorted((each for focus in foci for each in focus.conflicts), key=lambda each: each.rank):
+        if not any(overlap(conflict.variable, other.variable) for other in chosen):
+            chosen.append(conflict)
+    return chosen[:VARIABLES]
+
+
+def _find_earlier_reads(timeline: Timeline, conflict: Conflict) -> Iterator[int]:
+    """Yield the position of the read on which each write inside a gap may have been based."""
+    for write in conflict.inside:
+        if not write.access.writes:
+            continue
+        earlier = find_gap(timeline, timeline.steps[write.position].actor, write.position).before
+        for position in reversed(earlier[-_CHECK_REACH:]):
+            if any(overlap(access.variable, conflict.variable) and not access.writes for access in timeline.steps[position].accesses):
+                yield position
+                break
+
+
+def _choose_disturbances(foci: Sequence[Focus], shown: Sequence[int]) -> list[Disturbance]:
+    """Return the disturbances of the foci, and the other preemptions of a thread between two of its shown steps."""
+    timeline = foci[0].timeline
+    chosen = {focus.disturbance for focus in foci}
+    for each in timeline.disturbances:
+        if each.kind == "preemption" and shown[0] < each.position <= shown[-1]:
+            gap = find_gap(timeline, each.actor, each.position)
+            if gap.before and gap.before[-1] in shown and gap.end in shown:
+                chosen.add(each)
+    return [each for each in timeline.disturbances if each in chosen]
+
+
+def _find_own_step(timeline: Timeline, position: int) -> int | None:
+    """Return the actor's last step outside installed packages, up to `position`.  That is the line that called the package."""
+    own = timeline.steps[position].actor.steps
+    for place in range(bisect_left(own, position), -1, -1):
+        if not is_installed(timeline.steps[own[place]].code.co_filename):
+            return own[place]
+    return None
+
+
+def _add_context(timeline: Timeline, essential: set[int]) -> list[int]:
+    """Return the essential positions and their nearest neighbours in the same actors and functions, up to `STEPS` in all."""
+    steps, shown = timeline.steps, set(essential)
+    if not essential:
+        return []
+    actors = {steps[position].actor for position in essential}
+    functions = {id(steps[position].code) for position in essential}
+    first = min(essential)
+    for distance in range(1, _CONTEXT + 1):
+        for position in sorted((each + way * distance for each in essential for way in (1, -1)), reverse=True):
+            if len(shown) >= STEPS or not max(first - 1, 0) <= position < len(steps) or steps[position].actor not in actors:
+                continue
+            if id(steps[position].code) in functions:
+                shown.add(position)
+    # A single step takes no more room than the note that it is left out.
+    shown |= {position + 1 for position in shown if position + 2 in shown}
+    return sorted(shown)
+
+
+def _label_actors(actors: Sequence[Actor]) -> dict[Actor, str]:
+    """Return the names of the actors, numbered where several have the same."""
+    totals, seen = Counter(actor.name for actor in actors), Counter[str]()
+    labels = {}
+    for actor in actors:
+        seen[actor.name] += 1
+        labels[actor] = f"{actor.name} #{seen[actor.name]}" if totals[actor.name] > 1 else actor.name
+    return labels
+
+
+def _name_conflict(timeline: Timeline, conflict: Conflict) -> str:
+    whole = any(each.access.variable is not None and each.access.variable.member == WHOLE for each in conflict.accesses)
+    return name_variable(timeline.steps[conflict.write.position].code, conflict.write.access, whole=whole)
+
+
+def _describe_variable(timeline: Timeline, conflict: Conflict, name: str, labels: dict[Actor, str]) -> SharedVariable:
+    actors = dict.fromkeys(labels[timeline.steps[each.position].actor] for each in conflict.accesses)
+    return SharedVariable(name, tuple(actors))
+
+
+def _place(code: CodeType, line: int) -> Place:
+    return Place(shorten_path(code.co_filename), line, code.co_name, read_source_line(code, line))
+
+
+def _place_step(timeline: Timeline, position: int) -> Place:
+    return _place(timeline.steps[position].code, timeline.steps[position].line)
+
+
+def _describe_step(
+    timeline: Timeline, position: int, labels: dict[Actor, str], named: Iterable[tuple[Conflict, str]], skipped: int
+) -> RaceStep:
+    step = timeline.steps[position]
+    reads, writes = [], []
+    for conflict, name in named:
+        accesses = [access for access in step.accesses if overlap(access.variable, conflict.variable)]
+        if any(not access.writes for access in accesses):
+            reads.append(name)
+        if any(access.writes for access in accesses):
+            writes.append(name)
+    return RaceStep(labels[step.actor], step.actor.kind, step.time, _place_step(timeline, position), tuple(reads), tuple(writes), skipped)
+
+
+def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, str]) -> Interruption:
+    place = None
+    if disturbance.place is not None:
+        place = _place(*disturbance.place)
+    elif before := find_gap(timeline, disturbance.actor, disturbance.position).before:
+        own = _find_own_step(timeline, before[-1])
+        place = _place_step(timeline, before[-1] if own is None else own)
+    ahead = tuple(labels[actor] for actor in disturbance.ahead)
+    return Interruption(
+        labels[disturbance.actor], disturbance.kind, disturbance.time, disturbance.seconds, place, disturbance.within_line, ahead
+    )

@@ -1,0 +1,144 @@
+"""Build the race report of a failing run."""
+
+from __future__ import annotations
+
+import linecache
+import sys
+from collections.abc import Collection, Iterable, Sequence
+
+from ....report.formatting import seconds
+from ....report.races import Interruption, RaceReport
+from ....sim.base.user_errors import AuthorError
+from ....sim.faults import Cancellation, Preemption
+from ....sim.record import Record
+from ....sim.rerun import rerun
+from ....sim.runtime.debugging import ignoring_breakpoints
+from ....sim.scenario import Scenario
+from ....sim.schedule import DelayNoise, Inject, PreemptNoise, TaskNoise
+from .excerpts import Focus, build_interleaving, examine, examine_end
+from .instructions import NoToolError, watch_instructions
+from .recorder import MAX_INSTRUCTIONS, RaceRecorder
+from .timeline import Timeline
+
+__all__ = ["explain_races"]
+
+FOCI = 5
+"""The most disturbances that a report explains."""
+EXAMINED = 200
+"""How many of the last disturbances of each process are examined."""
+
+_DIFFERED = "The interleaving is not shown, because a second run of the schedule, which recorded its lines, differed."
+_NO_VARIABLES = "Shared variables are not named, because watching them kept objects alive and so changed the run."
+_NO_TOOL = "The interleaving is not shown, because other tools use the ids of sys.monitoring; run without a profiler or coverage."
+_NOT_SHRUNK = "The schedule still has random noise, so the failure may not depend on what is shown."
+
+
+def explain_races(record: Record, scenario: type[Scenario]) -> RaceReport | None:
+    """Describe the interleavings of threads and tasks that a failing run depends on.
+
+    Return None unless the schedule preempts, reorders, delays or cancels a thread or task, or the scenario is a single program that has
+    several of them.  Cost: one run that records every instruction, and another if that changed the run.
+    """
+    if record.failure is None or not record.digest:
+        return None
+    hosts = _find_disturbed_hosts(record)
+    alone = _is_single_program(record, scenario)
+    if alone:
+        hosts.update(scenario.hosts)
+    if not hosts:
+        return None
+    notes = []
+    try:
+        recorder = _record_again(record, scenario, hosts, variables=True)
+        if recorder is None:
+            notes.append(_NO_VARIABLES)
+            recorder = _record_again(record, scenario, hosts, variables=False)
+    except NoToolError:
+        return RaceReport(notes=(_NO_TOOL,))
+    if recorder is None:
+        return RaceReport(notes=(_DIFFERED,))
+    timelines = list(recorder.timelines.values())
+    foci = _choose_foci(timelines)
+    if record.schedule.noise and not alone:
+        foci = [focus for focus in foci if focus.conflicts]
+    if foci and record.schedule.noise:
+        notes.append(_NOT_SHRUNK)
+    if recorder.stopped_at is not None:
+        notes.append(
+            f"Lines after {seconds(recorder.stopped_at)} are not shown, because only {MAX_INSTRUCTIONS:,} instructions are recorded."
+        )
+    elif not foci and alone and timelines and sum(bool(actor.steps) for actor in timelines[-1].actors) > 1:
+        foci = [examine_end(timelines[-1])]
+    elif not foci:
+        return None
+    linecache.checkcache()
+    interleavings = tuple(map(build_interleaving, _group_overlapping(foci)))
+    total = sum(each.kind == "preemption" for timeline in timelines for each in timeline.disturbances)
+    shown = sum(isinstance(row, Interruption) and row.kind == "preemption" for each in interleavings for row in each.rows)
+    return RaceReport(interleavings, total - shown, "{}.{}".format(*sys.version_info), tuple(notes))
+
+
+def _find_disturbed_hosts(record: Record) -> set[str]:
+    """Return the hosts on which the schedule changes the order of threads or tasks."""
+    schedule = record.schedule
+    hosts = {each.host for each in schedule.overrides if isinstance(each, PreemptNoise | TaskNoise | DelayNoise)}
+    hosts.update(each.host for each in record.noise if isinstance(each, PreemptNoise))
+    for strike in record.strikes:
+        action = schedule.actions[strike.action]
+        if isinstance(action, Inject) and isinstance(action.fault, Preemption | Cancellation):
+            hosts.update(strike.hosts)
+    return hosts
+
+
+def _is_single_program(record: Record, scenario: type[Scenario]) -> bool:
+    """Return True for a run of one host without clients, in which no fault other than a preemption was injected."""
+    if scenario._serves_clients or len(scenario.hosts) != 1:
+        return False
+    return all(isinstance(action, Inject) and isinstance(action.fault, Preemption) for action in record.schedule.actions)
+
+
+def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[str], *, variables: bool) -> RaceRecorder | None:
+    """Replay a run with a recorder.  Return None if that was not the identical run."""
+    recorder = RaceRecorder(hosts, variables=variables)
+
+    def replay() -> Record:
+        with ignoring_breakpoints(), watch_instructions(recorder):
+            return rerun(record.schedule, scenario, recorder)
+
+    try:
+        repeated: Record = sys.call_tracing(replay, ())  # Python sends no events at a debugger's prompt
+    except AuthorError:
+        return None
+    return recorder if repeated.digest == record.digest else None
+
+
+def _choose_foci(timelines: Iterable[Timeline]) -> list[Focus]:
+    """Return the disturbances that are likeliest to matter.  Of those at the same line, the last with the best conflict stands for all."""
+    foci = [examine(timeline, each) for timeline in timelines for each in timeline.disturbances[-EXAMINED:]]
+    foci.sort(key=_rank_focus)
+    distinct: dict[object, Focus] = {}
+    for focus in foci:
+        assert focus.disturbance is not None
+        if focus.essential:
+            distinct.setdefault((focus.timeline.host, focus.disturbance.place or focus.disturbance), focus)
+    return list(distinct.values())[:FOCI]
+
+
+def _rank_focus(focus: Focus) -> tuple[object, ...]:
+    assert focus.disturbance is not None
+    best = focus.conflicts[0].rank[:3] if focus.conflicts else (0,)
+    return best, focus.gap.start == focus.gap.end, -focus.disturbance.time, -focus.gap.start
+
+
+def _group_overlapping(foci: Sequence[Focus]) -> list[list[Focus]]:
+    """Group the foci whose steps overlap, in the order of time."""
+    groups: list[list[Focus]] = []
+    for timeline in dict.fromkeys(focus.timeline for focus in foci):
+        end = None
+        for focus in sorted((each for each in foci if each.timeline is timeline), key=lambda each: each.span):
+            first, last = focus.span
+            if end is None or first > end + 4:
+                groups.append([])
+            groups[-1].append(focus)
+            end = max(end or 0, last)
+    return sorted(groups, key=lambda group: group[0].disturbance.time if group[0].disturbance else 0.0)

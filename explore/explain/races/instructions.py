@@ -1,0 +1,104 @@
+"""Call a listener before each instruction of the observed files, beside the line events that preempt threads.
+
+From Python 3.12 on this uses a `sys.monitoring` tool.  On Python 3.11 it uses a trace function, to which the preempting one forwards.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Iterator
+from contextlib import contextmanager
+from types import CodeType, FrameType
+from typing import Any, Protocol
+
+from ....sim.threaded.carriers import RealCarrier
+from .files import is_observed
+
+__all__ = ["Listener", "NoToolError", "watch_instructions"]
+
+_TOOL_IDS = (2, 1, 0, 3)
+"""The ids that may be used, the best first.  Tools are called from the highest id down, so the listener comes after a preemption."""
+
+
+class NoToolError(RuntimeError):
+    """Other tools use too many ids of `sys.monitoring`."""
+
+
+class Listener(Protocol):
+    """The receiver of the events.  It must not raise, because the program would get the exception."""
+
+    def enter(self, frame: FrameType) -> None:
+        """Look at any Python function that starts or resumes."""
+
+    def execute(self, frame: FrameType, offset: int) -> None:
+        """Look at an instruction of an observed file before it runs."""
+
+
+@contextmanager
+def _monitor(listener: Listener) -> Iterator[None]:
+    monitoring: Any = vars(sys)["monitoring"]
+    events = monitoring.events
+    free = [number for number in _TOOL_IDS if monitoring.get_tool(number) is None]
+    if len(free) < 2:
+        raise NoToolError
+    # When a second tool appears, CPython forgets which tool watches the instructions of a code object.  So there are two from the start.
+    tool, idle_tool = free[:2]
+    watched: dict[int, CodeType] = {}
+
+    def start(code: CodeType, _offset: int) -> None:
+        if id(code) not in watched and is_observed(code.co_filename):
+            watched[id(code)] = code
+            monitoring.set_local_events(idle_tool, code, events.PY_START)
+            monitoring.set_local_events(tool, code, events.INSTRUCTION)
+        listener.enter(sys._getframe(1))
+
+    def execute(_code: CodeType, offset: int) -> None:
+        listener.execute(sys._getframe(1), offset)
+
+    callbacks = {events.PY_START: start, events.PY_RESUME: start, events.INSTRUCTION: execute}
+    monitoring.use_tool_id(tool, "killpoint races")
+    monitoring.use_tool_id(idle_tool, "killpoint races")
+    try:
+        for event, callback in callbacks.items():
+            monitoring.register_callback(tool, event, callback)
+        monitoring.set_events(tool, events.PY_START | events.PY_RESUME)
+        yield
+    finally:
+        monitoring.set_events(tool, 0)
+        for code in watched.values():
+            monitoring.set_local_events(tool, code, 0)
+            monitoring.set_local_events(idle_tool, code, 0)
+        for event in callbacks:
+            monitoring.register_callback(tool, event, None)
+        monitoring.free_tool_id(tool)
+        monitoring.free_tool_id(idle_tool)
+
+
+@contextmanager
+def _trace(listener: Listener) -> Iterator[None]:
+    def start(frame: FrameType, _event: str, _argument: object) -> Any:
+        listener.enter(frame)
+        if not is_observed(frame.f_code.co_filename):
+            return None
+        frame.f_trace_opcodes = True
+        return execute
+
+    def execute(frame: FrameType, event: str, _argument: object) -> Any:
+        if event == "opcode":
+            listener.execute(frame, frame.f_lasti)
+        return execute
+
+    outer = sys.gettrace(), RealCarrier.trace
+    RealCarrier.trace = start
+    sys.settrace(start)
+    try:
+        yield
+    finally:
+        sys.settrace(outer[0])
+        RealCarrier.trace = outer[1]
+
+
+if sys.version_info >= (3, 12):
+    watch_instructions = _monitor
+else:
+    watch_instructions = _trace

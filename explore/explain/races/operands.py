@@ -1,0 +1,44 @@
+"""Read the variables and the value stack of a running frame from the interpreter's memory.
+
+Python has no interface for the value stack.  `frame.f_locals` is no substitute: it keeps objects alive, and on Python 3.11 it writes stale
+values back to shared cells when a trace function returns.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import sys
+from types import FrameType
+
+from ....sim.base.platform import require_platform
+
+__all__ = ["EMPTY", "read_slot"]
+
+require_platform()
+
+EMPTY = object()
+"""The content of a slot that holds no object."""
+
+_WORD = ctypes.sizeof(ctypes.c_void_p)
+_DATA = 3 * _WORD
+"""The offset of `f_frame` in a `PyFrameObject`."""
+_CODE = 4 * _WORD if sys.version_info < (3, 12) else 0
+"""The offset of the code object in a `_PyInterpreterFrame`."""
+_SLOTS = 9 * _WORD if sys.version_info < (3, 14) else 10 * _WORD
+"""The offset of `localsplus` in a `_PyInterpreterFrame`."""
+_TAGS = 3
+"""From Python 3.14 on, the low bits of a slot mark a borrowed reference (1) or a small integer (3)."""
+
+_word_at = ctypes.c_size_t.from_address
+
+
+def read_slot(frame: FrameType, slot: int) -> object:
+    """Return the object in a slot of a frame that a trace function has stopped.  The slot must be below the top of the value stack."""
+    data = _word_at(id(frame) + _DATA).value
+    if _word_at(data + _CODE).value & ~_TAGS != id(frame.f_code):  # this build has another layout
+        return EMPTY
+    word = ctypes.c_size_t(_word_at(data + _SLOTS + slot * _WORD).value)
+    if word.value <= _TAGS or word.value & _TAGS == _TAGS:
+        return EMPTY
+    word.value &= ~_TAGS
+    return ctypes.py_object.from_buffer(word).value

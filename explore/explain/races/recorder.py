@@ -1,0 +1,190 @@
+"""Record the lines that each thread and task executes during a replay, and the decisions of the schedule that disturb their order."""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Collection
+from functools import partial
+from types import CodeType, FrameType
+from typing import TYPE_CHECKING, Any
+
+from ....report.races import DisturbanceKind
+from ....sim.base.frames import is_simulator
+from ....sim.noise import NoiseSource
+from ....sim.recording.trace import TraceEvent
+from ....sim.rerun import Observer
+from ....sim.runtime.debugging import call_as_debugger
+from .actors import Actors
+from .bytecode import Instruction, describe_code
+from .files import is_observed
+from .timeline import Access, Actor, Disturbance, Step, Timeline
+from .variables import VariableFinder
+
+if TYPE_CHECKING:
+    from ....sim.world import World
+
+__all__ = ["MAX_INSTRUCTIONS", "RaceRecorder"]
+
+MAX_INSTRUCTIONS = 2_000_000
+"""The most instructions that are recorded.  Each takes a few microseconds."""
+
+
+class RaceRecorder(Observer):
+    """The observer of `rerun` and the listener of `watch_instructions`.
+
+    Args:
+        hosts: The hosts to record.
+        variables: Whether to record accesses to variables, which keeps some of the program's objects alive.
+
+    Attributes:
+        timelines: The timeline of each host and incarnation.
+        stopped_at: The virtual time at which `MAX_INSTRUCTIONS` was reached, or None.
+    """
+
+    def __init__(self, hosts: Collection[str], *, variables: bool) -> None:
+        self.timelines: dict[tuple[str, int], Timeline] = {}
+        self.stopped_at: float | None = None
+        self._hosts = hosts
+        self._variables = VariableFinder() if variables else None
+        self._actors: dict[Timeline, Actors] = {}
+        self._world: World | None = None
+        self._codes: dict[int, tuple[CodeType, dict[int, Instruction]]] = {}
+        self._count = 0
+
+    # -- the run ----------------------------------------------------------------------------------
+
+    def begin(self, world: World) -> None:
+        """Start recording, and intercept the decisions about the order of threads and tasks."""
+        self._world = world
+        world.trap.order = partial(self._order, world.trap.order)
+        recorder = self
+
+        class Watched(NoiseSource):
+            __slots__ = ()
+
+            def preemption(self, *arguments: Any) -> Any:
+                decision = super().preemption(*arguments)
+                if decision is not None:
+                    recorder._preempt(decision.seconds)
+                return decision
+
+        world.noise.__class__ = Watched
+
+    def event(self, _world: World, event: TraceEvent) -> None:
+        """Record the cancellation of an operation.  Its task is still running."""
+        if event.kind == "strike" and event.detail.get("fault") == "cancellation":
+            self._disturb("cancellation", 0.0)
+
+    def end(self, _world: World) -> None:
+        """Stop recording, because the hosts' code also runs during teardown."""
+        self._world = None
+
+    def _find_timeline(self) -> Timeline | None:
+        """Return the timeline of the running host, or None if it is not recorded."""
+        world = self._world
+        machine = None if world is None else world.running
+        if world is None or machine is None or world.stopped or machine.name not in self._hosts:
+            return None
+        key = machine.name, machine.incarnation
+        timeline = self.timelines.get(key)
+        if timeline is None:
+            timeline = self.timelines[key] = Timeline(machine.name)
+            self._actors[timeline] = Actors(timeline)
+        return timeline
+
+    def _now(self) -> float:
+        assert self._world is not None
+        return self._world.now
+
+    # -- disturbances -----------------------------------------------------------------------------
+
+    def _disturb(self, kind: DisturbanceKind, seconds: float) -> Disturbance | None:
+        """Record a disturbance of the running actor."""
+        timeline = self._find_timeline()
+        actor = None if timeline is None else self._actors[timeline].find_running()
+        if timeline is None or actor is None:
+            return None
+        disturbance = Disturbance(kind, actor, len(timeline.steps), self._now(), seconds)
+        timeline.disturbances.append(disturbance)
+        return disturbance
+
+    def _preempt(self, seconds: float) -> None:
+        disturbance = self._disturb("preemption", seconds)
+        frame = sys._getframe(1)
+        while not is_observed(frame.f_code.co_filename):
+            frame = frame.f_back
+        if disturbance is not None:
+            disturbance.place = frame.f_code, frame.f_lineno
+            disturbance.actor.preempted = True
+
+    def _order(self, arrange: Callable[[list[Any]], None], batch: list[Any]) -> None:
+        usual = batch[::-1]
+        arrange(batch)
+        call_as_debugger(self._compare_orders, usual, batch[::-1])
+
+    def _compare_orders(self, usual: list[object], chosen: list[object]) -> None:
+        """Record a disturbance for each thread or task that a later one has overtaken."""
+        timeline = self._find_timeline()
+        if timeline is None or all(old is new for old, new in zip(usual, chosen, strict=True)):
+            return
+        actors = self._actors[timeline]
+        before, after = [*map(actors.find, usual)], [*map(actors.find, chosen)]
+        for place, actor in enumerate(after):
+            if ahead := tuple(other for other in after[:place] if before.index(other) > before.index(actor)):
+                timeline.disturbances.append(Disturbance("order", actor, len(timeline.steps), self._now(), ahead=ahead))
+
+    # -- instructions -----------------------------------------------------------------------------
+
+    def enter(self, frame: FrameType) -> None:
+        """Count the start of a function as a point where the GIL can pass.  The simulator's functions stand for functions in C."""
+        caller = frame.f_back
+        if caller is None or not is_observed(caller.f_code.co_filename) or is_simulator(frame.f_code.co_filename):
+            return
+        timeline = self._find_timeline()
+        actor = None if timeline is None else self._actors[timeline].find_running()
+        if actor is not None:
+            actor.switches += 1
+
+    def execute(self, frame: FrameType, offset: int) -> None:
+        """Record an instruction."""
+        timeline = self._find_timeline()
+        if timeline is None:
+            return
+        self._count += 1
+        if self._count > MAX_INSTRUCTIONS:
+            self.stopped_at, self._world = self._now(), None
+            return
+        code = frame.f_code
+        if id(code) not in self._codes:
+            self._codes[id(code)] = code, describe_code(code)
+        instruction = self._codes[id(code)][1].get(offset)
+        if instruction is None or not (instruction.visible or instruction.switches):
+            return
+        actor = self._actors[timeline].find_running()
+        if actor is None:
+            return
+        if instruction.visible:
+            self._add_accesses(self._find_step(timeline, actor, code, instruction.line), frame, instruction)
+        actor.switches += instruction.switches
+
+    def _find_step(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> Step:
+        """Return the last step if the instruction continues it, and otherwise add one."""
+        steps, now = timeline.steps, self._now()
+        last = steps[-1] if steps else None
+        if last is not None and last.actor is actor and last.time == now:
+            if last.code is code and last.line == line:
+                return last
+        elif not actor.preempted:  # it has waited, and so released the GIL
+            actor.switches += 1
+        actor.preempted = False
+        actor.steps.append(len(steps))
+        steps.append(Step(actor, code, line, now))
+        return steps[-1]
+
+    def _add_accesses(self, step: Step, frame: FrameType, instruction: Instruction) -> None:
+        switches = step.actor.switches
+        if instruction.name == "BEFORE_WITH":
+            step.accesses.append(Access(None, False, switches, instruction))
+        elif self._variables is not None:
+            for use in self._variables.find(frame, instruction):
+                step.accesses.append(Access(use.variable, use.writes, switches, instruction, use.owner_type))
