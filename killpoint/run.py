@@ -54,13 +54,14 @@ USUAL_LINES = 40
 class Timeline:
     """The space-time diagram of a run.  A notebook displays it as a picture, and `print` lists its events."""
 
-    def __init__(self, record: Record, until: float | None = None) -> None:
+    def __init__(self, record: Record, until: float | None = None, explain: Callable[[], RaceReport | None] = lambda: None) -> None:
         self._record = record
+        self._explain = explain  # called only for a page, because it reruns the schedule
         self._until = until
 
     def html(self) -> str:
         """Return the diagram as a self-contained HTML page."""
-        return spacetime_html(self._record, until=self._until)
+        return spacetime_html(self._record, until=self._until, races=self._explain())
 
     def save(self, path: str | Path) -> None:
         """Write the HTML page to `path` atomically.
@@ -71,7 +72,7 @@ class Timeline:
         write_atomically(path, [self.html().encode()])
 
     def _repr_html_(self) -> str:
-        return spacetime_fragment(self._record, until=self._until)
+        return spacetime_fragment(self._record, until=self._until, races=self._explain())
 
     def __str__(self) -> str:
         return "\n".join(timeline_lines(self._record.trace or (), until=self._until))
@@ -296,7 +297,7 @@ class Run:
     # -- inspection -------------------------------------------------------------------------------
 
     def timeline(self, until: str | float | None = None) -> Timeline:
-        """Return the space-time diagram.
+        """Return the space-time diagram.  Its page also shows the interleaving of a race.
 
         Args:
             until: Leave out events after this virtual time, such as `0.35` or `"350 ms"`.
@@ -304,7 +305,7 @@ class Run:
         Raises:
             ValueError: `until` is not a time.
         """
-        return Timeline(self.record, None if until is None else end_of(parse_time(until)))
+        return Timeline(self.record, None if until is None else end_of(parse_time(until)), lambda: self.race_report)
 
     def picture(self, prop: Linearizable | None = None) -> Picture:
         """Draw the clients' operations with a valid order, or with the reason why none exists.

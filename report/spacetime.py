@@ -27,6 +27,8 @@ from .formatting import clean, event_text, format_action_time, seconds
 from .layout import DiagramLayout, arrange
 from .messages import arrows, message_types
 from .page import asset, document, escape_html, wrap_in_iframe
+from .race_html import race_report_html
+from .races import RaceReport
 from .spacetime_data import Item, evidence_items, table
 from .text import (
     RECOVERY_LABEL,
@@ -50,8 +52,8 @@ class MissingTraceError(ValueError):
     """The record has no trace, because it was made while exploring.  Replay its schedule with the full trace."""
 
 
-def spacetime_html(record: Record, *, title: str | None = None, until: float | None = None) -> str:
-    """Return the diagram as a complete HTML page.  Events after `until` (virtual seconds) are left out.
+def spacetime_html(record: Record, *, title: str | None = None, until: float | None = None, races: RaceReport | None = None) -> str:
+    """Return the diagram as a complete HTML page, with `races` above it.  Events after `until` (virtual seconds) are left out.
 
     Raises:
         MissingTraceError: The record has no trace.
@@ -68,17 +70,19 @@ def spacetime_html(record: Record, *, title: str | None = None, until: float | N
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
     side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
-    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive)}'
+    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, races)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
 
-def spacetime_fragment(record: Record, *, title: str | None = None, until: float | None = None, height: int = 640) -> str:
+def spacetime_fragment(
+    record: Record, *, title: str | None = None, until: float | None = None, height: int = 640, races: RaceReport | None = None
+) -> str:
     """Return the diagram as an iframe of `height` pixels for a notebook cell.
 
     Raises:
         MissingTraceError: The record has no trace.
     """
-    return wrap_in_iframe(spacetime_html(record, title=title, until=until), height)
+    return wrap_in_iframe(spacetime_html(record, title=title, until=until, races=races), height)
 
 
 def _title(record: Record) -> str:
@@ -240,8 +244,8 @@ _BUTTONS = (
 )
 
 
-def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None) -> str:
-    """Return the toolbar and the containers that the script draws into."""
+def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None, races: RaceReport | None) -> str:
+    """Return the race report, the toolbar, and the containers that the script draws into."""
     bar = "".join(
         f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>' for key, face, title in _BUTTONS
     )
@@ -258,7 +262,8 @@ def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], dec
     picture, card = asset("diagram.svg"), _card(record, items, decisive)
     return "".join(
         (
-            f'<main class="stage"><nav class="bar scripted" hidden>{bar}<span class="spring"></span>{search}{legend}</nav>',
+            f'<main class="stage">{race_report_html(races)}',
+            f'<nav class="bar scripted" hidden>{bar}<span class="spring"></span>{search}{legend}</nav>',
             f'<div class="scroll" tabindex="0"><div class="heads">{heads}</div>{picture}{card}</div>',
             '<div class="map scripted" hidden><svg preserveAspectRatio="none"><use href="#shapes"/></svg><div></div></div>',
             f'{asset("legend.html")}<div class="tip" hidden></div>',
