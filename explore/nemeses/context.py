@@ -20,7 +20,9 @@ from .calls import Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
+from .preemptions import add_preemptions
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
+from .timing import add_timing_noise
 
 __all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"]
 
@@ -92,6 +94,9 @@ class Context:
             uptime=UPTIME,
             persistence=scenario.persistence,
         )
+        if failover is not None:  # calibration runs get neither, so that the injection points do not depend on them
+            self.header = add_preemptions(self.header, scenario, self.stream("preemptions"))
+            self.header = add_timing_noise(self.header, self.stream("timing"))
         self.budget_is_free = budget is None
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
         self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
