@@ -37,6 +37,7 @@ from .kernel.stack import NetworkStack
 from .noise import keyed_integer
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
+from .runtime.delays import DelaySource, create_delay_source
 from .runtime.engine import TIMED_OUT, AppProcess, Engine, Waiter
 from .runtime.process_state import state_of
 from .runtime.trio_driver import ProcessEngine, TrioEngine
@@ -66,7 +67,6 @@ class MachineWorld(KernelWorld, Protocol):
     seed: int
     uptime: int
     persistence: str
-    system: tuple[str, ...]
     settings: dict[str, Value]
     event_log: EventLog
     membership: Roster[Machine]
@@ -126,6 +126,8 @@ class Machine:
         self.incarnation = 0
         self.handle: SimHost | None = None
         self.engine: Engine | None = None
+        self.delays: DelaySource | None = None
+        """The timing noise of this incarnation, if the run has any."""
         self.stopping: Callable[[], None] | None = None
         """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""
         self.paused = False
@@ -163,6 +165,7 @@ class Machine:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
         self._threads = self._process = None
+        self.delays = create_delay_source(self)
         self.batches = 0
         self.bound = -inf
         self.began = self.clock.timestamp()
@@ -239,7 +242,7 @@ class Machine:
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
         self.handle = self.files = self.loggers = self.signals = self.stack = None
-        self.stopping = self._threads = self._process = None
+        self.stopping = self._threads = self._process = self.delays = None
         self.held.clear()
         self.armed.clear()
 

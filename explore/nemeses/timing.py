@@ -1,4 +1,4 @@
-"""Draw the noise that makes timers late and lets jobs take time."""
+"""Draw the noise that makes timers late, makes timeouts expire and lets jobs take time."""
 
 from __future__ import annotations
 
@@ -9,12 +9,22 @@ import msgspec
 from ...sim.schedule import Schedule
 from ..calibration import log_uniform
 
-__all__ = ["add_timing_noise"]
+__all__ = ["WITH_CLIENTS", "add_timing_noise"]
+
+WITH_CLIENTS = 0.3
+"""The `share` for a scenario with clients, where most bugs need faults.  About one of its schedules in ten then has timing noise."""
 
 
-def add_timing_noise(schedule: Schedule, random: Random) -> Schedule:
-    """Return the schedule with late timers and slow jobs, if it has `tasks` noise."""
-    if not schedule.noise.tasks:
+def add_timing_noise(schedule: Schedule, random: Random, share: float = 1.0) -> Schedule:
+    """Return the schedule with late timers, slow jobs or both.  Only this share of the schedules with `tasks` noise gets them."""
+    if not schedule.noise.tasks or random.random() >= share:
         return schedule
-    timers, jobs = (round(log_uniform(random, 0.05, 0.7), 2) for _ in range(2))
+    timers = round(log_uniform(random, 0.1, 0.7), 2)
+    jobs = round(log_uniform(random, 0.2, 0.9), 2)
+    # A forced timeout ends work early, which hides the bugs that need only slow jobs.
+    kinds = random.random()
+    if kinds < 0.2:
+        timers = 0.0
+    elif kinds < 0.4:
+        jobs = 0.0
     return schedule.replace(noise=msgspec.structs.replace(schedule.noise, timers=timers, jobs=jobs))

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from ..base.decisions import PreemptionScope
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
+    from .delays import DelaySource
     from .finalizers import FinalizerTracker
     from .host_errors import ErrorLog
     from .stacks import TaskStack
@@ -203,6 +204,8 @@ class EngineWorld(Protocol):
     slices: int
     stopped: bool
     loop: str
+    system: tuple[str, ...]
+    clients: tuple[str, ...]
     preemption: PreemptionScope | None
     noise: NoiseSource
     trap: TaskTrap
@@ -224,6 +227,7 @@ class EngineHost(Protocol):
     incarnation: int
     clock: MachineClock
     engine: Engine | None
+    delays: DelaySource | None
     signals: Any
 
     @property

@@ -118,6 +118,11 @@ class HostThread:
             _idle.append(self)
         return result
 
+    @property
+    def is_ending(self) -> bool:
+        """Whether the call is being unwound because its world has ended."""
+        return bool(self._ending)
+
     def frames(self) -> list[FrameType]:
         """Return the frames of the thread, the outermost first."""
         top = sys._current_frames().get(self._thread.ident or 0)

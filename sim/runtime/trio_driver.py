@@ -44,6 +44,7 @@ from .finalizers import abandon
 from .host_threads import frames_awaited_by
 from .stacks import TaskStack, list_program_entries, list_running_frames
 from .trio_deadlocks import find_task_cycle, list_task_waits
+from .trio_delays import DelayedDeadlines
 from .trio_parts import (
     FewInstruments,
     HostGenerators,
@@ -155,6 +156,7 @@ _FOREIGN = (
     "That won't work without some kind of compatibility shim."
 )
 _MAX_TICKS = 100_000
+_BUSY = f"the host ran {_MAX_TICKS:,} event loop ticks without virtual time advancing: it must sleep or wait for a message"
 _FEW = range(100)
 """The most steps that a lone task takes on the fast path before the normal loop, which detects livelocks, takes over."""
 
@@ -169,7 +171,7 @@ class TrioEngine:
     """
 
     __slots__ = (
-        *("_deadlines", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused"),
+        *("_deadlines", "_delayed", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused"),
         *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
     )
 
@@ -180,7 +182,8 @@ class TrioEngine:
         self.timeout_type: type[Exception] = trio.TooSlowError
         clock = HostClock(machine.world, machine.clock)
         wakeup = ParkedWakeup()
-        self._deadlines = OrderedDeadlines()
+        self._delayed = None if machine.delays is None else DelayedDeadlines(machine.delays, clock.current_time)
+        self._deadlines = OrderedDeadlines() if self._delayed is None else self._delayed
         self._runner = wakeup.runner = HostRunner(
             clock=clock,
             instruments=FewInstruments(),  # type: ignore[arg-type]  # it has the methods of trio's
@@ -211,6 +214,8 @@ class TrioEngine:
         runner, context = self._runner, host_threads.context
         context["runner"] = runner
         self.halted = False
+        if self._delayed is not None:
+            return self._tick_with_stalls(self._delayed)
         runnable = runner.runq
         if len(runnable) == 1 and not runner.instruments:
             # Fast path: in most slices a single task handles one message, which costs less than a tick of trio's loop.  The rest of a tick
@@ -266,12 +271,35 @@ class TrioEngine:
         except StopIteration:
             self.finished = True
             return None
+        return self._end_slice(timeout)
+
+    def _end_slice(self, timeout: float) -> float | None:
+        """Return the result of a slice after which trio's loop wants to sleep for `timeout` seconds."""
         if self.halted:
             return None
-        if runner.waiting_for_idle:
+        if self._runner.waiting_for_idle:
             self._idle_at = self.clock.current_time() + timeout
             return min(self.clock.deadline, self._idle_at)
         return self.clock.deadline
+
+    def _tick_with_stalls(self, delayed: DelayedDeadlines) -> float | None:
+        """Run a slice in which the loop may stall before each tick.  A stall ends the slice."""
+        for _ in range(_MAX_TICKS):
+            delayed.begin_stall(self._runner)
+            if (until := delayed.stalled_until()) is not None:
+                return until
+            delayed.end_stall()
+            events = _NO_EVENTS if self.started else None
+            self.started = True
+            try:
+                timeout = self._generator.send(events)
+            except StopIteration:
+                self.finished = True
+                return None
+            if timeout > 0.0 or self.halted:
+                delayed.idle = True
+                return self._end_slice(timeout)
+        raise LivelockError(_BUSY)
 
     def _ended(self, task: Task, error: BaseException) -> None:
         """Report to trio that a task returned (StopIteration) or raised."""
@@ -308,12 +336,13 @@ class TrioEngine:
             timeout = send(_NO_EVENTS)
             if timeout > 0.0:
                 return timeout
-        busy = f"the host ran {_MAX_TICKS:,} event loop ticks without virtual time advancing"
-        raise LivelockError(f"{busy}: it must sleep or wait for a message")
+        raise LivelockError(_BUSY)
 
     def next_deadline(self) -> float:
         """Return when the next slice is due by the host's clock, or `-inf` if a task is runnable now."""
         runner = self._runner
+        if self._delayed is not None and (until := self._delayed.stalled_until()) is not None:
+            return until
         if not self.started or runner.runq:
             return -inf
         deadline = self._deadlines.next_deadline()

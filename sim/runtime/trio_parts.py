@@ -27,6 +27,7 @@ from trio.lowlevel import Abort
 
 from . import driving as running
 from . import host_threads as threads
+from .deadlines import Deadline
 from .engine import TIMED_OUT
 
 __all__ = [
@@ -40,7 +41,7 @@ __all__ = [
     "ResumeValue",
     "TrioWaiter",
 ]
-__all__ += ["SLEEPING", "OrderedDeadlines", "ParkedWakeup", "TimeLimit", "Timer"]
+__all__ += ["SLEEPING", "OrderedDeadlines", "ParkedWakeup", "SleepTimer", "TimeLimit", "Timer"]
 __all__ += ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
 
@@ -241,7 +242,7 @@ class HostThreads:
         if machine is None or _only_files(sys._getframe(1)):
             deliver(outcome.capture(call))
         else:
-            threads.start(machine, call, deliver, name)
+            threads.start(machine, _deadlines(GLOBAL_RUN_CONTEXT.runner).slow_job(call), deliver, name)
 
 
 def _only_files(frame: FrameType | None) -> bool:
@@ -324,6 +325,10 @@ class OrderedDeadlines(Deadlines):
             timer.entry = entry = deadline, timer.arrival, timer
             heappush(self._heap, entry)  # type: ignore[misc]  # trio has only scopes there
 
+    def slow_job(self, call: Callable[[], object]) -> Callable[[], object]:
+        """Return the function that a worker thread runs for `call`.  Timing noise overrides this."""
+        return call
+
     def next_deadline(self) -> float:
         """Return the earliest deadline, dropping stale entries."""
         heap: list[tuple[float, int, Any]] = self._heap
@@ -378,14 +383,16 @@ class OrderedDeadlines(Deadlines):
 class Timer:
     """The base class of reusable timers.  See `OrderedDeadlines`.
 
-    `deadline` is when the timer fires, `arrival` breaks ties, and `entry` is its current heap entry.
+    `deadline` is when the timer fires, `arrival` breaks ties, and `entry` is its current heap entry.  Only a run with timing noise sets
+    `description`.
     """
 
-    __slots__ = ("arrival", "deadline", "entry")
+    __slots__ = ("arrival", "deadline", "description", "entry")
 
     def __init__(self) -> None:
         self.deadline = inf
         self.arrival = 0
+        self.description: Deadline | None = None
         self.entry: tuple[float, int, Timer] | None = None
 
     def silence(self) -> None:

@@ -12,6 +12,7 @@ from time import monotonic
 from typing import Any
 
 from ...threaded.context import here
+from .asyncio_delays import delay_next_poll, describe_timer
 from .threading_api import hash_by_age
 
 __all__ = ["Future", "Task", "TimerHandle", "create_future", "loop_time", "run_once"]
@@ -44,14 +45,18 @@ class TimerHandle(asyncio.TimerHandle):
     """A timer that expires after the older timers with the same deadline.
 
     A real clock advances between two calls of `sleep`.  The virtual clock does not, and the loop's heap would shuffle equal deadlines.
+    Only a run with timing noise sets `description`.
     """
 
-    __slots__ = ("_number",)
+    __slots__ = ("_number", "description")
     _when: float
 
-    def __init__(self, *args: Any, **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
+    def __init__(self, when: float, callback: Any, *args: Any, **kwargs: Any) -> None:
+        super().__init__(when, callback, *args, **kwargs)
         self._number = next(_timer_numbers)
+        thread = here.thread
+        if thread is not None and (delays := thread.engine.machine.delays) is not None:
+            self.description = describe_timer(thread, delays, when, callback)
 
     def __lt__(self, other: Any) -> bool:
         if self._when == other._when:
@@ -76,10 +81,12 @@ def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
 
 
 def run_once(loop: asyncio.AbstractEventLoop) -> None:
-    """Replace one iteration of a loop, to collect lost tasks before it."""
+    """Replace one iteration of a loop, to collect lost tasks before it and to add timing noise."""
     thread = here.thread
     if thread is not None:
         engine = thread.engine
         if engine.now() >= engine.task_collector.due:
             engine.task_collector.collect(engine)
+        if (delays := engine.machine.delays) is not None:
+            delay_next_poll(thread, delays, loop)
     _run_once(loop)

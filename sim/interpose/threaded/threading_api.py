@@ -16,6 +16,7 @@ from typing import Any
 from ...threaded.context import dispatch, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
+from .jobs import slow_anyio_worker, slow_job
 
 __all__ = ["IDENTITY", "METHODS", "hash_by_age"]
 
@@ -67,6 +68,8 @@ def _start(thread: SimThread, public: Any) -> None:
     context = getattr(public, "_context", None)  # from Python 3.14 on
     _attach(thread.engine.spawn(public.run if context is None else partial(context.run, public.run)), public)
     thread.engine.may_be_trio = False
+    if thread.engine.machine.delays is not None:
+        slow_anyio_worker(public)
     thread.yield_to_others()
 
 
@@ -126,6 +129,8 @@ def _submit(thread: SimThread, pool: Any, /, *args: Any, **kwargs: Any) -> Any:
     if getattr(pool, "_killpoint_engine", lambda: None)() is not thread.engine:
         pool._killpoint_engine = weakref.ref(thread.engine)
         pool._threads, pool._work_queue, pool._idle_semaphore = set(), SimpleQueue(), threading.Semaphore(0)
+    if thread.engine.machine.delays is not None and args:
+        args = (slow_job(thread, args[0]), *args[1:])
     return _real_submit(pool, *args, **kwargs)
 
 

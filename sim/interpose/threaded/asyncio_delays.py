@@ -1,0 +1,92 @@
+"""Stall an asyncio loop between its poll and its callbacks.  `runtime/delays.py` makes the decisions."""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from collections.abc import Callable
+from functools import partial
+from itertools import islice
+from typing import Any
+
+from ...runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
+from ...runtime.delays import DelaySource
+from ...threaded.thread import SimThread
+
+__all__ = ["delay_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
+
+_CANCELLING = ("_release_waiter", "cancel")
+"""The names of the callbacks of `wait`, of `wait_for` on Python 3.11, and of `call_later(seconds, task.cancel)`."""
+
+
+def describe_timer(thread: SimThread, delays: DelaySource, when: float, callback: object) -> Deadline:
+    """Return the description of a timer that the calling thread sets."""
+    now = thread.engine.clock.monotonic()
+    return describe_deadline(_classify(callback), now, when, sys._getframe(2), in_main=_in_main_task(thread), turn=delays.turns)
+
+
+def _classify(callback: object) -> Kind:
+    """Return the kind of a timer by the name of its callback.  asyncio, anyio, aiohttp and async-timeout all have `timeout` in it."""
+    name: str = getattr(getattr(callback, "func", callback), "__qualname__", "")
+    if name == "_set_result_unless_cancelled":
+        return "sleep"
+    if "timeout" in name.lower() or name.rpartition(".")[2] in _CANCELLING:
+        return "timeout"
+    return "timer"
+
+
+def _in_main_task(thread: SimThread) -> bool:
+    """Return True in the task that the main thread waits for in `run_until_complete`."""
+    loop = asyncio._get_running_loop()
+    task: Any = None if loop is None else asyncio.current_task(loop)
+    if task is None or thread is not thread.engine.main:
+        return False
+    return any(getattr(callback, "__name__", "") == "_run_until_complete_cb" for callback, _context in task._callbacks or ())
+
+
+def list_loop_deadlines(loop: Any) -> list[Deadline]:
+    """Return the pending timers of a loop.  Of very many, return the early ones."""
+    found = (getattr(handle, "description", None) for handle in islice(loop._scheduled, MAX_PENDING) if not handle._cancelled)
+    return [deadline for deadline in found if deadline is not None]
+
+
+def list_main_sleep(thread: SimThread) -> list[Deadline]:
+    """Return the rest of a `time.sleep` in the main thread as a timer, or nothing.  It is a test's margin for its other threads."""
+    engine = thread.engine
+    main = engine.main
+    if not main.parked or not any(frame.f_code is SimThread.sleep.__code__ for frame in main.frames()):
+        return []
+    now = engine.clock.monotonic()
+    return [Deadline("sleep", now, now + main.deadline - engine.now(), "", in_main=True, raises=False, turn=0)]
+
+
+def wait_out(thread: SimThread, delays: DelaySource, seconds: float) -> None:
+    """Block the calling thread for a delay."""
+    engine = thread.engine
+    end = engine.now() + seconds
+    while (step := delays.next_step(engine.now(), end)) is not None:
+        thread.park(step)
+
+
+def delay_next_poll(thread: SimThread, delays: DelaySource, loop: Any) -> None:
+    """Replace the loop's `select` for one call, which its next turn makes."""
+    selector = getattr(loop, "_selector", None)
+    if hasattr(selector, "__dict__") and "select" not in vars(selector):  # a test may have put a mock there
+        vars(selector)["select"] = partial(_poll_and_stall, thread, delays, loop)
+
+
+def _poll_and_stall(thread: SimThread, delays: DelaySource, loop: Any, timeout: float | None) -> list[Any]:
+    del loop._selector.select
+    select: Callable[[float | None], list[Any]] = loop._selector.select
+    events = select(timeout)
+    if thread.unwinds:
+        return events
+    first = getattr(loop._scheduled[0], "description", None) if loop._scheduled else None
+    now = thread.engine.clock.monotonic()
+    seconds = delays.choose_stall(now, lambda: list_loop_deadlines(loop) + list_main_sleep(thread), first, woken=timeout != 0)
+    if seconds:
+        wait_out(thread, delays, seconds)
+        events = select(0)  # a selector reports a socket for as long as it is ready
+    if len(events) > 1 and delays.reverses_sockets():
+        events.reverse()
+    return events

@@ -1,0 +1,230 @@
+"""Decide when an event loop runs late, and how long the jobs of worker threads take.
+
+A loop is delayed only by a **stall** before one of its turns, as when the operating system runs another process.  Everything that becomes
+due during the stall is handled in that turn, by the loop's own code.  So no timer is early, and no order that the loop promises is broken.
+
+A `DelayNoise` records each decision.  Its `what` is one of:
+
+- `timer`: a timer is due, and the loop stalls briefly.
+- `wakeup`: a socket, a message or a thread has woken the loop, and it stalls briefly.
+- `timeout`: the loop stalls, or a job lasts, until a short timeout has expired.
+- `job`: a job takes time, before or after its function runs.
+- `order`: asyncio handles the sockets that are ready together in reverse order.
+
+Each chance for a decision is counted whether or not it is taken, so a run with the decisions as overrides finds them under the same keys.
+The drawn delays come out of an allowance, so that many small ones do not add up to a generous timeout.
+
+Cost: a hash or two per turn and a look at the stack per timer, and nothing in a run without these kinds of noise.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import TYPE_CHECKING, NamedTuple
+
+from ..base.decisions import DelayNoise
+from .deadlines import Deadline, list_forcible
+
+if TYPE_CHECKING:
+    from .engine import EngineHost
+
+__all__ = ["DelaySource", "Pending", "create_delay_source"]
+
+Pending = Callable[[], Sequence[Deadline]]
+"""Lists the pending timers.  It is called only when a decision needs them."""
+
+_LEAST_LATENESS, _MOST_LATENESS = 0.001, 0.005
+"""A timer is late by up to half of its length, but that limit stays between these seconds."""
+_NEARBY = 0.003
+"""A brief stall may last until the next timer, if that is due within these seconds."""
+_SHORTEST_JOB, _LONGEST_JOB = 0.0001, 0.03
+_SHORTEST_DELAY = 0.00001
+_BRIEF_ALLOWANCE = 0.04
+"""The seconds of brief stalls and jobs that a host can have in a row."""
+_REFILL = 0.1
+"""The share of virtual time by which an allowance grows again."""
+_OVERRUN = 0.002
+"""The seconds by which a job outlasts a timeout.  asyncio rounds its waits up to milliseconds."""
+_OUTLASTING = 0.4
+"""The probability that a job outlasts a timeout, as a share of the level of `jobs`."""
+_STALL_STEP = 0.05
+"""The seconds after which a stall checks whether the recovery phase has begun."""
+
+
+class _Limits(NamedTuple):
+    """How far a host is disturbed.
+
+    Attributes:
+        timeout: The longest timeout that is made to expire, in seconds.
+        rate: The factor on the probability of that.
+        wakeup: The longest stall after a wake-up, in seconds.
+    """
+
+    timeout: float
+    rate: float
+    wakeup: float
+
+
+_PROGRAM = _Limits(timeout=1.0, rate=1.0, wakeup=0.001)
+"""For the only host of a world, such as a marked test."""
+_SERVER = _Limits(timeout=1.0, rate=0.3, wakeup=0.005)
+_CLUSTER = _Limits(timeout=0.1, rate=0.1, wakeup=0.005)
+"""A longer stall would be a pause, which the scenario's faults and their budget may not allow."""
+_CLIENT = _Limits(timeout=0.0, rate=0.0, wakeup=0.001)
+
+
+class _Allowance:
+    """A token bucket of seconds."""
+
+    def __init__(self, capacity: float) -> None:
+        self._capacity = self._left = capacity
+        self._time = 0.0
+
+    def available(self, now: float) -> float:
+        """Return the seconds that can be spent at `now`."""
+        self._left = min(self._capacity, self._left + _REFILL * (now - self._time))
+        self._time = now
+        return self._left
+
+    def spend(self, seconds: float) -> None:
+        """Take `seconds` out."""
+        self._left -= seconds
+
+
+def create_delay_source(machine: EngineHost) -> DelaySource | None:
+    """Return the source of delays for a new incarnation, or None if the run has none."""
+    noise = machine.world.noise
+    if noise.amount.timers or noise.amount.jobs or noise.delays:
+        return DelaySource(machine)
+    return None
+
+
+def _choose_limits(machine: EngineHost) -> _Limits:
+    world = machine.world
+    if machine.role in ("client", "outsider"):
+        return _CLIENT
+    if len(world.system) > 1:
+        return _CLUSTER
+    return _SERVER if world.clients else _PROGRAM
+
+
+class DelaySource:
+    """The delays of one incarnation.  Each `now` is the time by the clock of the deadlines.  `turns` counts the turns of its loops."""
+
+    def __init__(self, machine: EngineHost) -> None:
+        self._world, self._noise = machine.world, machine.world.noise
+        self._host, self._incarnation = machine.name, machine.incarnation
+        self._limits = _choose_limits(machine)
+        self._brief = _Allowance(_BRIEF_ALLOWANCE)
+        self._forced = _Allowance(2 * self._limits.timeout)
+        self._time = -1.0
+        self._chances: dict[str, int] = {}  # at `_time`
+        self.turns = 0
+
+    def choose_stall(self, now: float, pending: Pending, first: Deadline | None, *, woken: bool) -> float:
+        """Return the seconds for which a loop stalls before its next turn.
+
+        Args:
+            now: The loop's time.
+            pending: Lists the loop's timers.
+            first: Its earliest timer.
+            woken: Whether the loop was idle before this turn.
+        """
+        self.turns += 1
+        seconds = self._decide("timeout", self._noise.amount.timers, lambda a, b: self._draw_expiry(now, pending, a, b))
+        if seconds is not None:
+            return seconds
+        if first is not None and first.end <= now:
+            longest = min(max(first.length / 2, _LEAST_LATENESS), _MOST_LATENESS)
+            return self._choose_lateness("timer", now, pending, longest, first.where)
+        if woken:
+            return self._choose_lateness("wakeup", now, pending, self._limits.wakeup, "")
+        return 0.0
+
+    def choose_duration(self, where: str) -> float:
+        """Return the seconds for one part of a job that the line `where` has submitted."""
+
+        def draw(size: float, _unused: float) -> tuple[float, str]:
+            return self._spend(_SHORTEST_JOB * (_LONGEST_JOB / _SHORTEST_JOB) ** size), where
+
+        return self._decide("job", self._noise.amount.jobs, draw) or 0.0
+
+    def choose_overrun(self, now: float, pending: Pending) -> float:
+        """Return the further seconds that a job takes in order to outlast a timeout, or 0."""
+
+        def draw(which: float, _unused: float) -> tuple[float, str] | None:
+            timeout = self._pick_timeout(now, pending, which)
+            return None if timeout is None else self._force(timeout, now, _OVERRUN)
+
+        return self._decide("timeout", self._noise.amount.jobs * self._limits.rate * _OUTLASTING, draw) or 0.0
+
+    def reverses_sockets(self) -> bool:
+        """Decide whether the sockets that are ready together are handled in reverse order."""
+        return self._decide("order", self._noise.amount.timers, lambda _a, _b: (0.0, "")) is not None
+
+    def next_step(self, now: float, end: float) -> float | None:
+        """Return when a delay that lasts until `end` must call this again, or None if it is over.  The recovery phase ends it."""
+        if now >= end or self._noise.calmed:
+            return None
+        return min(end, now + _STALL_STEP)
+
+    def _decide(self, what: str, level: float, draw: Callable[[float, float], tuple[float, str] | None]) -> float | None:
+        """Count one chance, and return the seconds of its decision, or None if it has none.
+
+        Without an override, `draw` is called with probability `level`.  It turns two random numbers into seconds and a line, or declines.
+        """
+        noise, time = self._noise, self._world.now
+        if time != self._time:
+            self._time = time
+            self._chances.clear()
+        ordinal = self._chances.get(what, 0)
+        self._chances[what] = ordinal + 1
+        decision = noise.delays.get(("delay", self._host, self._incarnation, what, time, ordinal))
+        if decision is None and level:
+            whether, first, second, _ = noise.draw(f"l|{self._host}|{self._incarnation}|{what}|{time!r}|{ordinal}")
+            if whether < level and (drawn := draw(first, second)) is not None:
+                decision = DelayNoise(self._host, self._incarnation, what, time, ordinal, *drawn)
+        if decision is None:
+            return None
+        if noise.keep or what == "timeout":  # a marked test must know that its timeout was forced
+            noise.kept.append(decision)
+        return decision.seconds
+
+    def _choose_lateness(self, what: str, now: float, pending: Pending, longest: float, where: str) -> float:
+        def draw(size: float, aim: float) -> tuple[float, str]:
+            # Chance alone would rarely put a timer into the same turn as another event.
+            gaps = [each.end - now for each in pending() if now < each.end <= now + _NEARBY] if aim < 0.5 else []
+            if gaps:
+                return self._spend(min(gaps) + _SHORTEST_DELAY), where
+            return self._spend(longest * size), where
+
+        return self._decide(what, self._noise.amount.timers, draw) or 0.0
+
+    def _spend(self, wanted: float) -> float:
+        """Return the seconds of a brief delay.  They shrink with the allowance, and still reorder events when it is used up."""
+        half = self._brief.available(self._world.now) / 2
+        if wanted > half:
+            wanted = max(half, 0.0) * (0.5 + 0.5 * min(wanted / _LONGEST_JOB, 1.0))
+        seconds = round(max(wanted, _SHORTEST_DELAY), 6)
+        self._brief.spend(seconds)
+        return seconds
+
+    def _draw_expiry(self, now: float, pending: Pending, which: float, whether: float) -> tuple[float, str] | None:
+        if whether >= self._limits.rate:
+            return None
+        timeout = self._pick_timeout(now, pending, which)
+        # The probability falls with the age of the timeout, or it would always expire at one of its first awaits.
+        if timeout is None or whether >= self._limits.rate * 3 / (5 + self.turns - timeout.turn):
+            return None
+        return self._force(timeout, now, _SHORTEST_DELAY)
+
+    def _pick_timeout(self, now: float, pending: Pending, which: float) -> Deadline | None:
+        """Return one of the timeouts that may be forced.  Prefer early ones, because all earlier ones expire too."""
+        available = self._forced.available(self._world.now)
+        timeouts = [each for each in list_forcible(pending(), now, self._limits.timeout) if each.end - now <= available]
+        return timeouts[int(which**2 * len(timeouts))] if timeouts else None
+
+    def _force(self, timeout: Deadline, now: float, beyond: float) -> tuple[float, str]:
+        seconds = round(timeout.end - now + beyond, 6)
+        self._forced.spend(seconds)
+        return seconds, timeout.where
