@@ -188,6 +188,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
     using = {named(path) for path in project_files() if named(path).endswith(".py") and private.search(path.read_text("utf-8"))}
     assert {name for name in using if not name.startswith("tests/")} == {
         "sim/runtime/trio_deadlocks.py",
+        "sim/runtime/trio_delays.py",
         "sim/runtime/trio_driver.py",
         "sim/runtime/trio_parts.py",
         "sim/interpose/trio_sockets.py",

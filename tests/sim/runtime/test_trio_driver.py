@@ -207,7 +207,7 @@ def test_no_other_module_reaches_into_trio():
     assert len(sources) > 20
     reaches = re.compile(r"\btrio\._core|\b(from|import) trio\._")
     reaching = [path.name for path in sorted(sources) if reaches.search(path.read_text())]
-    assert sorted(reaching) == ["trio_driver.py", "trio_parts.py", "trio_sockets.py"]
+    assert sorted(reaching) == ["trio_delays.py", "trio_driver.py", "trio_parts.py", "trio_sockets.py"]
 
 
 def test_a_batch_is_shown_as_the_live_list_that_trio_pops_from_the_end():
