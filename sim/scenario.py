@@ -421,6 +421,9 @@ class Scenario:
     def _prolong_phase(self, world: World) -> None:
         """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""
 
+    def _clean_up(self, world: World) -> None:
+        """Run the world on after a violation has stopped it.  The record is complete already."""
+
     def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
         """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
 

@@ -470,6 +470,9 @@ class Session:
             try:
                 self.calm()
                 self._record = self._check_hang(self._make_record())
+                if self._cut_short is None and self.stopped:
+                    self._cut_short = True
+                    self.scenario._clean_up(self.world)
             finally:
                 self.close()
         return self._record
@@ -679,7 +682,7 @@ def run(
             for action in schedule.actions:
                 session._apply(action)
             session.calm()
-            if not session._may_hang():
+            if not session._may_hang() and not session.stopped:
                 session._tear_down()  # teardown also needs the drive
         record = session.finish()
     finally:

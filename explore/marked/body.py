@@ -75,7 +75,12 @@ class BodyRun:
         self._report = report
         self._values: dict[PerRunFixture, object] = {}
         self.finalizers: list[Callable[[], object]] = []
+        self._cancel: Callable[[], object] = _abandon
         body.reset()
+
+    def abandon(self) -> None:
+        """End a test that is stuck, so that its fixtures are torn down.  Call this in the main thread, like a signal handler."""
+        self._cancel()
 
     def run_blocking(self) -> None:
         """Run a plain test in the calling thread."""
@@ -88,14 +93,16 @@ class BodyRun:
         try:
             for fixture in takewhile(lambda each: not is_async(each.function), self._body.fixtures):
                 self.resolve(fixture)
-            loop.run_until_complete(self.run())
+            task = loop.create_task(self.run())
+            self._cancel = partial(loop.call_soon_threadsafe, task.cancel)
+            loop.run_until_complete(task)
         except BaseException as error:  # noqa: BLE001  # `report` raises those that are not the test's
             self._report(error)
         finally:
             run_to_end(self._tear_down(0))
         _close_loop(loop)
 
-    async def run(self) -> None:
+    async def run(self, scope: trio.CancelScope | None = None) -> None:
         """Set up the remaining fixtures, call the test, and tear those fixtures down."""
         earlier = len(self.finalizers)
         cancelled = None
@@ -104,7 +111,7 @@ class BodyRun:
                 await self._set_up(fixture)
             result = self._call(self._body.function, self._body.arguments)
             if inspect.isawaitable(result):
-                await self._await_test(result)
+                await self._await_test(result, scope)
         except (asyncio.CancelledError, trio.Cancelled) as error:
             cancelled = error  # a fixture's task group may have caused it, and then raises the real error at its teardown
         except BaseException as error:  # noqa: BLE001  # `report` raises those that are not the test's
@@ -114,11 +121,16 @@ class BodyRun:
         if cancelled is not None:
             self._report(cancelled)
 
-    async def _await_test(self, result: Any) -> None:
+    async def _await_test(self, result: Any, scope: trio.CancelScope | None) -> None:
         if not is_async(self._body.function):
             getattr(result, "close", lambda: None)()
             raise TypeError("the test is a plain function that returned an awaitable, which nothing would run: make it an `async def`")
-        await result
+        if scope is None:
+            await result
+            return
+        with scope:
+            self._cancel = scope.cancel
+            await result
 
     def resolve(self, value: object) -> object:
         """Return this run's value of a fixture, after setting it up if necessary.  Return any other value as it is."""
@@ -164,6 +176,14 @@ class BodyRun:
             self._report(error)
         finally:
             await self._tear_down(remaining)
+
+
+class _AbandonedError(BaseException):
+    """Raised in a plain test that is stuck, after its failure was recorded."""
+
+
+def _abandon() -> None:
+    raise _AbandonedError
 
 
 def _close_loop(loop: Any) -> None:

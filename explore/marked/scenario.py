@@ -42,6 +42,7 @@ MAX_WAKE_UPS = 50_000
 """The number of distinct instants at which a test may run.  It bounds a test that polls for ever."""
 
 _CHECK_CYCLES_EVERY = 200
+_CLEAN_UP_EVENTS = 500
 
 CONCURRENT = "the test starts a thread or an event loop"
 TIMED_OUT = "a timeout that was made to expire ends the test"
@@ -57,6 +58,7 @@ class MarkedTest(Scenario):
     calm = 0.0
     tolerates = 1
     _serves_clients = False
+    body_run: BodyRun | None = None
 
     @classmethod
     def client_names(cls) -> tuple[str, ...]:
@@ -107,6 +109,28 @@ class MarkedTest(Scenario):
             report_busy(machine, f"it has woken up {MAX_WAKE_UPS:,} times, which is the limit for one run of a test")
         machine.role = REMOVED  # or the recovery phase would restart the test
 
+    def _clean_up(self, world: World) -> None:
+        """Let a failed test tear its fixtures down.  Otherwise they would leave state behind that breaks later runs and tests."""
+        machine, run = world.machines[HOST], self.body_run
+        self.body_run = None
+        if run is None or machine.engine is None or machine.engine.poisoned:
+            return
+        world.stopped = False
+        world.noise.calm()
+        with world.drive:
+            world.end_faults()
+            _run_briefly(world)
+            if machine.engine is not None and not world.stopped:
+                machine.engine.interrupt_main(run.abandon)
+                world.run(machine)
+                _run_briefly(world)
+
+
+def _run_briefly(world: World) -> None:
+    for _ in range(_CLEAN_UP_EVENTS):
+        if not world.step():
+            return
+
 
 def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str, object]) -> type[MarkedTest]:
     """Return the scenario of a test.  `settings` are attributes of `Scenario`, and must include `loop`."""
@@ -114,10 +138,10 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
     async def run_on_trio(host: SimHost) -> None:
         host.sometimes(CONCURRENT)
         with _own_environment():
-            await BodyRun(body, partial(_report, host)).run()
+            await _begin(body, host).run(trio.CancelScope())
 
     def run_on_threads(host: SimHost) -> None:
-        run = BodyRun(body, partial(_report, host))
+        run = _begin(body, host)
         with _own_environment():
             if is_async(body.function):
                 run.run_on_asyncio()
@@ -132,6 +156,13 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
+
+
+def _begin(body: Body, host: SimHost) -> BodyRun:
+    scenario = host.world.scenario
+    assert isinstance(scenario, MarkedTest)
+    scenario.body_run = BodyRun(body, partial(_report, host))
+    return scenario.body_run
 
 
 @contextmanager
@@ -158,5 +189,5 @@ def _report(host: SimHost, error: BaseException) -> None:
     forced = any(isinstance(decision, DelayNoise) and decision.what == "timeout" for decision in world.noise.kept)
     if forced and isinstance(unwrap_group(error), TimeoutError | trio.TooSlowError):
         host.sometimes(TIMED_OUT)  # any guard against hangs fails like this
-    elif not world.stopped:
+    elif world.event_log.verdict is None:
         world.errors.report(world.machines[HOST], error)

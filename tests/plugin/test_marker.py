@@ -209,6 +209,37 @@ def test_each_kind_of_failure_fails_a_marked_test(run_tests):
     assert "It cannot be simulated" in output
 
 
+def test_a_test_that_fails_or_hangs_still_tears_its_fixtures_down(run_tests):
+    result = run_tests("""
+        ENDED = []
+
+        @pytest.fixture
+        def slow(request):
+            yield
+            time.sleep(5)
+            ENDED.append(request.node.name)
+
+        @pytest.mark.killpoint
+        class TestFailing:
+            def test_raises(self, slow):
+                raise ValueError
+
+            def test_thread(self, slow):
+                threading.Event().wait()
+
+            async def test_task(self, slow):
+                await asyncio.Event().wait()
+
+            @pytest.mark.killpoint(loop="trio")
+            async def test_trio(self, slow):
+                await trio.sleep_forever()
+
+        def test_afterwards():
+            assert ENDED == ["test_raises", "test_thread", "test_task", "test_trio"]
+    """)
+    result.assert_outcomes(failed=4, passed=1)
+
+
 def test_state_that_outlives_a_run_is_named(run_tests):
     result = run_tests("""
         pytestmark = pytest.mark.killpoint(examples=3)
