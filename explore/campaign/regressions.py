@@ -13,6 +13,7 @@ import msgspec
 
 from ...report.crash_report import CrashReport, crash_report_lines
 from ...report.formatting import format_count
+from ...report.races import RaceReport, race_report_lines
 from ...report.text import conditions_text, failing_lines, run_lines
 from ...sim import codec
 from ...sim.fs.models import EXT4
@@ -23,6 +24,7 @@ from ...sim.session import run
 from ..annotated_run import add_contacted_hosts
 from ..catalog import refers_to
 from ..explain.crashes import explain_crashes
+from ..explain.races import explain_races
 from ..ext4_check import Ext4Check, ext4_lines
 from ..finding import UNSHRUNK, compare_with_ext4
 from ..stale import stale_warning
@@ -38,6 +40,7 @@ class SavedFailure(msgspec.Struct, frozen=True):
     stale: str | None = None
     ext4: Ext4Check | None = None
     crash_report: CrashReport | None = None
+    race_report: RaceReport | None = None
 
     @property
     def shrunk(self) -> bool:
@@ -52,6 +55,7 @@ class SavedFailure(msgspec.Struct, frozen=True):
             *failing_lines(self.record),
             f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}:",
             *run_lines(self.record),
+            *race_report_lines(self.race_report),
             *crash_report_lines(self.crash_report),
             *ext4_lines(self.ext4),
             f"Replay:   killpoint replay {self.path}",
@@ -95,4 +99,7 @@ def saved_failures(
             record = run(schedule, scenario)
             stale, ext4 = stale_warning(filed, record, scenario), compare_with_ext4(record, scenario, stop)
             report = explain_crashes(record, scenario, stop)
-            yield SavedFailure(path, record if record.failure is None else add_contacted_hosts(record, scenario), stale, ext4, report)
+            races = explain_races(record, scenario)
+            yield SavedFailure(
+                path, record if record.failure is None else add_contacted_hosts(record, scenario), stale, ext4, report, races
+            )

@@ -336,6 +336,7 @@ def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict
     common = {**verdict_to_dict(verdict), "file": str(finding.path), "actions": len(record.schedule.actions), "digest": record.digest}
     common["ext4"] = finding.ext4
     common["crash_report"] = finding.crash_report
+    common["race_report"] = finding.race_report
     if isinstance(finding, SavedFailure):
         return {**common, "found_at": None}
     return {

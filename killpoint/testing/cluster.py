@@ -17,10 +17,12 @@ from typing import Any, Self
 
 from ..explore.catalog import reference_to
 from ..explore.explain.crashes import explain_crashes
+from ..explore.explain.races import explain_races
 from ..explore.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
+from ..report.races import race_report_lines
 from ..report.text import failing_lines, output_lines, run_lines, strike_text
 from ..run import Run
 from ..sim.execution.schedule_validation import find_unknown_names, find_unknown_names_in
@@ -628,11 +630,11 @@ class Cluster:
         if record.failure is not None:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
-            report = None
+            report, races = None, None
             if self._saves and is_final_attempt():
                 self.save(path)
-                report = explain_crashes(record, self.scenario)
-            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *crash_report_lines(report)]
+                report, races = explain_crashes(record, self.scenario), explain_races(record, self.scenario)
+            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *race_report_lines(races), *crash_report_lines(report)]
             lines += [*output_lines(record), *_commands(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
