@@ -386,6 +386,8 @@ class Scenario:
     """The source whose f-strings show which words of a failure's reason are values."""
     _serves_clients: ClassVar[bool] = True
     """Whether hosts are meant to keep running and answer calls."""
+    _brief_preemptions: ClassVar[bool] = False
+    """Whether all preemptions of a run together take only milliseconds.  A marked test needs that, because it sleeps to wait for threads."""
     _sweep_states: ClassVar[int] = 8
     """A crash sweep's default limit of disk states at one injection point."""
 
