@@ -7,6 +7,7 @@ such as `fault = faults.kills()` would silently inject nothing.
 from __future__ import annotations
 
 import inspect
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass
 from difflib import SequenceMatcher, get_close_matches
@@ -59,6 +60,7 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
                     yield f"the program of {name!r} is a function with one argument, the host, and not {_kind(program)}"
     yield from _check_versions(scenario)
     yield from _check_loop(scenario)
+    yield from _check_preemption(scenario)
     if not scenario.hosts:
         yield "it has no hosts: set `hosts` to a mapping from names to programs"
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
@@ -158,6 +160,24 @@ def _check_versions(scenario: type[Scenario]) -> Iterator[str]:
         known = isinstance(programs, Mapping) and set(programs) <= {*scenario.hosts, *scenario.spares}
         if not known or not all(map(callable, programs.values())):
             yield f"version {version!r} maps names of hosts to their programs, functions with one argument, and not {programs!r}"
+
+
+def _check_preemption(scenario: type[Scenario]) -> Iterator[str]:
+    enabled: object = scenario.preemption
+    if not isinstance(enabled, bool):
+        yield f"`preemption` is True or False, and not {enabled!r}; to choose packages, set `preempt_packages`"
+    for attribute in ("preempt_packages", "preempt_exclude"):
+        names: object = getattr(scenario, attribute)
+        if names is None and attribute == "preempt_packages":
+            continue
+        if not isinstance(names, tuple | list | set | frozenset):
+            yield f'`{attribute}` is a list of names of packages, such as ["redis"], and not {names!r}'
+            continue
+        for name in names:
+            if not isinstance(name, str) or not all(part.isidentifier() for part in name.split(".")):
+                yield f'`{attribute}` holds {name!r}: use the name that `import` takes, such as "socketio" or "sqlalchemy.pool"'
+            elif attribute == "preempt_packages" and name.partition(".")[0] in sys.stdlib_module_names:
+                yield f"`preempt_packages` holds {name!r}, but threads are never preempted inside the standard library"
 
 
 def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
