@@ -58,6 +58,7 @@ class MarkedTest(Scenario):
     calm = 0.0
     tolerates = 1
     _serves_clients = False
+    _brief_preemptions = True
     body_run: BodyRun | None = None
 
     @classmethod

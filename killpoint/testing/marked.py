@@ -14,6 +14,7 @@ import pytest
 
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
+from ..explore.explain.races import explain_races
 from ..explore.finding import format_saved_notice, sanitize_name, save, shrink_and_save
 from ..explore.generate import generate
 from ..explore.marked.scenario import CONCURRENT, TIMED_OUT, MarkedTest
@@ -23,6 +24,7 @@ from ..explore.stale import stale_warning
 from ..properties._support.gc_control import gc_frozen
 from ..properties.verdict import Status
 from ..report.formatting import clean, format_count
+from ..report.races import race_report_lines
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, output_lines, run_lines
 from ..sim import codec
@@ -263,7 +265,9 @@ class MarkedSearch:
             self._options.tell(format_saved_notice(path))
 
     def _describe(self, record: Record, path: Path, heading: str) -> PropertyFailedError:
-        lines = [f"{heading}: {path}; {conditions_text(record, seed=False)}.", *run_lines(record), *output_lines(record)]
+        lines = [f"{heading}: {path}; {conditions_text(record, seed=False)}.", *run_lines(record)]
+        with ignoring_breakpoints():
+            lines += [*race_report_lines(explain_races(record, self._scenario)), *output_lines(record)]
         return self._make_report(record, path, lines)
 
     def _make_report(self, record: Record, path: Path, lines: list[str], *last: str) -> PropertyFailedError:

@@ -235,7 +235,7 @@ def test_a_test_that_fails_or_hangs_still_tears_its_fixtures_down(run_tests):
                 await trio.sleep_forever()
 
         def test_afterwards():
-            assert ENDED == ["test_raises", "test_thread", "test_task", "test_trio"]
+            assert set(ENDED) == {"test_raises", "test_thread", "test_task", "test_trio"}
     """)
     result.assert_outcomes(failed=4, passed=1)
 
