@@ -11,6 +11,8 @@ client hosts.  `faults` lists what may go wrong, and `properties` lists what mus
         @operation(value=unique)
         async def write(self, client, value): ...
 
+A scenario without operations runs until the programs of its hosts return, or for `run_for` virtual seconds.
+
 Each run creates a new instance, so instance attributes do not outlive the run.
 
 An operation has one of three outcomes:
@@ -198,6 +200,8 @@ class Scenario:
         survives_outages: Whether the system recovers even after all hosts were impaired.  If so, `liveness` is also checked in unlimited
             runs, unless more than `tolerates` hosts have permanent damage.
         settings: The values to draw each parameter of a run from, simplest first.
+        run_for: The virtual seconds within which faults and calls are drawn.  The recovery phase does not begin earlier.  With None, the
+            default, a scenario without operations runs until the programs of its system hosts return.
         calm: The virtual seconds between the end of the faults and the final operations.
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
@@ -231,6 +235,7 @@ class Scenario:
     tolerates: ClassVar[int | None] = None
     survives_outages: ClassVar[bool] = False
     settings: ClassVar[Mapping[str, Sequence[Value]]] = {}
+    run_for: ClassVar[float | None] = None
     calm: ClassVar[float] = 3.0
     persistence: ClassVar[str] = POSIX
     loop: ClassVar[str] = "trio"
@@ -379,6 +384,17 @@ class Scenario:
         for path in sorted(files):
             digest.update(path.name.encode() + b"\0" + path.read_bytes())
         return digest.hexdigest()[:16]
+
+    @classmethod
+    def _duration(cls) -> float | None:
+        """Return `run_for`, or None if a subclass has a method of its own with that name."""
+        value: object = cls.run_for
+        return None if callable(value) or isinstance(value, property) else cls.run_for
+
+    @classmethod
+    def _draws_calls(cls) -> bool:
+        """Return True if schedules have client calls.  Otherwise the hosts' programs do all the work."""
+        return any(spec.weight > 0 for spec in cls.operations().values())
 
     # -- hooks that a plain script overrides (see `explore/crashes/script.py`) ----------------------
 

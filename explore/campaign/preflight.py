@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ...properties.invariants.recovery import Progress
+from ...sim.execution.validation import list_spelling_warnings
 from ...sim.scenario import Scenario
 
 __all__ = ["preflight_warnings"]
@@ -15,8 +16,8 @@ ALONE = {
 
 
 def preflight_warnings(scenario: type[Scenario]) -> list[str]:
-    """Return a warning for each fault kind that needs a second host and has none, and for `Progress` without a final operation."""
-    lines = []
+    """Return a warning for a likely misspelling, a fault kind that needs a second host, and `Progress` without a final operation."""
+    lines = list_spelling_warnings(scenario)
     if len(scenario.hosts) == 1:
         kinds = dict.fromkeys(scenario.faults.names())
         lines += [f"{kind} cannot be injected, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]

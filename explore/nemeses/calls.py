@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from random import Random
 from typing import Protocol
 
@@ -10,10 +10,18 @@ import msgspec
 
 from ...properties.history import Value
 from ...sim.scenario import OperationSpec, Scenario, unique
-from ...sim.schedule import Call
+from ...sim.schedule import Action, Call
 from .plans import Intent
 
-__all__ = ["Arguments", "CallDrawer"]
+__all__ = ["NO_OPERATION", "Arguments", "CallDrawer", "drop_placeholders"]
+
+NO_OPERATION = OperationSpec("", lambda: None, {}, timeout=0.0, weight=1.0, final=False, types={})
+"""The operation that the nemeses draw for a scenario that has none.  They place faults around its calls, which are then dropped."""
+
+
+def drop_placeholders(actions: Iterable[Action]) -> list[Action]:
+    """Return the actions without the calls of `NO_OPERATION`."""
+    return [action for action in actions if not isinstance(action, Call) or action.operation != NO_OPERATION.name]
 
 
 class Arguments(Protocol):

@@ -11,19 +11,25 @@ from .installed import INSTALLED, installed_nemeses
 from .key_theft import key_theft
 from .poisson import poisson
 
-__all__ = ["available", "requested", "select"]
+__all__ = ["available", "is_built_in", "requested", "select"]
 
 THEFT = "theft"
 """The key for which `generate` selects every third schedule exactly, instead of one in three at random."""
 
 _THEFTS = when(lambda ctx: ctx.selects(THEFT, 3), key_theft)
 _STANDARD = with_rewrites(DEFAULT, _THEFTS)
+_BUILT_IN = frozenset(_STANDARD.named())
 
 
 def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
     """Return the built-in nemeses and the scenario's own, by name."""
     own = None if scenario is None else scenario.nemesis
     return _STANDARD.named() | ({} if own is None else as_nemesis(own).named())
+
+
+def is_built_in(name: str) -> bool:
+    """Return True for the name of a nemesis that comes with Killpoint."""
+    return name in _BUILT_IN
 
 
 def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -> Nemesis:

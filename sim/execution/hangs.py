@@ -17,13 +17,11 @@ from msgspec.structs import replace
 
 from ...properties.history import INFO, Complete, Event, History, Invoke, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
-from ..runtime.wait_text import WaitText
 from ..scenario import OperationSpec, unique
 from ..schedule import Action, Call
-from .stuck import CycleWatch, report_busy, report_stuck
+from .stuck import CycleWatch, describe_waits, report_busy, report_stuck
 
 if TYPE_CHECKING:
-    from ..machine import Machine
     from ..world import World
 
 __all__ = ["CycleWatch", "Prober", "add_waits", "describe_waits", "find_silence", "report_busy", "report_stuck"]
@@ -199,13 +197,3 @@ def add_waits(verdict: Verdict, waits: Sequence[str]) -> Verdict:
     if evidence is None or not ("no-progress:" in evidence.kind or evidence.kind.endswith("in-flight")):
         return verdict
     return replace(verdict, evidence=replace(evidence, lines=(*evidence.lines, *waits)))
-
-
-def describe_waits(machines: Iterable[Machine]) -> list[str]:
-    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack."""
-    lines = []
-    for machine in machines:
-        if machine.engine is not None:
-            text = WaitText(machine.engine.list_waits())
-            lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
-    return lines

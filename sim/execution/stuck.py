@@ -9,6 +9,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from typing import TYPE_CHECKING, Any
 
 from ..runtime.wait_cycles import find_deadlocked, report_cycle
@@ -17,23 +18,39 @@ from ..runtime.wait_text import WaitText
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["CycleWatch", "report_busy", "report_stuck"]
+__all__ = ["CycleWatch", "describe_waits", "report_busy", "report_stuck"]
 
 PATIENCE = 60.0
 """The virtual seconds for which a cycle must last if a third party could end it, for example by cancelling a task."""
 
 
-def report_stuck(machine: Machine) -> None:
-    """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks."""
-    _report(machine, "Hang", [])
+def describe_waits(machines: Iterable[Machine]) -> list[str]:
+    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack."""
+    lines = []
+    for machine in machines:
+        if machine.engine is not None:
+            text = WaitText(machine.engine.list_waits())
+            lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
+    return lines
+
+
+def report_stuck(machine: Machine, *others: Machine, advice: str = "") -> None:
+    """Record that the program of a host can never return, because nothing is left that could wake its threads and tasks.
+
+    The report also shows the waits of the hosts in `others`, and ends with `advice`.
+    """
+    footer = describe_waits(others)
+    if advice:
+        footer.append(advice)
+    _report(machine, "Hang", [], footer)
 
 
 def report_busy(machine: Machine, reason: str) -> None:
     """Record that the program of a host still runs at a limit.  `reason` is the first line of the report."""
-    _report(machine, "Unfinished", [reason])
+    _report(machine, "Unfinished", [reason], [])
 
 
-def _report(machine: Machine, kind: str, heading: list[str]) -> None:
+def _report(machine: Machine, kind: str, heading: list[str], footer: list[str]) -> None:
     assert machine.engine is not None
     waits = machine.engine.list_waits()
     text = WaitText(waits)
@@ -43,7 +60,7 @@ def _report(machine: Machine, kind: str, heading: list[str]) -> None:
         kind = "Deadlock"
         order = {wait.waiter: place for place, wait in enumerate(deadlocked)}
         relevant.sort(key=lambda wait: order.get(wait.waiter, len(order)))
-    machine.world.crash(machine, kind, "\n".join([*heading, *text.describe(relevant or waits)]), "", ())
+    machine.world.crash(machine, kind, "\n".join([*heading, *text.describe(relevant or waits), *footer]), "", ())
 
 
 class CycleWatch:

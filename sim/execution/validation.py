@@ -18,7 +18,7 @@ from ..fault import FaultMix
 from ..fs.models import MODELS
 from ..scenario import Scenario
 
-__all__ = ["first_scenario_problem", "list_properties_in", "scenario_problems"]
+__all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnings", "scenario_problems"]
 
 NEAR = 0.82
 """The difflib ratio from which a name counts as a misspelling.  `rules` and `roles` have a ratio of 0.8."""
@@ -26,7 +26,13 @@ NEAR = 0.82
 UNHARMED = ("name", "minimal")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
+RECENT = ("run_for", "preempt_packages", "preempt_exclude")
+"""Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
+
 NAMES = ("roles", "phases", "keys", "killpoints")
+
+LONGEST_RUN = 100_000_000
+"""The largest `run_for`.  A schedule file holds times below 1e9."""
 
 SELECTORS = ("acknowledged", "surviving", "select", "pending")
 """The fields of built-in properties that may hold the name of an operation."""
@@ -49,7 +55,8 @@ def first_scenario_problem(scenario: type[Scenario]) -> str | None:
 
 def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     """Yield a message for each problem of a scenario."""
-    yield from _check_spelling(scenario)
+    declared = [name for name in inspect.get_annotations(Scenario) if name not in (*UNHARMED, *RECENT)]
+    yield from _check_spelling(scenario, declared)
     for attribute in ("hosts", "outsiders", "spares"):
         programs = getattr(scenario, attribute)
         if not isinstance(programs, Mapping):
@@ -60,7 +67,8 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
                     yield f"the program of {name!r} is a function with one argument, the host, and not {_kind(program)}"
     yield from _check_versions(scenario)
     yield from _check_loop(scenario)
-    yield from _check_preemption(scenario)
+    yield from _check_duration(scenario)
+    yield from _check_packages(scenario)
     if not scenario.hosts:
         yield "it has no hosts: set `hosts` to a mapping from names to programs"
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
@@ -152,6 +160,35 @@ def _check_error_options(scenario: type[Scenario]) -> Iterator[str]:
         yield f"`check_hangs` is True or False, and not {hangs!r}"
 
 
+def _check_duration(scenario: type[Scenario]) -> Iterator[str]:
+    seconds: object = scenario._duration()
+    if seconds is None:
+        return
+    if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= LONGEST_RUN:
+        yield f"`run_for` is a number of virtual seconds, above 0 and at most {LONGEST_RUN:,}, or None, and not {seconds!r}"
+
+
+def _check_packages(scenario: type[Scenario]) -> Iterator[str]:
+    enabled: object = scenario.preemption
+    if enabled is not None and not isinstance(enabled, int):
+        yield f"`preemption` is True or False, and not {enabled!r}; to choose packages, set `preempt_packages`"
+    for attribute in ("preempt_packages", "preempt_exclude"):
+        names: object = getattr(scenario, attribute)
+        if names is None and attribute == "preempt_packages":
+            continue
+        if isinstance(names, str):
+            yield f"`{attribute}` is a sequence of package names, and not one string: write [{names!r}]"
+            continue
+        if not isinstance(names, Sequence | set | frozenset):
+            yield f"`{attribute}` is a sequence of package names, and not {_kind(names)}"
+            continue
+        for name in sorted(names, key=repr):
+            if not isinstance(name, str) or not all(part.isidentifier() for part in name.split(".")):
+                yield f'`{attribute}` holds {name!r}: use the name that `import` takes, such as "socketio" or "sqlalchemy.pool"'
+            elif attribute == "preempt_packages" and name.partition(".")[0] in sys.stdlib_module_names:
+                yield f"`preempt_packages` holds {name!r}, but threads are never preempted inside the standard library"
+
+
 def _check_versions(scenario: type[Scenario]) -> Iterator[str]:
     if not isinstance(scenario.versions, Mapping):
         yield f"`versions` maps names to programs by host, and is not {_kind(scenario.versions)}"
@@ -162,24 +199,6 @@ def _check_versions(scenario: type[Scenario]) -> Iterator[str]:
             yield f"version {version!r} maps names of hosts to their programs, functions with one argument, and not {programs!r}"
 
 
-def _check_preemption(scenario: type[Scenario]) -> Iterator[str]:
-    enabled: object = scenario.preemption
-    if not isinstance(enabled, bool):
-        yield f"`preemption` is True or False, and not {enabled!r}; to choose packages, set `preempt_packages`"
-    for attribute in ("preempt_packages", "preempt_exclude"):
-        names: object = getattr(scenario, attribute)
-        if names is None and attribute == "preempt_packages":
-            continue
-        if not isinstance(names, tuple | list | set | frozenset):
-            yield f'`{attribute}` is a list of names of packages, such as ["redis"], and not {names!r}'
-            continue
-        for name in names:
-            if not isinstance(name, str) or not all(part.isidentifier() for part in name.split(".")):
-                yield f'`{attribute}` holds {name!r}: use the name that `import` takes, such as "socketio" or "sqlalchemy.pool"'
-            elif attribute == "preempt_packages" and name.partition(".")[0] in sys.stdlib_module_names:
-                yield f"`preempt_packages` holds {name!r}, but threads are never preempted inside the standard library"
-
-
 def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
     if scenario.loop not in ("trio", "asyncio"):
         yield f'`loop` is "trio" or "asyncio", and not {scenario.loop!r}'
@@ -188,9 +207,13 @@ def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
         yield f'operation {plain[0]} must be an `async def` like the others; to mix both kinds, set `loop = "asyncio"`'
 
 
-def _check_spelling(scenario: type[Scenario]) -> Iterator[str]:
+def list_spelling_warnings(scenario: type[Scenario]) -> list[str]:
+    """Return a warning for each attribute that looks like a misspelling of one of the `RECENT` declarations."""
+    return list(_check_spelling(scenario, RECENT))
+
+
+def _check_spelling(scenario: type[Scenario], declared: Sequence[str]) -> Iterator[str]:
     """Report attributes that look like misspelt declarations, which would be silently ignored."""
-    declared = [name for name in inspect.get_annotations(Scenario) if name not in UNHARMED]
     for kind in scenario.__mro__:
         for name, value in vars(kind).items():
             meant = next((other for other in declared if _is_similar(name, other)), None)

@@ -9,9 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from dataclasses import dataclass
 from types import FrameType
-from typing import Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..base.frames import is_program
+
+if TYPE_CHECKING:
+    from .engine import EngineHost
 
 __all__ = [
     "FUTURE",
@@ -20,10 +23,12 @@ __all__ = [
     "RUNNABLE",
     "SIMPLE_QUEUE",
     "SLEEP",
+    "SLEEP_FOREVER",
     "Call",
     "Goal",
     "Wait",
     "find_call",
+    "has_signal_handlers",
     "identify_frame",
     "list_library_frames",
 ]
@@ -46,6 +51,7 @@ class Goal(NamedTuple):
 UNKNOWN = Goal("", "waits")
 RUNNABLE = Goal("", "is ready to run")
 SLEEP = Goal("", "sleeps")
+SLEEP_FOREVER = Goal("", "sleeps until it is cancelled")
 JOIN = Goal("", "waits for {blockers} to end")
 
 
@@ -147,7 +153,7 @@ _GOALS: dict[tuple[str, str], Goal] = {
     ("trio", "MemoryReceiveChannel.receive"): _item("memory channel"),
     ("trio", "MemorySendChannel.send"): _room("memory channel"),
     ("trio", "sleep_until"): SLEEP,
-    ("trio", "sleep_forever"): Goal("", "sleeps until it is cancelled"),
+    ("trio", "sleep_forever"): SLEEP_FOREVER,
     ("trio", "to_thread_run_sync"): Goal("", "waits for a call in a worker thread"),
     ("killpoint", "SimThread.sleep"): SLEEP,
     ("killpoint", "HostThread.sleep"): SLEEP,
@@ -194,3 +200,9 @@ def find_call(frames: Sequence[FrameType]) -> Call | None:
         if goal is not None:
             return Call(frame, goal)
     return None
+
+
+def has_signal_handlers(machine: EngineHost) -> bool:
+    """Return True if the program has a signal handler, which can end a wait or raise in the main thread."""
+    signals = machine.signals
+    return signals is not None and any(hasattr(each, "__code__") for each in signals.handlers.values())

@@ -19,12 +19,12 @@ from types import FrameType
 from typing import TYPE_CHECKING
 
 from ..runtime.wait_cycles import find_deadlocked, is_plain_lock, report_cycle
-from ..runtime.waits import Wait
+from ..runtime.waits import Wait, has_signal_handlers
 from ..runtime.watchdog import watchdog
 from .context import here
 from .future_owners import FutureOwners
 from .task_waits import ASYNCIO_LOCK_METHODS, describe_tasks
-from .thread_waits import describe_thread, has_signal_handlers
+from .thread_waits import describe_thread
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine
@@ -60,7 +60,7 @@ def list_waits(engine: ThreadEngine) -> list[Wait]:
     stacks = {thread: _list_frames(thread) for thread in engine.threads}
     owners = FutureOwners(stacks)
     waits = [describe_thread(thread, stacks, owners) for thread in stacks]
-    if has_signal_handlers(engine):
+    if has_signal_handlers(engine.machine):
         for wait in waits:
             wait.is_certain = wait.is_certain and wait.waiter is not engine.main
     return waits + describe_tasks(list(engine.asyncio_tasks.values()), stacks, owners)

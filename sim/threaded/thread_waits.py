@@ -16,14 +16,27 @@ from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_program
 from ..runtime.wait_cycles import calls_release, is_plain_lock
-from ..runtime.waits import FUTURE, FUTURES, JOIN, RUNNABLE, SIMPLE_QUEUE, Call, Goal, Wait, find_call, identify_frame, list_library_frames
+from ..runtime.waits import (
+    FUTURE,
+    FUTURES,
+    JOIN,
+    RUNNABLE,
+    SIMPLE_QUEUE,
+    Call,
+    Goal,
+    Wait,
+    find_call,
+    has_signal_handlers,
+    identify_frame,
+    list_library_frames,
+)
 from .future_owners import FutureOwners, find_running_loop, is_in_callback
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine
     from .thread import SimThread
 
-__all__ = ["describe_thread", "has_signal_handlers"]
+__all__ = ["describe_thread"]
 
 _IDLE_WORKER = Goal("", "waits for a job of its executor")
 _LOOP = Goal("", "runs an event loop")
@@ -51,12 +64,6 @@ def describe_thread(thread: SimThread, stacks: Mapping[SimThread, Sequence[Frame
         wait.goal, wait.resource = SIMPLE_QUEUE, resource
     wait.is_users = wait.resource is not None and thread is not thread.engine.main
     return wait
-
-
-def has_signal_handlers(engine: ThreadEngine) -> bool:
-    """Return True if the program has a signal handler, which can release a lock or raise in the main thread."""
-    signals = engine.machine.signals
-    return signals is not None and any(hasattr(each, "__code__") for each in signals.handlers.values())
 
 
 def _name_thread(thread: SimThread, frames: Sequence[FrameType]) -> str:
@@ -111,7 +118,7 @@ def _describe_lock(wait: Wait, stacks: Mapping[SimThread, Sequence[FrameType]]) 
 def _can_nothing_run(engine: ThreadEngine) -> bool:
     """Return True if all threads wait for ever for locks, queues or each other, and no signal handler can release a lock."""
     is_blocked = all(each.parked and each.deadline == inf and each.waiting_for is not None for each in engine.threads)
-    return is_blocked and not has_signal_handlers(engine)
+    return is_blocked and not has_signal_handlers(engine.machine)
 
 
 def _describe_call(wait: Wait, call: Call, owners: FutureOwners) -> None:
