@@ -46,7 +46,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
     for key in ("vacuous", "unknown", "stale"):
-        lines += [f"{key}: {nodeid}: {notes[key]}" for nodeid, notes in passed if key in notes]
+        lines += _list_notes(key, passed)
     lines += _list_never_replayed(terminal, config, tests, corpus)
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
     if len(seeds) == 1:
@@ -57,6 +57,20 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
         terminal.section("killpoint", sep="-")
         for line in lines:
             terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
+
+
+def _list_notes(key: str, passed: Notes) -> list[str]:
+    """Return a line for each test with this kind of note.  Many tests with the same text share one line."""
+    tests: dict[str, list[str]] = {}
+    for nodeid, notes in passed:
+        if key in notes:
+            tests.setdefault(notes[key], []).append(nodeid)
+    lines = []
+    for text, nodeids in tests.items():
+        if len(nodeids) > _DETAILED:
+            nodeids = [f"{nodeids[0]} and {len(nodeids) - 1:,} more tests"]  # noqa: PLW2901
+        lines += [f"{key}: {nodeid}: {text}" for nodeid in nodeids]
+    return lines
 
 
 def _count_suite(terminal: TerminalReporter, passed: Notes, failed: Notes) -> list[str]:
