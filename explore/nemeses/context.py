@@ -22,7 +22,7 @@ from .placement import Placement
 from .plans import Intent, Plan
 from .preemptions import add_preemptions
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
-from .timing import add_timing_noise
+from .timing import WITH_CLIENTS, add_timing_noise
 
 __all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"]
 
@@ -96,7 +96,7 @@ class Context:
         )
         if failover is not None:  # calibration runs get neither, so that the injection points do not depend on them
             self.header = add_preemptions(self.header, scenario, self.stream("preemptions"))
-            self.header = add_timing_noise(self.header, self.stream("timing"))
+            self.header = add_timing_noise(self.header, self.stream("timing"), WITH_CLIENTS if self.clients else 1.0)
         self.budget_is_free = budget is None
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
         self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
