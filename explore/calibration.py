@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from ..properties.history import Observe
+from ..sim.execution.duration import await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
@@ -32,11 +33,13 @@ __all__ = [
     "RUNS",
     "FailoverMeasurement",
     "InjectionPoint",
+    "ProgramMeasurement",
     "choose",
     "collect_injection_points",
     "injection_point_hits",
     "log_uniform",
     "measure_failover",
+    "measure_programs",
 ]
 
 RUNS = 6
@@ -74,6 +77,35 @@ class FailoverMeasurement(NamedTuple):
     seconds: float
     meanwhile: tuple[InjectionPoint, ...]
     after: tuple[InjectionPoint, ...]
+
+
+class ProgramMeasurement(NamedTuple):
+    """How the programs of the system hosts end in a run without faults, noise and calls.
+
+    Attributes:
+        seconds: The virtual time at which the last of them returned.
+        servers: The hosts whose programs kept running or waited for requests.
+    """
+
+    seconds: float
+    servers: tuple[str, ...]
+
+
+def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
+    """Run a scenario until its programs return.  Cost: one run, of at most `MAX_INSTANTS` virtual instants."""
+    session = Session(scenario, judge=False, until_return=True)
+    try:
+        world = session.world
+        system = [world.machines[name] for name in world.system]
+        with world.drive:
+            await_programs(world, system)
+        servers = () if world.stopped else tuple(machine.name for machine in system if is_server(world, machine))
+        returned = find_returned(world.event_log.history)
+        # Programs that never return still get faults for some time.
+        times = [returned.get(name, STARTED) for name in world.system]
+        return ProgramMeasurement(max(times), servers)
+    finally:
+        session.close()
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:

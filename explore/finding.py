@@ -116,10 +116,11 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
-    hosts = scenario.hosts if scenario._serves_clients else ()
+    serves_clients = scenario._serves_clients and scenario.mutant(mutant)._draws_calls()
+    hosts = scenario.hosts if serves_clients else ()
     tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
     tally.liveness = [prop.name for prop in scenario.mutant(mutant).liveness]
-    tally.needs_calls = scenario._serves_clients
+    tally.needs_calls = serves_clients
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     return tally

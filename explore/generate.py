@@ -18,21 +18,32 @@ from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action, Inject, Schedule
+from ..sim.session import LINGER
 from .arguments import argument_drawer, draw_argument
-from .calibration import RUNS, FailoverMeasurement, InjectionPoint, collect_injection_points, measure_failover
+from .calibration import (
+    RUNS,
+    FailoverMeasurement,
+    InjectionPoint,
+    ProgramMeasurement,
+    collect_injection_points,
+    measure_failover,
+    measure_programs,
+)
 from .errors import NemesisRefusedError
 from .nemeses.base import Nemesis, NemesisLike
-from .nemeses.calls import Arguments
+from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
 from .nemeses.default import DEFAULT, DEFAULT_WITHOUT_REWRITES, ONE_IN
 from .nemeses.kinds import with_tag
-from .nemeses.selection import THEFT, requested, select
+from .nemeses.selection import THEFT, is_built_in, requested, select
+from .nemeses.window import fit_to_duration, fit_to_programs
 
 __all__ = [
     "MAX_ACTIONS",
     "Draft",
     "Generated",
     "Traits",
+    "add_return_wait",
     "cached_failover",
     "check_nemesis",
     "draw_argument",
@@ -142,8 +153,33 @@ def _make_context(
 
 
 def _complete(ctx: Context, nemesis: Nemesis) -> Schedule:
-    actions = tuple(islice(nemesis(ctx) or (), MAX_ACTIONS))
+    actions = _fit(ctx, tuple(islice(nemesis(ctx) or (), MAX_ACTIONS)))
     return ctx.header.replace(actions=actions)
+
+
+def _fit(ctx: Context, drawn: tuple[Action, ...]) -> tuple[Action, ...]:
+    """Return the actions within the time for which the scenario runs, and record in the header how the run ends."""
+    seconds = ctx.scenario.mutant(ctx.header.mutant)._duration()
+    if seconds is None and ctx.has_calls:
+        return drawn
+    actions = drop_placeholders(drawn)
+    may_move = all(map(is_built_in, ctx.used))  # a user's nemesis has chosen its times
+    if seconds is None:
+        ctx.header = add_return_wait(ctx.header, ctx.scenario)
+        if may_move:
+            actions = fit_to_programs(actions, _cached_programs(ctx.scenario).seconds, ctx.stream("window"))
+    elif may_move:
+        actions = fit_to_duration(actions, seconds, ctx.stream("window"))
+    else:
+        actions = [action for action in actions if action.at <= seconds]
+    return tuple(actions)
+
+
+def add_return_wait(header: Schedule, scenario: type[Scenario]) -> Schedule:
+    """Return the header of a run that lasts until its programs return.  Faults and noise may last twice as long as they usually run."""
+    programs = _cached_programs(scenario)
+    calm_at = round(2 * programs.seconds, 4)
+    return header.replace(until_return=True, servers=programs.servers, calm_at=calm_at if calm_at > LINGER else 0.0)
 
 
 # -- drawing step by step ---------------------------------------------------------------------------
@@ -205,6 +241,8 @@ class Draft:
             arguments=draw_argument,
         )
         self._actions: Iterator[Action] = iter(DEFAULT_WITHOUT_REWRITES(self._ctx) or ())
+        if not self._ctx.has_calls or scenario.mutant(mutant)._duration() is not None:
+            self._actions = iter(_fit(self._ctx, tuple(islice(self._actions, MAX_ACTIONS))))  # their times depend on the last one
         self.header = self._ctx.header
 
     def next(self, random: Random, arguments: Arguments = draw_argument) -> Action | None:
@@ -215,7 +253,7 @@ class Draft:
 
 def has_quorum_contention(scenario: type[Scenario]) -> bool:
     """Return True if clients can contend for quorums: a majority leaves a host out, and no leader orders their requests."""
-    return scenario.clients > 1 and len(scenario.hosts) > 2 and cached_failover(scenario) is None
+    return scenario._draws_calls() and scenario.clients > 1 and len(scenario.hosts) > 2 and cached_failover(scenario) is None
 
 
 def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | None = None, bridged: bool = False) -> Schedule:
@@ -231,6 +269,7 @@ def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | No
 
 _injection_points: WeakKeyDictionary[type[Scenario], tuple[InjectionPoint, ...]] = WeakKeyDictionary()
 _replacements: WeakKeyDictionary[type[Scenario], FailoverMeasurement | None] = WeakKeyDictionary()
+_programs: WeakKeyDictionary[type[Scenario], ProgramMeasurement] = WeakKeyDictionary()
 
 
 def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
@@ -267,3 +306,9 @@ def cached_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     if scenario not in _replacements:
         _replacements[scenario] = measure_failover(scenario)
     return _replacements[scenario]
+
+
+def _cached_programs(scenario: type[Scenario]) -> ProgramMeasurement:
+    if scenario not in _programs:
+        _programs[scenario] = measure_programs(scenario)
+    return _programs[scenario]

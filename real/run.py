@@ -24,6 +24,7 @@ from ..properties.history import History
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
 from ..sim.execution.call_targets import find_call_targets
+from ..sim.execution.duration import describe_unfinished, find_returned, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
 from ..sim.execution.validation import first_scenario_problem
 from ..sim.fault import ANY
@@ -51,6 +52,9 @@ SCHEDULE = "schedule.json"
 
 POLL_INTERVAL = 0.1
 """The seconds between checks for a stop request."""
+
+LONGEST_PROGRAM = 60.0
+"""The real seconds for which a run waits, after its recovery phase, for programs that are to return."""
 
 LONGEST_OPERATION = 60.0
 """The seconds to wait for the first client's operation, before and during the final operations."""
@@ -160,7 +164,9 @@ class _RealRun:
         self.cleanup = ExitStack()
         self.calmed: float | None = None
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
-        names = [*self.scenario.hosts, *kind.client_names(), *self.scenario.outsiders, *self.scenario.spares]
+        self.clients = list_clients(kind, schedule)
+        self.unfinished: list[str] = []
+        names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares]
         self.ports = dict(zip(names, _free_ports(len(names)), strict=True))
         self.addresses = addresses_for(names)
 
@@ -220,7 +226,7 @@ class _RealRun:
 
     async def _clients(self) -> dict[str, ClientRunner]:
         desks = {}
-        for name in self.kind.client_names():
+        for name in self.clients:
             identity, line = self._identity(name, 1), LocalChannel(name, self.world.diary)
             client = ThreadedClient(identity, line, TrioBridge(self.nursery)) if needs_threads(self.kind) else RealClient(identity, line)
             desks[name] = ClientRunner(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))
@@ -260,7 +266,7 @@ class _RealRun:
                 self._inject(number, action)
             else:
                 self._arm(number, action)
-        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at))
+        await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind._duration() or 0.0))
 
     async def _sleep_until(self, time: float) -> None:
         while True:
@@ -336,19 +342,31 @@ class _RealRun:
             while world.is_any_stopping():
                 await self._poll()
         world.network.heal_all()
+        returned = find_returned(world.diary.in_order()[0]) if is_standalone(self.kind, self.schedule) else {}
         for machine in world.machines.values():
             world.resume(machine)
-            world.restart(machine)
+            if machine.name not in returned:
+                world.restart(machine)
         with trio.move_on_after(BOOT_TIMEOUT):
             while any(machine.state == "starting" for machine in world.machines.values()):
                 await self._poll()
         await self._sleep_until(world.now + self.scenario.calm)
+        if self.schedule.until_return and self.kind._duration() is None:
+            await self._await_programs()
         first = next(iter(desks.values()), None)
         if first is not None:
             await self._wait_idle(first)
             for spec in self.operations.values():
                 if spec.final and self._call(desks, Call(world.now, first.client.name, spec.name)):
                     await self._wait_idle(first)
+
+    async def _await_programs(self) -> None:
+        """Wait for the programs that are to return.  A real process that is stuck looks like a slow one, so there is a limit."""
+        system = [machine for machine in self.world.machines.values() if machine.role == "system"]
+        with trio.move_on_after(LONGEST_PROGRAM):
+            while any(machine.running for machine in system if machine.name not in self.schedule.servers):
+                await self._sleep_until(self.world.now + POLL_INTERVAL)
+        self.unfinished = [machine.name for machine in system if machine.running]
 
     async def _wait_idle(self, desk: ClientRunner) -> None:
         with trio.move_on_after(LONGEST_OPERATION):
@@ -363,6 +381,9 @@ class _RealRun:
         properties = add_no_crash(self.scenario.properties)
         if self.schedule.budget == QUORUM_SAFE:
             properties += self.scenario.liveness
+        verdicts = [check_events(prop, events) for prop in properties] if self.judge else []
+        if self.judge and self.unfinished:
+            verdicts.append(describe_unfinished(self.unfinished))
         counts = world.diary.counts()
         missed = self.missed | dict.fromkeys(self.waiting, ENDED)
         strikes = sorted((self._reindex(strike, indices) for strike in self.strikes), key=lambda strike: strike.index)
@@ -371,7 +392,7 @@ class _RealRun:
             digest="",
             ended=ended,
             history=History(events),
-            verdicts=tuple(check_events(prop, events) for prop in properties) if self.judge else (),
+            verdicts=tuple(verdicts),
             strikes=world.fault_ends.annotate(strikes),
             statistics=Statistics(
                 events=len(trace),
@@ -380,7 +401,7 @@ class _RealRun:
                 messages_dropped=counts.get("drop", 0),
                 busy=self.busy,
             ),
-            hosts=(*self.scenario.hosts, *self.kind.client_names(), *self.scenario.outsiders, *self.scenario.spares),
+            hosts=(*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares),
             trace=trace,
             calmed=self.calmed,
             missed=missed,

@@ -79,7 +79,7 @@ BEHAVIOUR = 3
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("overrides", "actions", *_NOTES)
+_FIELDS += ("until_return", "servers", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_DEPTH = 50
@@ -129,6 +129,8 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         "budget": schedule.budget,
         **({"uptime": schedule.uptime} if schedule.uptime else {}),
         **({"calm_at": schedule.calm_at} if schedule.calm_at else {}),
+        **({"until_return": True} if schedule.until_return else {}),
+        **({"servers": list(schedule.servers)} if schedule.servers else {}),
         "settings": dict(schedule.settings),
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
@@ -300,6 +302,8 @@ class _Decoder:
             uptime=self._field(document, "uptime", int, 0),
             calm_at=self._field(document, "calm_at", float, 0.0),
             persistence=self._field(document, "persistence", str, LEGACY),
+            until_return=self._field(document, "until_return", bool, False),
+            servers=self._field(document, "servers", tuple[str, ...], ()),
         )
         if schedule.persistence not in (*MODELS, LEGACY):
             raise self.fail(f"persistence {schedule.persistence[:40]!r} is neither {' nor '.join(MODELS)}", "persistence")

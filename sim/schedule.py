@@ -76,6 +76,8 @@ class Schedule(msgspec.Struct, frozen=True):
             one monotonic clock that no reboot resets.
         calm_at: All faults end at this virtual time, or one second after the last action if that is later.
         persistence: The disk model: `posix`, `ext4`, or `legacy` for files without this field.
+        until_return: Whether the run lasts until the programs of the system hosts return.  A program that is stuck then fails it.
+        servers: The hosts that such a run does not wait for, because their programs kept running in a run without faults.
     """
 
     scenario: str
@@ -89,6 +91,8 @@ class Schedule(msgspec.Struct, frozen=True):
     uptime: int = 0
     calm_at: float = 0.0
     persistence: str = POSIX
+    until_return: bool = False
+    servers: tuple[str, ...] = ()
 
     def replace(self, **changes: object) -> Schedule:
         """Return a copy with the given fields changed."""

@@ -27,6 +27,7 @@ from .budget import impaired
 from .devices.clock import UPTIME
 from .execution.call_targets import find_call_targets
 from .execution.cancelling import Canceller
+from .execution.duration import check_returns, find_returned, is_standalone, list_clients
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
@@ -88,6 +89,8 @@ class Session:
         keep_noise: Record the noise decisions as overrides.
         judge: If false, no property is checked, so a violation does not stop the run.
         persistence: The disk model.  The default is the scenario's.
+        until_return: See `Schedule`.
+        servers: See `Schedule`.
 
     Raises:
         ScenarioError: The scenario is malformed or has no such mutant.
@@ -111,6 +114,8 @@ class Session:
         keep_noise: bool = False,
         judge: bool = True,
         persistence: str | None = None,
+        until_return: bool = False,
+        servers: tuple[str, ...] = (),
     ) -> None:
         kind = scenario.mutant(mutant).fitted(settings or {})
         problem = first_scenario_problem(kind)
@@ -137,7 +142,10 @@ class Session:
             uptime=uptime,
             calm_at=calm_at,
             persistence=persistence,
+            until_return=until_return,
+            servers=servers,
         )
+        clients = list_clients(kind, self._header)
         self._changed = {name: value for name, value in chosen.items() if name not in usual or value != usual[name]}
         self._actions: list[Action] = []
         self._strikes: list[Strike] = []
@@ -155,13 +163,15 @@ class Session:
         """When an operation last ended without success."""
         self._waits: list[str] = []
         """The stacks of all hosts, if a call did not succeed after faults had ended."""
+        self._unfinished: Verdict | None = None
+        """The verdict of a run that ended before its programs returned."""
         self._record: Record | None = None
         self._cut_short: bool | None = None
         """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
         self._release = _hold_collector(self)
         self.world = World(
             self.scenario.hosts,
-            clients=dict.fromkeys(kind.client_names(), self._client_program()),
+            clients=dict.fromkeys(clients, self._client_program()),
             outsiders=self.scenario.outsiders,
             spares=self.scenario.spares,
             seed=seed,
@@ -177,7 +187,7 @@ class Session:
         self.world.preemption = PreemptionScope(kind.preempt_packages, kind.preempt_exclude) if kind.preemption else None
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
-        for name in kind.client_names():
+        for name in clients:
             machine = self.world.machines[name]
             machine.handle_type = Client
             self._clients[name] = _ClientState(machine)
@@ -221,6 +231,8 @@ class Session:
             uptime=schedule.uptime,
             calm_at=schedule.calm_at,
             persistence=schedule.persistence,
+            until_return=schedule.until_return,
+            servers=schedule.servers,
             reference=reference or schedule.scenario,
             trace=trace,
             keep_noise=keep_noise,
@@ -303,7 +315,7 @@ class Session:
         if spec is None or client is None:
             what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
             have = ", ".join(self.operations if spec is None else self._clients)
-            raise ScenarioError(f"{self._header.scenario} has no {what}; it has {have}")
+            raise ScenarioError(f"{self._header.scenario} has no {what}; it has {have or 'none'}")
         arguments = action.arguments
         if (arguments or spec.arguments) and arguments.keys() != spec.arguments.keys():
             raise ScenarioError(f"operation {spec.name} takes {', '.join(spec.arguments) or 'no arguments'}, not {arguments}")
@@ -499,9 +511,10 @@ class Session:
     def linger(self) -> None:
         """Advance from the last action to the start of the recovery phase."""
         start = self.world.now if self._lingers_from is None else self._lingers_from
+        earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
         with self.world.drive:
-            if self._actions or self._clients or self._header.calm_at:
-                self.world.run_to(start + max(LINGER, self._header.calm_at - start), last=True)
+            if self._actions or self._clients or earliest or self._header.until_return:
+                self.world.run_to(start + max(LINGER, earliest - start), last=True)
             self.scenario._prolong_phase(self.world)
 
     def _calm_down(self) -> None:
@@ -523,12 +536,16 @@ class Session:
         world.noise.calm()
         world.end_faults()
         world.network.heal_all()
+        returned = find_returned(world.event_log.history) if is_standalone(type(self.scenario), self._header) else {}
         for machine in world.machines.values():
             world.resume(machine)
-            world.restart(machine)
+            if machine.name not in returned:
+                world.restart(machine)
         self._survived = len(impaired(world)) <= self.scenario.survives()
         world.advance(self.scenario.calm)
         self.scenario._prolong_phase(world)
+        if self._header.until_return and self.scenario._duration() is None:
+            self._unfinished = check_returns(world, self._header.servers, check_hangs=self.scenario.check_hangs)
         self._check_deadlocks()
         client = next(iter(self._clients.values()), None)
         if client is not None and client.open is not None:
@@ -597,6 +614,8 @@ class Session:
                 verdicts.append(replay_events(prop, monitor, world.event_log.history))
         if self.properties and not cut_short and (escape := world.errors.check_escapes()) is not None:
             verdicts.append(escape)
+        if self.properties and not cut_short and self._unfinished is not None:
+            verdicts.append(self._unfinished)
         return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.event_log.history)
 
     def _make_record(self) -> Record:

@@ -110,7 +110,7 @@ class BaselineRun(Session):
         """
         self.calm()
         record = self._make_record()
-        if self.patient or self.stopped or record.status is Status.VALID:
+        if not self._may_shorten() or self.stopped or record.status is Status.VALID:
             return record
         with self.world.drive:
             self.world.advance(self.scenario.calm)
@@ -120,8 +120,12 @@ class BaselineRun(Session):
         verdicts = tuple(check_events(each, history) for each in self.properties)
         return msgspec.structs.replace(record, history=History.simulated(history), verdicts=verdicts)
 
+    def _may_shorten(self) -> bool:
+        """Return True if the recovery phase may end early.  It may not if the scenario sets the length of its runs."""
+        return not self.patient and not self._header.until_return and self.scenario._duration() is None
+
     def _calm_down(self) -> None:
-        if self.patient or not self.crashes:  # a crash may still occur during the last calls
+        if not self._may_shorten() or not self.crashes:  # a crash may still occur during the last calls
             super()._calm_down()
             return
         world = self.world

@@ -16,7 +16,7 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Call, Noise, Schedule
 from ...sim.session import Session
-from ..generate import draw_argument
+from ..generate import add_return_wait, draw_argument
 from .baseline import BaselineRun
 from .fork import within_sqlite
 from .points import Point
@@ -84,6 +84,8 @@ def workload(
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
     header = header.replace(noise=NOISE if noise else Noise(), persistence=persistence or scenario.persistence)
+    if not specs and kind._serves_clients and kind._duration() is None:
+        return add_return_wait(header, scenario)
     if not specs or not operations:  # hosts may work without clients, as a plain script does
         return header
     header = header.replace(settings={**header.settings, CLIENTS: kind.clients + SPARE})

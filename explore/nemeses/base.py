@@ -21,6 +21,7 @@ from ...sim.execution.schedule_validation import find_unknown_names
 from ...sim.fault import Fault
 from ...sim.scenario import ScenarioError
 from ...sim.schedule import Action, Boundary, Call, Inject
+from .calls import drop_placeholders
 from .context import MAX_ACTIONS, Context, NotApplicableError
 
 __all__ = [
@@ -142,7 +143,8 @@ def _problems(actions: Sequence[Any], ctx: Context) -> Iterator[str]:
             yield f"an action at {action.at!r}, but virtual time starts at 0 and counts seconds"
         elif isinstance(action, Inject) and not (isinstance(action.fault, Fault) and isinstance(action.boundary, Boundary | None)):
             yield f"{action!r}, but Inject takes a time, a Fault and optionally a Boundary"
-    for _field, _index, problem in find_unknown_names(ctx.header.replace(actions=tuple(actions)), ctx.scenario):
+    named = actions if ctx.has_calls else drop_placeholders(actions)
+    for _field, _index, problem in find_unknown_names(ctx.header.replace(actions=tuple(named)), ctx.scenario):
         yield f"an invalid {problem}"
 
 

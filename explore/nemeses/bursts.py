@@ -23,7 +23,7 @@ __all__ = ["add_burst_noise", "bursts", "group_calls"]
 @built_in("two clients", REWRITE)
 def bursts(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
     """Move the calls together, so that all clients call at the same moment."""
-    if len(ctx.clients) < 2:
+    if len(ctx.clients) < 2 or not ctx.has_calls:
         return None
     grouped = group_calls(actions, ctx.clients, ctx.random)
     ctx.header = ctx.header.replace(noise=add_burst_noise(ctx.header.noise, ctx.random))

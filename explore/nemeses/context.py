@@ -16,7 +16,7 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Schedule
 from ..calibration import FailoverMeasurement, InjectionPoint
-from .calls import Arguments, CallDrawer
+from .calls import NO_OPERATION, Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
@@ -75,8 +75,8 @@ class Context:
             raise ScenarioError(problem)
         self._operations = scenario.mutant(mutant).operations()  # a planted bug may add the operation that shows it
         operations = [spec for spec in self._operations.values() if spec.weight > 0]
-        if not operations:
-            raise ScenarioError(f"{scenario.__name__} has no operations: mark at least one async method with @operation")
+        self.has_calls = bool(operations)
+        operations = operations or [NO_OPERATION]
         self.random = random
         self.scenario = scenario
         self.cast = scenario.cast()
@@ -183,12 +183,14 @@ class Context:
             ScenarioError: The scenario has no such operation.
         """
         operations = self._operations
+        if operation is None and not self.has_calls:
+            raise ScenarioError(f"{self.scenario.label()} has no operation that could be drawn")
         if operation is None:
             call = self.calls.any_call(round(at, 4), self.random)
         elif operation in operations:
             call = self.calls.call(round(at, 4), operations[operation], self.random)
         else:
-            raise ScenarioError(f"{self.scenario.label()} has no operation {operation!r}; it has {', '.join(operations)}")
+            raise ScenarioError(f"{self.scenario.label()} has no operation {operation!r}; it has {', '.join(operations) or 'none'}")
         return Call(call.at, client or call.client, call.operation, {**call.arguments, **arguments})
 
     def operations(self, at: float, gap: float = 0.01) -> list[Call]:

@@ -24,9 +24,11 @@ RATES = (0.05, 0.3, 0.3)
 """Shares of the messages.  Higher ones would flood a protocol that answers every message, since the answers are duplicated too."""
 
 
-@built_in(part=BACKGROUND)
-def late_messages(ctx: Context) -> list[Action]:
+@built_in("hosts or clients that send messages", BACKGROUND)
+def late_messages(ctx: Context) -> list[Action] | None:
     """Deliver some messages, or duplicates of them, up to a second late."""
+    if not ctx.has_calls and not any(point.sort == "message" for point in ctx.swarm.points):
+        return None
     return [inject_late_messages(ctx.hosts, ctx.end, ctx.scenario.calm, ctx.stream("straggle"))]
 
 

@@ -44,7 +44,7 @@ def partial_broadcasts(ctx: Context) -> list[Action] | None:
 
 def can_contend(ctx: Context) -> bool:
     """Return True if clients can contend for quorums: a majority leaves a host out, and no leader orders their requests."""
-    return len(ctx.clients) > 1 and len(ctx.hosts) > 2 and ctx.failover is None
+    return ctx.has_calls and len(ctx.clients) > 1 and len(ctx.hosts) > 2 and ctx.failover is None
 
 
 def draw_lateness(calm: float, random: Random) -> float:

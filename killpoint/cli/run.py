@@ -77,7 +77,8 @@ def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
 
 def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Schedule) -> tuple[Record, bool]:
     folder: Path = options.real
-    length = (schedule.actions[-1].at if schedule.actions else 0.0) + 1.0 + scenario.calm
+    last = schedule.actions[-1].at if schedule.actions else 0.0
+    length = max(last + 1.0, schedule.calm_at, scenario._duration() or 0.0) + scenario.calm
     pulse = ProgressLog(quiet=options.json)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:

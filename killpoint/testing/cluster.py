@@ -249,6 +249,8 @@ class Cluster:
 
     def _start(self, operation: str, client: str | None, given: dict[str, Value]) -> PendingCall:
         session = self._session
+        if not session.operations:
+            raise ScenarioError(f"{self._kind.label()} has no operations, so {operation} cannot be called")
         declared = session.operations[operation].arguments if operation in session.operations else {}
         missing = [name for name, description in declared.items() if description is unique and name not in given]
         given |= {name: self._unique + number for number, name in enumerate(missing, 1)}
@@ -453,7 +455,7 @@ class Cluster:
     @property
     def clients(self) -> tuple[str, ...]:
         """The names of the client hosts."""
-        return self._kind.client_names()
+        return self._session.world.clients
 
     @property
     def down(self) -> tuple[str, ...]:

@@ -80,14 +80,14 @@ def test_budget_and_mutant_are_stored_in_the_schedule() -> None:
     assert {generate(Rough, 0, number).budget for number in range(40)} == {"quorum-safe", "unlimited"}
 
 
-def test_a_scenario_without_operations_is_refused_by_name() -> None:
+def test_a_scenario_without_operations_gets_no_calls() -> None:
     class Nothing(Scenario):
         """No operations."""
 
         hosts: ClassVar = OneServer.hosts
+        run_for = 2.0
 
-    with pytest.raises(ScenarioError, match="Nothing has no operations"):
-        Draft(Nothing, Random(0), seed=0)
+    assert Draft(Nothing, Random(0), seed=0).next(Random(0)) is None
 
 
 @pytest.mark.parametrize(
