@@ -266,7 +266,7 @@ async def fill(folder: Path, entries: int) -> None:
         await store.write(signed)
         request = Request(session_of(signed), 0, issue_command(signed, 1.0))
         if index <= covered:
-            sessions.remember(request, ledger.apply(index, request.command))
+            sessions.record_result(request, ledger.apply(index, request.command))
         else:
             tail.append(Entry(1, request))
     await storage.restore(Snapshot(covered, 1, "benchmark", ("n1",), sessions.rows(), ledger.snapshot()))

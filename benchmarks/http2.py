@@ -31,7 +31,7 @@ def ours() -> Callable[[], None]:
         target.receive(data)
 
     def call() -> None:
-        stream = client.request(block, REQUEST)
+        stream = client.send_request(block, REQUEST)
         hand(client, server)
         server.send_fields(stream, headers)
         server.send(stream, ANSWER)

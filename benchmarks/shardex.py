@@ -42,7 +42,7 @@ def clustered() -> Vectors:
 
 def rows_of(vectors: Vectors, first: int = 0) -> Rows:
     """Return postings for the vectors, with document numbers from `first` on."""
-    rows = Rows.room(len(vectors), vectors.shape[1])
+    rows = Rows.allocate(len(vectors), vectors.shape[1])
     rows.vectors = vectors
     rows.documents[:, 1] = np.arange(first, first + len(vectors))
     return rows

@@ -214,7 +214,7 @@ def start(folder: Path) -> float:
 class ThreadlessEngine(Engine):
     """An engine that writes files without threads, blocking the event loop."""
 
-    async def blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
+    async def run_blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Call the function directly."""
         return function(*arguments)
 

@@ -86,7 +86,7 @@ async def start(folder: Path) -> None:
     tracemalloc.start()
     log = log_in(folder)
     await log.recover()
-    assert log.state.published == LEAVES
+    assert log.state.published_size == LEAVES
     print(seconds, tracemalloc.get_traced_memory()[0] / 1e6)
 
 

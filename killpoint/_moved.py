@@ -210,7 +210,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     }),
     "properties.consistency.nodes": ("properties.consistency.nodes", {
         "List": "ListOrder", "Node": "SessionNode", "appended": "infer_list_orders", "of_registers": "register_nodes",
-        "of_transactions": "transaction_nodes",
+        "of_transactions": "build_transaction_nodes",
     }),
     "properties.constructions": ("properties.linearizability.direct_orders", {
         "constructed": "construct_linearization", "explains": "is_linearization", "never": "never_expired",
@@ -521,7 +521,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
     "properties.isolation.polygraph": {"TRUST": "HINT_BUDGET", "Put": "AddedEdge"},
     "properties.isolation.property": {"FEW": "FULL_ANALYSIS_LIMIT", "MOST": "MAX_WRITERS_SHOWN"},
     "properties.isolation.refutations": {
-        "DEEPEST": "MAX_DEPTH", "Reason": "EdgeCause", "Pair": "Constraint", "Argument": "ProofSearch", "Known": "Closure",
+        "DEEPEST": "MAX_DEPTH", "Reason": "EdgeCause", "Pair": "Constraint", "Argument": "ProofSearch", "Known": "TransitiveClosure",
         "Words": "ProofFormatter",
     },
     "properties.isolation.registers": {"Log": "RegisterKey"},
@@ -541,7 +541,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
         "NOTHING": "EMPTY",
     },
     "properties.readers.jepsen": {"STRANGE": "MAX_MISSES"},
-    "properties.readers.spans": {"others_in": "_fields_without_role", "unpacked": "_flatten"},
+    "properties.readers.spans": {"others_in": "_fields_without_role", "unpacked": "_flatten_record"},
     "properties.readers.tables": {"NOTHING": "MISSING_WORDS"},
     "properties.search": {"Hope": "Lookahead"},
     "properties.specification": {"made": "call_from_tuple"},

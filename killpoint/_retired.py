@@ -90,8 +90,8 @@ def refuse_unknown(
         for record in records:
             for name, value in record.items():
                 if value is not True and not known(name):
-                    unknown.look(name, value, record.get("type"))
-    unknown.refuse(path, roles)
+                    unknown.inspect_field(name, value, record.get("type"))
+    unknown.report_fields(path, roles)
 
 
 def refuse_other_order(records: Iterable[object], path: str) -> None:
@@ -107,9 +107,9 @@ def refuse_other_order(records: Iterable[object], path: str) -> None:
                 return
             nanoseconds = time if isinstance(time, int) else int(time * NANOSECONDS)
             add_operation_map({key: record.get(key) for key in ("process", "type", "f")} | {"time": nanoseconds}, recording)
-    if recording.operations:
+    if recording.operation_count:
         try:
-            recording.history(path)
+            recording.build_history(path)
         except ReadError as error:
             raise ReadError(f"{error.what} (the times are from the field {field}; remove it if it means something else)", path) from None
 

@@ -154,7 +154,7 @@ def _transactions_page(examined: Examined, title: str) -> str:
     # Do not repeat an analysis that ended undecided.
     decided = examined.verdict.status is not Status.UNKNOWN
     found = analyse_transactions(examined.operations, examined.workload, level=examined.level, weak=decided)
-    wanted = {identity for anomaly in found.anomalies for identity in anomaly.told}
+    wanted = {identity for anomaly in found.anomalies for identity in anomaly.mentioned_transactions}
     named = [one for one in examined.operations if one.id in wanted]
     places = dict(zip((one.id for one in named), examined.places(named), strict=True))
     shown = [replace(one, lines=(*explained(one, named, lambda chosen: [places[each.id] for each in chosen]),)) for one in found.anomalies]

@@ -41,16 +41,16 @@ __all__ = [
     "TraceEventLike",
     "causal_past",
     "causal_words",
+    "copy_subgraph",
+    "describe_event",
     "duplicates",
     "empty_graph",
-    "event_words",
     "events_of",
     "graph_of",
     "history_graph",
     "operations_of",
     "reads_from",
     "register_cycles",
-    "subgraph_of",
     "write_graphml",
 ]
 
@@ -94,12 +94,12 @@ def history_graph(operations: Iterable[Operation], trace: Iterable[TraceEventLik
     latest: dict[str, int] = {}
     for operation in known:
         if operation.process in latest:
-            _edge(graph, ("operation", latest[operation.process]), ("operation", operation.id), "process")
+            _add_edge(graph, ("operation", latest[operation.process]), ("operation", operation.id), "process")
         latest[operation.process] = operation.id
-    for earlier, later in _real_time(known):
-        _edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
-    for write, read in (*_reads_from(known, "write", "read"), *_gets_from(known)):
-        _edge(graph, ("operation", write.id), ("operation", read.id), "reads-from")
+    for earlier, later in _find_real_time_edges(known):
+        _add_edge(graph, ("operation", earlier.id), ("operation", later.id), "real-time")
+    for write, read in (*_pair_reads_with_writes(known, "write", "read"), *_pair_gets_with_puts(known)):
+        _add_edge(graph, ("operation", write.id), ("operation", read.id), "reads-from")
     _add_trace(graph, trace)
     return graph
 
@@ -122,7 +122,7 @@ def graph_of(history: History, *, events: bool = False) -> HistoryGraph:
     return history_graph(history.operations, history_events(history) if events else ())
 
 
-def subgraph_of(graph: HistoryGraph, nodes: Iterable[Node]) -> HistoryGraph:
+def copy_subgraph(graph: HistoryGraph, nodes: Iterable[Node]) -> HistoryGraph:
     """Copy some nodes and the edges between them.  Unlike networkx's subgraph views, the copy keeps the order of the nodes."""
     wanted = set(nodes)
     part = empty_graph()
@@ -146,7 +146,7 @@ def write_graphml(graph: HistoryGraph, path: str | Path) -> None:
     write_atomically(path, [graphml(graph)])
 
 
-def _edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:
+def _add_edge(graph: HistoryGraph, earlier: Node, later: Node, kind: str) -> None:
     graph.add_edge(earlier, later, key=kind, kind=kind)
 
 
@@ -157,18 +157,18 @@ def _add_trace(graph: HistoryGraph, trace: Iterable[TraceEventLike]) -> None:
         graph.add_node(node, event=event)
         if event.host is not None:
             if event.host in latest:
-                _edge(graph, ("event", latest[event.host]), node, "program")
+                _add_edge(graph, ("event", latest[event.host]), node, "program")
             latest[event.host] = event.index
         if event.cause is not None and ("event", event.cause) in graph:
-            _edge(graph, ("event", event.cause), node, "cause")
+            _add_edge(graph, ("event", event.cause), node, "cause")
         number = event.detail.get("operation")
         if event.kind in ("invoke", "complete") and isinstance(number, int) and ("operation", number) in graph:
             operation: Node = ("operation", number)
             first, second = (node, operation) if event.kind == "invoke" else (operation, node)
-            _edge(graph, first, second, event.kind)
+            _add_edge(graph, first, second, event.kind)
 
 
-def _real_time(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
+def _find_real_time_edges(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
     """Yield the transitive reduction of the real-time order.  It is an interval order, so one sweep over the returns is enough.
 
     `a` directly precedes `b` if and only if `a` returned before `b` was invoked, and no operation that also returned before `b` was invoked
@@ -219,10 +219,10 @@ def reads_from(graph: HistoryGraph, write: str = "write", read: str = "read") ->
 
     A read is included only if exactly one write can have written its result.  `write` and `read` are the function names to look for.
     """
-    return [(source.id, reader.id) for source, reader in _reads_from(operations_of(graph), write, read)]
+    return [(source.id, reader.id) for source, reader in _pair_reads_with_writes(operations_of(graph), write, read)]
 
 
-def _reads_from(operations: Sequence[Operation], write: str, read: str) -> Iterator[tuple[Operation, Operation]]:
+def _pair_reads_with_writes(operations: Sequence[Operation], write: str, read: str) -> Iterator[tuple[Operation, Operation]]:
     writers: dict[Value, list[Operation]] = {}
     for operation in operations:
         if operation.function == write and (operation.ok or operation.pending):
@@ -232,7 +232,7 @@ def _reads_from(operations: Sequence[Operation], write: str, read: str) -> Itera
             yield writers[operation.result][0], operation
 
 
-def _gets_from(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
+def _pair_gets_with_puts(operations: Sequence[Operation]) -> Iterator[tuple[Operation, Operation]]:
     """Pair each `get(key)` with the only `put((key, value))` of the value that it returned."""
     writers: dict[Value, list[Operation]] = {}
     appended = set()
@@ -270,10 +270,10 @@ def register_cycles(graph: HistoryGraph, initial: Value = None) -> list[Cycle]:
     """
     import networkx as nx  # noqa: PLC0415  # half a second
 
-    writes, reads = _groups(operations_of(graph), initial)
+    writes, reads = _group_by_value(operations_of(graph), initial)
     for value, members in reads.items():
         if value in writes:
-            early = next((read for read in members if _before(read, writes[value])), None)
+            early = next((read for read in members if _precedes(read, writes[value])), None)
             if early is not None:
                 return [Cycle(((early, writes[value]), (writes[value], early)))]
         elif value != initial:
@@ -284,7 +284,7 @@ def register_cycles(graph: HistoryGraph, initial: Value = None) -> list[Cycle]:
     witnesses: dict[tuple[int, int], tuple[Operation, Operation]] = {}
     for first, value in enumerate(values):
         for second, other in enumerate(values):
-            if first != second and (witness := _witness(groups[value], groups[other], value not in writes)):
+            if first != second and (witness := _find_precedence_witness(groups[value], groups[other], value not in writes)):
                 orders.add_edge(first, second)
                 witnesses[first, second] = witness
     cycles = []
@@ -295,7 +295,7 @@ def register_cycles(graph: HistoryGraph, initial: Value = None) -> list[Cycle]:
     return sorted(cycles, key=lambda cycle: min(first.invoked for first, _second in cycle.steps))
 
 
-def _groups(operations: Sequence[Operation], initial: Value) -> tuple[dict[Value, Operation], dict[Value, list[Operation]]]:
+def _group_by_value(operations: Sequence[Operation], initial: Value) -> tuple[dict[Value, Operation], dict[Value, list[Operation]]]:
     writes: dict[Value, Operation] = {}
     reads: dict[Value, list[Operation]] = {}
     for operation in operations:
@@ -310,18 +310,20 @@ def _groups(operations: Sequence[Operation], initial: Value) -> tuple[dict[Value
     return writes, reads
 
 
-def _before(first: Operation, second: Operation) -> bool:
+def _precedes(first: Operation, second: Operation) -> bool:
     return first.completed is not None and first.completed < second.invoked
 
 
-def _witness(first: Sequence[Operation], second: Sequence[Operation], is_initial: bool) -> tuple[Operation, Operation] | None:
+def _find_precedence_witness(
+    first: Sequence[Operation], second: Sequence[Operation], is_initial: bool
+) -> tuple[Operation, Operation] | None:
     """Return two operations that prove that the first group precedes the second, or None.  The initial value precedes all others."""
     last = max(second, key=lambda operation: operation.invoked)
     if is_initial:
         return first[0], last
     done = [operation for operation in first if operation.completed is not None]
     early = min(done, key=lambda operation: operation.completed or 0, default=None)
-    return (early, last) if early is not None and _before(early, last) else None
+    return (early, last) if early is not None and _precedes(early, last) else None
 
 
 def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
@@ -334,7 +336,7 @@ def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
     """
     import networkx as nx  # noqa: PLC0415  # half a second
 
-    causal = nx.subgraph_view(graph, filter_edge=_happened_before)
+    causal = nx.subgraph_view(graph, filter_edge=_is_happened_before_edge)
     past: set[Node] = set()
     for node in ends:
         if node not in graph:
@@ -348,11 +350,11 @@ def causal_past(graph: HistoryGraph, *ends: Node) -> HistoryGraph:
     part.add_nodes_from((found, data) for found, data in graph.nodes(data=True) if found in past)
     for earlier, later, data in causal.edges(data=True):
         if earlier in past and later in past:
-            _edge(part, earlier, later, data["kind"])
+            _add_edge(part, earlier, later, data["kind"])
     return part
 
 
-def _happened_before(_earlier: Node, _later: Node, kind: object) -> bool:
+def _is_happened_before_edge(_earlier: Node, _later: Node, kind: object) -> bool:
     return kind in HAPPENED_BEFORE
 
 
@@ -360,19 +362,19 @@ def causal_words(past: HistoryGraph) -> list[str]:
     """Describe a causal past in order, with one line per event, or one per operation if the graph has no events."""
     events = events_of(past)
     if events:
-        return [f"{event.time:12.6f} s  {event.host or '-':6} {event_words(event)}" for event in events]
+        return [f"{event.time:12.6f} s  {event.host or '-':6} {describe_event(event)}" for event in events]
     return [f"{operation.invoked_at:12.6f} s  {operation.describe()}" for operation in operations_of(past)]
 
 
 HIDDEN = frozenset({"boundary", "traceback", "incarnation", "segment", "sent"})
 
 
-def event_words(event: TraceEventLike) -> str:
+def describe_event(event: TraceEventLike) -> str:
     """Describe an event on one line, without its time and host."""
-    return f"{event.kind} {_details(event)}".rstrip()
+    return f"{event.kind} {_format_details(event)}".rstrip()
 
 
-def _details(event: TraceEventLike) -> str:
+def _format_details(event: TraceEventLike) -> str:
     # None is a real value for a message body or an ok result.  In other fields it means "not set".
     nullable = {"body"} | ({"result"} if event.detail.get("outcome") == "ok" else set())
     shown = {name: value for name, value in event.detail.items() if name not in HIDDEN and (value is not None or name in nullable)}

@@ -12,8 +12,8 @@ from itertools import pairwise
 from textwrap import shorten
 from typing import Literal
 
-from .graph import HistoryGraph, Node, duplicates, events_of, graph_of, operations_of, subgraph_of
-from .graph_cycles import Counterexample, NotCoveredError, covers, find_cycle
+from .graph import HistoryGraph, Node, copy_subgraph, duplicates, events_of, graph_of, operations_of
+from .graph_cycles import Counterexample, NotCoveredError, find_cycle, supports_specification
 from .history import History, Operation, Value, render
 from .invariants.safety import NoDuplicates
 from .invariants.selectors import results_of
@@ -67,7 +67,7 @@ def check_on_graph(verdict: Verdict, properties: Iterable[Property], history: Hi
     """
     if verdict.status is not Status.INVALID:
         raise ValueError(f"only a violation can be confirmed, and the verdict of {verdict.name} is {verdict.status}")
-    checks = [_check(prop, verdict, history) for prop in properties if prop.name == verdict.name]
+    checks = [_confirm_in_graph(prop, verdict, history) for prop in properties if prop.name == verdict.name]
     # Properties can share a name.  It is a disagreement only if none of them explains the verdict.
     ranks = ("confirmed", "not-covered", "unsupported", "disagreement")
     return min(checks, key=lambda check: ranks.index(check.status), default=_report_unsupported(verdict))
@@ -77,15 +77,19 @@ def _report_unsupported(verdict: Verdict) -> GraphCheck:
     return GraphCheck("unsupported", f"not checked: there is no graph check for {verdict.name}")
 
 
-def _check(prop: Property, verdict: Verdict, history: History) -> GraphCheck:
+def _confirm_in_graph(prop: Property, verdict: Verdict, history: History) -> GraphCheck:
     evidence = verdict.evidence or Evidence("")
     try:
-        if isinstance(prop, NoDuplicates) and _inherits(prop, NoDuplicates, "start"):
+        if isinstance(prop, NoDuplicates) and _inherits_verdict_methods(prop, NoDuplicates, "start"):
             graph = graph_of(history, events=prop.observed is not None)
             named: list[Node] = [("operation", number) for number in evidence.operations]
             named += [("event", index) for index in evidence.events]
-            found, missing = find_duplicate(subgraph_of(graph, named), prop), "no duplicate there"
-        elif isinstance(prop, Linearizable) and _inherits(prop, Linearizable, "start", "judge") and covers(prop.specification):
+            found, missing = find_duplicate(copy_subgraph(graph, named), prop), "no duplicate there"
+        elif (
+            isinstance(prop, Linearizable)
+            and _inherits_verdict_methods(prop, Linearizable, "start", "judge")
+            and supports_specification(prop.specification)
+        ):
             decisive = history.operation(evidence.operations[-1]) if evidence.operations else None
             found, missing = find_cycle(graph_of(history), prop.specification, functions=prop.functions, about=decisive), "no cycle"
         else:
@@ -98,7 +102,7 @@ def _check(prop: Property, verdict: Verdict, history: History) -> GraphCheck:
     return GraphCheck("confirmed", f"confirmed as {found.summary}", found)
 
 
-def _inherits(prop: Property, base: type, *methods: str) -> bool:
+def _inherits_verdict_methods(prop: Property, base: type, *methods: str) -> bool:
     """Return True unless a subclass has replaced one of the methods that reach the verdict."""
     return all(getattr(type(prop), method) is getattr(base, method) for method in methods)
 
@@ -116,7 +120,7 @@ def find_duplicate(graph: HistoryGraph, prop: NoDuplicates) -> Counterexample | 
     if found is None:
         return None
     item, first, second = found
-    part = subgraph_of(graph, (first, second))
+    part = copy_subgraph(graph, (first, second))
     part.clear_edges()
     part.add_edge(first, second, key="duplicate", kind="duplicate", item=render(item), violation=True)
     places, lines = [], []

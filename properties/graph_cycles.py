@@ -17,7 +17,7 @@ from dataclasses import dataclass, field
 from itertools import pairwise
 from typing import TYPE_CHECKING, NamedTuple
 
-from .graph import HistoryGraph, Node, operations_of, subgraph_of
+from .graph import HistoryGraph, Node, copy_subgraph, operations_of
 from .history import Operation, Outcome, Value, render
 from .models.independent import Independent
 from .models.kv import KeyValue
@@ -27,7 +27,7 @@ from .specification import Specification, overridden
 if TYPE_CHECKING:
     import networkx as nx
 
-__all__ = ["Counterexample", "NotCoveredError", "covers", "find_cycle"]
+__all__ = ["Counterexample", "NotCoveredError", "find_cycle", "supports_specification"]
 
 
 class NotCoveredError(ValueError):
@@ -54,7 +54,7 @@ class Counterexample:
         return f"<Counterexample: {self.summary}>"
 
 
-class _Access(NamedTuple):
+class _RegisterAccess(NamedTuple):
     """An operation as a register sees it.  `kind` is read, write or other.  A read lists every stored value that could explain it."""
 
     operation: Operation
@@ -75,10 +75,10 @@ class _Version:
         return [*self.reads, self.write] if self.write is not None else self.reads
 
 
-def covers(specification: Specification) -> bool:
+def supports_specification(specification: Specification) -> bool:
     """Return True for `Register`, `CasRegister`, `KeyValue` and registers by key, unless a subclass changes their behavior."""
     if type(specification) is Independent:
-        return not isinstance(specification.each, Independent | KeyValue) and covers(specification.each)
+        return not isinstance(specification.each, Independent | KeyValue) and supports_specification(specification.each)
     return any(isinstance(specification, base) and not overridden(type(specification), base) for base in (Register, CasRegister, KeyValue))
 
 
@@ -89,7 +89,7 @@ def find_cycle(
 
     Args:
         graph: The history graph, with all of its real-time edges.
-        specification: A register or key-value specification; see `covers`.
+        specification: A register or key-value specification; see `supports_specification`.
         functions: Check only the operations with these names.
         about: Check only the key of this operation.
 
@@ -100,24 +100,24 @@ def find_cycle(
         NotCoveredError: no cycle was found, but that proves nothing.  The specification is of another kind, a value that was read has
             several writes, or a key has an operation such as `cas` or `append`.
     """
-    if not covers(specification):
+    if not supports_specification(specification):
         raise NotCoveredError(f"the graph check covers registers and key-value stores, not {specification.name}")
     names = None if functions is None else frozenset(functions)
-    keys: dict[Value, list[_Access]] = {}
+    keys: dict[Value, list[_RegisterAccess]] = {}
     for operation in operations_of(graph):
-        if (names is None or operation.function in names) and (access := _access(specification, operation)) is not None:
+        if (names is None or operation.function in names) and (access := _classify_access(specification, operation)) is not None:
             keys.setdefault(access.key, []).append(access)
-    if about is not None and (access := _access(specification, about)) is not None:
+    if about is not None and (access := _classify_access(specification, about)) is not None:
         keys = {access.key: keys.get(access.key, [])}
-    real_time = _real_time(graph)
+    real_time = _copy_real_time_edges(graph)
     gaps: list[str] = []
     for accesses in keys.values():
         other = next((access.operation for access in accesses if access.kind == "other"), None)
         if other is not None:
             gaps.append(f"{other.describe()} is neither a plain read nor a plain write")
             continue
-        versions, unwritten = _versions(accesses, specification.initial, gaps)
-        found = _explain_unwritten_read(graph, unwritten[0], accesses) if unwritten else _cycle(graph, real_time, versions)
+        versions, unwritten = _group_into_versions(accesses, specification.initial, gaps)
+        found = _explain_unwritten_read(graph, unwritten[0], accesses) if unwritten else _find_cycle(graph, real_time, versions)
         if found is not None:
             return found
     if gaps:
@@ -125,7 +125,7 @@ def find_cycle(
     return None
 
 
-def _access(specification: Specification, operation: Operation) -> _Access | None:
+def _classify_access(specification: Specification, operation: Operation) -> _RegisterAccess | None:
     """Classify an operation.  Return None if it neither changed nor observed anything."""
     function, argument, result = operation.function, operation.argument, operation.result
     key: Value = None
@@ -138,21 +138,23 @@ def _access(specification: Specification, operation: Operation) -> _Access | Non
     elif isinstance(specification, KeyValue):
         key = argument
     if operation.outcome is Outcome.FAIL:
-        return _Access(operation, key, "other") if specification.evidence_of_failure(operation) else None
+        return _RegisterAccess(operation, key, "other") if specification.evidence_of_failure(operation) else None
     if isinstance(specification, KeyValue):
         if function == "get":
             values = (None, specification.missing) if result is None and specification.missing is not None else (result,)
-            return _Access(operation, key, "read", values) if operation.ok else None
+            return _RegisterAccess(operation, key, "read", values) if operation.ok else None
         if function == "delete":
-            return None if result is False else _Access(operation, key, "write", (specification.missing,))
-        return _Access(operation, key, "write" if function == "put" else "other", (argument,))
+            return None if result is False else _RegisterAccess(operation, key, "write", (specification.missing,))
+        return _RegisterAccess(operation, key, "write" if function == "put" else "other", (argument,))
     if function == "read":
         value = result[1] if keyed and isinstance(result, tuple) and len(result) == 2 else result
-        return _Access(operation, key, "read", (value,)) if operation.ok else None
-    return _Access(operation, key, "write" if function == "write" else "other", (argument,))
+        return _RegisterAccess(operation, key, "read", (value,)) if operation.ok else None
+    return _RegisterAccess(operation, key, "write" if function == "write" else "other", (argument,))
 
 
-def _versions(accesses: Sequence[_Access], initial: Value, gaps: list[str]) -> tuple[list[_Version], list[_Access]]:
+def _group_into_versions(
+    accesses: Sequence[_RegisterAccess], initial: Value, gaps: list[str]
+) -> tuple[list[_Version], list[_RegisterAccess]]:
     """Group one key's accesses into versions, the initial one first.  Also return the reads that no write explains.
 
     A read that several writes could explain is left out and noted in `gaps`.  Leaving out a read cannot create a cycle.
@@ -176,50 +178,50 @@ def _versions(accesses: Sequence[_Access], initial: Value, gaps: list[str]) -> t
     return versions, unwritten
 
 
-def _node(operation: Operation) -> Node:
+def _operation_node(operation: Operation) -> Node:
     return "operation", operation.id
 
 
-def _real_time(graph: HistoryGraph) -> nx.DiGraph[Node]:
+def _copy_real_time_edges(graph: HistoryGraph) -> nx.DiGraph[Node]:
     """Copy the real-time edges.  The nodes are in order of invocation, which is a topological order."""
     import networkx as nx  # noqa: PLC0415  # half a second
 
     order: nx.DiGraph[Node] = nx.DiGraph()
-    order.add_nodes_from(map(_node, operations_of(graph)))
+    order.add_nodes_from(map(_operation_node, operations_of(graph)))
     order.add_edges_from((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == "real-time")
     return order
 
 
-def _cycle(graph: HistoryGraph, real_time: nx.DiGraph[Node], versions: Sequence[_Version]) -> Counterexample | None:
-    own = {_node(member): 1 << number for number, version in enumerate(versions) for member in version.members}
+def _find_cycle(graph: HistoryGraph, real_time: nx.DiGraph[Node], versions: Sequence[_Version]) -> Counterexample | None:
+    own = {_operation_node(member): 1 << number for number, version in enumerate(versions) for member in version.members}
     # For each operation, the versions that have an operation before it, and after it, as bit sets.
     before: dict[Node, int] = {}
     after: dict[Node, int] = {}
     for reached, nodes, neighbors in ((before, [*real_time], real_time.pred), (after, [*real_time][::-1], real_time.succ)):
         for node in nodes:
-            reached[node] = _union(reached[neighbor] | own.get(neighbor, 0) for neighbor in neighbors[node])
+            reached[node] = _union_bit_sets(reached[neighbor] | own.get(neighbor, 0) for neighbor in neighbors[node])
     for number, version in enumerate(versions):
         write = version.write
-        if write is not None and before[_node(write)] >> number & 1:
-            read = next(_paths(real_time, version.reads, [write]))[0]
-            return _build(graph, [_Step(read, write, "real-time"), _Step(write, read, "reads-from")])
-        predecessors = _union(before[_node(member)] for member in version.members)
-        successors = _union(after[_node(member)] for member in version.members) if write is not None else -1
+        if write is not None and before[_operation_node(write)] >> number & 1:
+            read = next(_find_connected_pairs(real_time, version.reads, [write]))[0]
+            return _build_counterexample(graph, [_CycleEdge(read, write, "real-time"), _CycleEdge(write, read, "reads-from")])
+        predecessors = _union_bit_sets(before[_operation_node(member)] for member in version.members)
+        successors = _union_bit_sets(after[_operation_node(member)] for member in version.members) if write is not None else -1
         if both := predecessors & successors & ~(1 << number):
             other = versions[(both & -both).bit_length() - 1]
-            candidates = [*_cycles_between(real_time, version, other), *_cycles_between(real_time, other, version)]
-            return _build(graph, min(candidates, key=_complexity))
+            candidates = [*_find_cycles_between(real_time, version, other), *_find_cycles_between(real_time, other, version)]
+            return _build_counterexample(graph, min(candidates, key=_cycle_sort_key))
     return None
 
 
-def _union(bit_sets: Iterable[int]) -> int:
+def _union_bit_sets(bit_sets: Iterable[int]) -> int:
     union = 0
     for bits in bit_sets:
         union |= bits
     return union
 
 
-def _paths(
+def _find_connected_pairs(
     real_time: nx.DiGraph[Node], sources: Sequence[Operation], targets: Sequence[Operation]
 ) -> Iterator[tuple[Operation, Operation]]:
     """Yield a few pairs (source, target) that real-time edges connect, at least one if any exists.  Prefer writes, which are last."""
@@ -228,85 +230,90 @@ def _paths(
     completed = [source for source in sources if source.completed is not None]
     # What follows any operation also follows the first to complete, so the others add no target.
     for source in dict.fromkeys([*completed[-1:], *sorted(completed, key=lambda operation: operation.completed or 0)[:1]]):
-        reached = nx.descendants(real_time, _node(source))
-        following = [target for target in targets if _node(target) in reached]
+        reached = nx.descendants(real_time, _operation_node(source))
+        following = [target for target in targets if _operation_node(target) in reached]
         yield from ((source, target) for target in dict.fromkeys([*following[-1:], *following[:1]]))
 
 
-class _Step(NamedTuple):
+class _CycleEdge(NamedTuple):
     """One edge of a cycle.  An `overwritten-by` edge lists the edges from which it follows."""
 
     source: Operation
     target: Operation
     kind: str
-    because: tuple[_Step, ...] = ()
+    because: tuple[_CycleEdge, ...] = ()
 
 
-def _cycles_between(real_time: nx.DiGraph[Node], old: _Version, new: _Version) -> Iterator[list[_Step]]:
+def _find_cycles_between(real_time: nx.DiGraph[Node], old: _Version, new: _Version) -> Iterator[list[_CycleEdge]]:
     """Yield cycles in which `new` overwrites `old`, and yet an operation of `new` precedes one of `old`."""
     if new.write is None:
         return
-    proofs = [()] if old.write is None else [(_Step(*pair, "real-time"),) for pair in _paths(real_time, old.members, new.members)]
-    for early, late in _paths(real_time, new.members, old.members):
+    proofs = (
+        [()]
+        if old.write is None
+        else [(_CycleEdge(*pair, "real-time"),) for pair in _find_connected_pairs(real_time, old.members, new.members)]
+    )
+    for early, late in _find_connected_pairs(real_time, new.members, old.members):
         for proof in proofs:
             involved = [late, *(operation for step in proof for operation in (step.source, step.target))]
             reads = [
-                _Step(version.write, operation, "reads-from")
+                _CycleEdge(version.write, operation, "reads-from")
                 for version in (old, new)
                 for operation in involved
                 if version.write is not None and operation in version.reads
             ]
-            first = [] if early is new.write else [_Step(new.write, early, "reads-from")]
-            yield [*first, _Step(early, late, "real-time"), _Step(late, new.write, "overwritten-by", (*proof, *reads))]
+            first = [] if early is new.write else [_CycleEdge(new.write, early, "reads-from")]
+            yield [*first, _CycleEdge(early, late, "real-time"), _CycleEdge(late, new.write, "overwritten-by", (*proof, *reads))]
 
 
-def _complexity(steps: Sequence[_Step]) -> tuple[int, int, int]:
+def _cycle_sort_key(steps: Sequence[_CycleEdge]) -> tuple[int, int, int]:
     """Rank cycles: fewest operations first, then the one that blames the latest operation."""
     edges = [*steps, *steps[-1].because]
     return len({operation.id for step in edges for operation in (step.source, step.target)}), -steps[-1].source.invoked, len(edges)
 
 
-def _name(operation: Operation) -> str:
+def _describe_operation(operation: Operation) -> str:
     argument = operation.argument
     shown = "" if argument is None else ", ".join(map(render, argument)) if type(argument) is tuple else render(argument)
     result = f"={render(operation.result)}" if operation.function in ("read", "get") else ""
     return f"{operation.process} {operation.function}({shown}){result}"
 
 
-def _explain(step: _Step) -> str:
+def _explain_edge(step: _CycleEdge) -> str:
     if step.kind == "real-time":
         why = "the first returned before the second began"
     elif step.kind == "reads-from":
         why = "the second returned the value of the first"
     elif step.because:
         proof = step.because[0]
-        why = f"the second replaces the value of the first, because {_name(proof.source)} returned before {_name(proof.target)} began"
+        earlier, later = _describe_operation(proof.source), _describe_operation(proof.target)
+        why = f"the second replaces the value of the first, because {earlier} returned before {later} began"
     else:
         why = "the first returned the initial value, which the second replaces"
-    return f"{_name(step.source)} -> {_name(step.target)} ({step.kind}): {why}"
+    return f"{_describe_operation(step.source)} -> {_describe_operation(step.target)} ({step.kind}): {why}"
 
 
-def _only_nodes(graph: HistoryGraph, operations: Iterable[Operation]) -> HistoryGraph:
-    part = subgraph_of(graph, map(_node, operations))
+def _copy_operation_nodes(graph: HistoryGraph, operations: Iterable[Operation]) -> HistoryGraph:
+    part = copy_subgraph(graph, map(_operation_node, operations))
     part.clear_edges()
     return part
 
 
-def _build(graph: HistoryGraph, steps: Sequence[_Step]) -> Counterexample:
+def _build_counterexample(graph: HistoryGraph, steps: Sequence[_CycleEdge]) -> Counterexample:
     assert all(step.target is following.source for step, following in pairwise([*steps, steps[0]])), "the steps form a cycle"
     support = [reason for step in steps for reason in step.because]
-    part = _only_nodes(graph, (operation for step in (*steps, *support) for operation in (step.source, step.target)))
+    part = _copy_operation_nodes(graph, (operation for step in (*steps, *support) for operation in (step.source, step.target)))
     for step in (*support, *steps):
-        part.add_edge(_node(step.source), _node(step.target), key=step.kind, kind=step.kind, violation=step in steps)
+        part.add_edge(_operation_node(step.source), _operation_node(step.target), key=step.kind, kind=step.kind, violation=step in steps)
     for step in steps:
-        part.nodes[_node(step.source)]["violation"] = True
-    summary = "the cycle " + " -> ".join(_name(step.source) for step in (*steps, steps[0]))
-    return Counterexample("cycle", summary, tuple(map(_explain, steps)), part)
+        part.nodes[_operation_node(step.source)]["violation"] = True
+    summary = "the cycle " + " -> ".join(_describe_operation(step.source) for step in (*steps, steps[0]))
+    return Counterexample("cycle", summary, tuple(map(_explain_edge, steps)), part)
 
 
-def _explain_unwritten_read(graph: HistoryGraph, read: _Access, accesses: Sequence[_Access]) -> Counterexample:
-    part = _only_nodes(graph, [read.operation])
-    part.nodes[_node(read.operation)]["violation"] = True
+def _explain_unwritten_read(graph: HistoryGraph, read: _RegisterAccess, accesses: Sequence[_RegisterAccess]) -> Counterexample:
+    part = _copy_operation_nodes(graph, [read.operation])
+    part.nodes[_operation_node(read.operation)]["violation"] = True
     writes = sum(access.kind == "write" for access in accesses)
     line = f"this is not the initial value, and no write that may have taken effect wrote it ({writes} examined)"
-    return Counterexample("unwritten-value", f"{_name(read.operation)}, a read without a write", (line,), part)
+    return Counterexample("unwritten-value", f"{_describe_operation(read.operation)}, a read without a write", (line,), part)

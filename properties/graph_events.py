@@ -58,13 +58,13 @@ class GraphInvoke(Invoke, frozen=True, kw_only=True, eq=False):
     kind: str = "invoke"
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Invoke) and _fields(self, Invoke) == _fields(other, Invoke)
+        return isinstance(other, Invoke) and _get_public_fields(self, Invoke) == _get_public_fields(other, Invoke)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
 
     def __hash__(self) -> int:
-        return hash(Invoke(**_fields(self, Invoke)))
+        return hash(Invoke(**_get_public_fields(self, Invoke)))
 
 
 class GraphComplete(Complete, frozen=True, kw_only=True, eq=False):
@@ -76,13 +76,13 @@ class GraphComplete(Complete, frozen=True, kw_only=True, eq=False):
     kind: str = "complete"
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Complete) and _fields(self, Complete) == _fields(other, Complete)
+        return isinstance(other, Complete) and _get_public_fields(self, Complete) == _get_public_fields(other, Complete)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
 
     def __hash__(self) -> int:
-        return hash(Complete(**_fields(self, Complete)))
+        return hash(Complete(**_get_public_fields(self, Complete)))
 
 
 class GraphIncident(Incident, frozen=True, kw_only=True, eq=False):
@@ -91,7 +91,7 @@ class GraphIncident(Incident, frozen=True, kw_only=True, eq=False):
     cause: int | None = None
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Incident) and _fields(self, Incident) == _fields(other, Incident)
+        return isinstance(other, Incident) and _get_public_fields(self, Incident) == _get_public_fields(other, Incident)
 
     def __ne__(self, other: object) -> bool:
         return not self == other
@@ -99,7 +99,7 @@ class GraphIncident(Incident, frozen=True, kw_only=True, eq=False):
     __hash__ = Incident.__hash__
 
 
-def _fields(event: Event, base: type[Event]) -> dict[str, Any]:
+def _get_public_fields(event: Event, base: type[Event]) -> dict[str, Any]:
     """Return the fields that an event has in its public class."""
     return {name: getattr(event, name) for name in base.__struct_fields__}
 
@@ -112,7 +112,7 @@ def history_events(history: History) -> Iterator[TraceEventLike]:
             yield event
             continue
         host = clients.get(event.process, event.process)
-        fields = _fields(event, Invoke if isinstance(event, Invoke) else Complete)
+        fields = _get_public_fields(event, Invoke if isinstance(event, Invoke) else Complete)
         detail = {name: value for name, value in fields.items() if name not in ("index", "time")}
         if isinstance(event, Invoke):
             yield GraphInvoke(**fields, host=host, detail=detail)
@@ -126,9 +126,9 @@ def merge_events(history: History, trace: Iterable[TraceEventLike]) -> Iterator[
     for traced in trace:
         event = by_index.get(traced.index)
         if isinstance(event, Invoke):
-            yield GraphInvoke(**_fields(event, Invoke), host=traced.host, detail=traced.detail, cause=traced.cause)
+            yield GraphInvoke(**_get_public_fields(event, Invoke), host=traced.host, detail=traced.detail, cause=traced.cause)
         elif isinstance(event, Complete):
-            yield GraphComplete(**_fields(event, Complete), host=traced.host, detail=traced.detail, cause=traced.cause)
+            yield GraphComplete(**_get_public_fields(event, Complete), host=traced.host, detail=traced.detail, cause=traced.cause)
         elif isinstance(event, Incident):
             yield GraphIncident(traced.index, traced.time, traced.kind, traced.host, traced.detail, cause=traced.cause)
         elif isinstance(event, Observe):

@@ -13,7 +13,7 @@ from typing import Any
 
 import networkx as nx
 
-from .graph import HistoryGraph, event_words
+from .graph import HistoryGraph, describe_event
 from .history import Operation, render
 
 __all__ = ["ExportableGraph", "graphml"]
@@ -21,7 +21,7 @@ __all__ = ["ExportableGraph", "graphml"]
 
 class _NodeAttributes(dict[str, Any]):
     def items(self) -> ItemsView[str, Any]:  # type: ignore[override]  # see the module's docstring
-        return _flatten(self).items()
+        return _flatten_attributes(self).items()
 
 
 class ExportableGraph(nx.MultiDiGraph):  # type: ignore[type-arg]  # generic in the stubs only
@@ -30,7 +30,7 @@ class ExportableGraph(nx.MultiDiGraph):  # type: ignore[type-arg]  # generic in 
     node_attr_dict_factory = _NodeAttributes
 
 
-def _flatten(attributes: Mapping[str, Any]) -> dict[str, Any]:
+def _flatten_attributes(attributes: Mapping[str, Any]) -> dict[str, Any]:
     """Replace the operation or event among a node's attributes with its fields."""
     fields: dict[str, Any] = {}
     operation, event = attributes.get("operation"), attributes.get("event")
@@ -48,12 +48,12 @@ def _flatten(attributes: Mapping[str, Any]) -> dict[str, Any]:
             "completed_at": None if operation.completed_at is None else float(operation.completed_at),
         }
     elif event is not None:
-        fields = {"type": "event", "label": event_words(event), "kind": event.kind, "host": event.host, "time": float(event.time)}
+        fields = {"type": "event", "label": describe_event(event), "kind": event.kind, "host": event.host, "time": float(event.time)}
     others = {name: attributes[name] for name in attributes if name not in ("operation", "event")}
-    return {name: _printable(value) for name, value in fields.items() if value is not None} | others
+    return {name: _escape_control_characters(value) for name, value in fields.items() if value is not None} | others
 
 
-def _printable(value: object) -> object:
+def _escape_control_characters(value: object) -> object:
     """Escape control characters in a string, because XML cannot hold them."""
     if not isinstance(value, str) or value.isprintable():
         return value
@@ -64,9 +64,9 @@ def graphml(graph: HistoryGraph) -> bytes:
     """Encode a graph as GraphML, with node ids such as `operation-3` and numbered edges."""
     names = {node: "-".join(map(str, node)) if isinstance(node, tuple) else str(node) for node in graph}
     plain: nx.MultiGraph[str] = nx.MultiDiGraph() if graph.is_directed() else nx.MultiGraph()
-    plain.add_nodes_from((names[node], _flatten(data)) for node, data in graph.nodes(data=True))
+    plain.add_nodes_from((names[node], _flatten_attributes(data)) for node, data in graph.nodes(data=True))
     for number, (source, target, data) in enumerate(graph.edges(data=True)):
-        plain.add_edge(names[source], names[target], f"edge-{number}", **{name: _printable(data[name]) for name in data})
+        plain.add_edge(names[source], names[target], f"edge-{number}", **{name: _escape_control_characters(data[name]) for name in data})
     file = io.BytesIO()
     nx.write_graphml(plain, file)
     return file.getvalue()

@@ -22,7 +22,7 @@ from functools import partial
 from itertools import islice
 from typing import TypeAlias, overload
 
-from .graph import HistoryGraph, Node, TraceEventLike, event_words, graph_of, operations_of
+from .graph import HistoryGraph, Node, TraceEventLike, describe_event, graph_of, operations_of
 from .history import OK, Complete, Event, History, Incident, Invoke, Observe, Operation, render
 from .judged import Judged, Need
 from .verdict import Evidence, Monitor, Status, Verdict
@@ -43,14 +43,14 @@ class Violation:
         if not isinstance(reason, str):
             raise TypeError(f"the first argument of Violation is the reason, a string, but it is {render(reason)}")
         self.reason = reason
-        self.nodes = tuple(map(_node_of, involved))
+        self.nodes = tuple(map(_to_graph_node, involved))
         self.kind = kind
 
     def __repr__(self) -> str:
         return f"Violation({', '.join(map(repr, (self.reason, *self.nodes)))}, kind={self.kind!r})"
 
 
-def _node_of(item: Operation | TraceEventLike | Node) -> Node:
+def _to_graph_node(item: Operation | TraceEventLike | Node) -> Node:
     if isinstance(item, Operation):
         return "operation", item.id
     if isinstance(item, tuple) and len(item) == 2 and item[0] in ("operation", "event"):
@@ -78,7 +78,7 @@ class GraphProperty:
 
     def start(self) -> Monitor:
         """Return a monitor that collects a run's events and calls the function at the end."""
-        return _Collector(self)
+        return _GraphMonitor(self)
 
     def check(self, history: History) -> Verdict:
         """Return the verdict on a simulated or recorded history."""
@@ -98,7 +98,7 @@ class GraphProperty:
         if violation is None:
             size = f"{len(graph):,} node{'' if len(graph) == 1 else 's'}"
             return Verdict(self.name, Status.VALID, f"no violation in a graph of {size}" if graph else "the graph is empty")
-        return Verdict(self.name, Status.INVALID, violation.reason, _evidence(violation, graph))
+        return Verdict(self.name, Status.INVALID, violation.reason, _build_evidence(violation, graph))
 
 
 def _first_violation(result: object) -> Violation | None:
@@ -126,7 +126,7 @@ def _assertion_text(error: AssertionError) -> str:
     return f"`{source}` failed" if source else f"an assertion in {frame.f_code.co_name} failed"
 
 
-def _evidence(violation: Violation, graph: HistoryGraph) -> Evidence:
+def _build_evidence(violation: Violation, graph: HistoryGraph) -> Evidence:
     lines = []
     for node in violation.nodes:
         if node not in graph:
@@ -136,12 +136,12 @@ def _evidence(violation: Violation, graph: HistoryGraph) -> Evidence:
             end = "" if item.completed_at is None else f" {item.completed_at:.3f} s"
             lines.append(f"{item.describe()}   {item.invoked_at:.3f} s ..{end}")
         else:
-            lines.append(f"{item.host or '-'} {event_words(item)}   {item.time:.3f} s")
+            lines.append(f"{item.host or '-'} {describe_event(item)}   {item.time:.3f} s")
     operations, events = (tuple(number for sort, number in violation.nodes if sort == wanted) for wanted in ("operation", "event"))
     return Evidence(violation.kind, tuple(lines), operations, events)
 
 
-class _Collector:
+class _GraphMonitor:
     kinds = (Invoke, Complete, Observe, Incident)
 
     def __init__(self, prop: GraphProperty) -> None:
@@ -206,6 +206,6 @@ def ordered_pairs(graph: HistoryGraph, kind: str = "real-time") -> Iterator[tupl
     edges: nx.DiGraph[Node] = nx.DiGraph((earlier, later) for earlier, later, data in graph.edges(data=True) if data["kind"] == kind)
     operations = operations_of(graph)
     for earlier in operations:
-        if _node_of(earlier) in edges:
-            reached = nx.descendants(edges, _node_of(earlier))
+        if _to_graph_node(earlier) in edges:
+            reached = nx.descendants(edges, _to_graph_node(earlier))
             yield from ((earlier, later) for later in operations if ("operation", later.id) in reached)

@@ -286,7 +286,7 @@ class History(Sequence[Event]):
 
     def __init__(self, events: Iterable[Event]) -> None:
         self._events: tuple[Event, ...] = tuple(map(normalize_event, events))
-        self._operations: tuple[Operation, ...] | None = tuple(_pair(self._events))
+        self._operations: tuple[Operation, ...] | None = tuple(_pair_into_operations(self._events))
 
     @classmethod
     def simulated(cls, events: Iterable[Event]) -> History:
@@ -299,7 +299,7 @@ class History(Sequence[Event]):
     def operations(self) -> tuple[Operation, ...]:
         """The operations in invocation order.  An operation that never completed has the outcome `info`."""
         if self._operations is None:
-            self._operations = tuple(_pair(self._events))
+            self._operations = tuple(_pair_into_operations(self._events))
         return self._operations
 
     def places(self, ids: Iterable[int]) -> dict[int, int]:
@@ -313,10 +313,10 @@ class History(Sequence[Event]):
         Raises:
             KeyError: no operation has this id.
         """
-        return self._by_id[operation]
+        return self._operations_by_id[operation]
 
     @cached_property
-    def _by_id(self) -> dict[int, Operation]:
+    def _operations_by_id(self) -> dict[int, Operation]:
         return {operation.id: operation for operation in self.operations}
 
     def __len__(self) -> int:
@@ -352,7 +352,7 @@ class HistoryValidator:
         self._next_number = 0
         self._other_numbers: set[int] = set()
 
-    def follow(self, event: Event) -> None:
+    def validate_event(self, event: Event) -> None:
         """Validate the next event.
 
         Raises:
@@ -412,11 +412,11 @@ def normalize_event(event: Event) -> Event:
     return event
 
 
-def _pair(events: tuple[Event, ...]) -> Iterator[Operation]:
+def _pair_into_operations(events: tuple[Event, ...]) -> Iterator[Operation]:
     """Validate the events, and pair invocations with completions into operations."""
     invocations: dict[int, Invoke] = {}
     completions: dict[int, Complete] = {}
-    follow = HistoryValidator().follow
+    follow = HistoryValidator().validate_event
     for event in events:
         follow(event)
         if isinstance(event, Invoke):

@@ -42,7 +42,7 @@ _LogReport: TypeAlias = tuple[int, tuple[tuple[int, str], ...]]
 _Snapshot: TypeAlias = tuple[int, int, str]
 
 
-class _Host:
+class _HostState:
     """The state that one incarnation of a host has reported.
 
     `chains[i - 1]` is the chain at log index i, or empty if unknown.  `before` holds the previous incarnation's chains until this
@@ -59,10 +59,10 @@ class _Host:
         self.before = before
         self.applied = 0
 
-    def chain(self, index: int) -> str:
+    def chain_hash(self, index: int) -> str:
         return self.chains[index - 1] if 0 < index <= len(self.chains) else ""
 
-    def replace(self, reported: _LogReport) -> None:
+    def replace_log(self, reported: _LogReport) -> None:
         first, entries = reported
         del self.chains[first - 1 :]
         self.chains += [""] * (first - 1 - len(self.chains))
@@ -70,7 +70,7 @@ class _Host:
         self.before = []
 
 
-class _Monitor:
+class _RaftMonitor:
     """Base class of the Raft monitors.  It tracks each host's reported state and calls `check` after every observation."""
 
     name: ClassVar[str]
@@ -81,7 +81,7 @@ class _Monitor:
     """The observation names that the property needs."""
 
     def __init__(self) -> None:
-        self._hosts: dict[str, _Host] = {}
+        self._hosts: dict[str, _HostState] = {}
         self._verdict: Verdict | None = None
         self._observed: set[str] = set()
         self._has_leader = False
@@ -93,7 +93,7 @@ class _Monitor:
         host = self._hosts.get(event.host)
         if host is None or host.incarnation != event.incarnation:
             before = [] if host is None else host.chains or host.before
-            host = self._hosts[event.host] = _Host(event.incarnation, before)
+            host = self._hosts[event.host] = _HostState(event.incarnation, before)
         values = event.values
         self._observed.update(values)
         if "term" in values:
@@ -103,15 +103,15 @@ class _Monitor:
             self._has_leader |= host.leads
         if "snapshot" in values:
             index, _, chain = cast("_Snapshot", values["snapshot"])
-            if host.chain(index) != chain:
-                host.chains = self._log_of(index, chain)
+            if host.chain_hash(index) != chain:
+                host.chains = self._find_log_containing(index, chain)
         if "log" in values:
-            host.replace(cast("_LogReport", values["log"]))
+            host.replace_log(cast("_LogReport", values["log"]))
         verdict = self.check(event, host)
         self._verdict = verdict if self._verdict is None else self._verdict
         return verdict
 
-    def _log_of(self, index: int, chain: str) -> list[str]:
+    def _find_log_containing(self, index: int, chain: str) -> list[str]:
         """Return the chains of a reported log that has `chain` at `index`.  If there is none, the earlier chains are empty."""
         for host in self._hosts.values():
             for chains in (host.chains, host.before):
@@ -128,16 +128,16 @@ class _Monitor:
     def _need_leader(self) -> Need:
         return Need('an observation of role="leader"', self._has_leader, observations=("role",))
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:
+    def check(self, event: Observe, host: _HostState) -> Verdict | None:
         raise NotImplementedError
 
-    def violated(self, kind: str, reason: str, lines: tuple[str, ...], *events: Observe) -> Verdict:
+    def invalid_verdict(self, kind: str, reason: str, lines: tuple[str, ...], *events: Observe) -> Verdict:
         hosts = tuple(dict.fromkeys(event.host for event in events))
         evidence = Evidence(kind, lines, events=tuple(event.index for event in events), hosts=hosts)
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
 
-def _at(event: Observe) -> str:
+def _format_event_time(event: Observe) -> str:
     return f"{event.time:.3f} s (event {event.index})"
 
 
@@ -169,12 +169,12 @@ class ElectionSafety(msgspec.Struct, frozen=True):
 
     name: ClassVar[str] = "ElectionSafety"
 
-    def start(self) -> _Monitor:
+    def start(self) -> _RaftMonitor:
         """Return a monitor for one run."""
-        return _ElectionSafety()
+        return _ElectionSafetyMonitor()
 
 
-class _ElectionSafety(_Monitor):
+class _ElectionSafetyMonitor(_RaftMonitor):
     name = ElectionSafety.name
     promise = "no term had two leaders"
     observations = ("role", "term")
@@ -183,22 +183,23 @@ class _ElectionSafety(_Monitor):
         super().__init__()
         self._leaders: dict[int, Observe] = {}
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:
+    def check(self, event: Observe, host: _HostState) -> Verdict | None:
         if not host.leads or not ("role" in event.values or "term" in event.values):
             return None
         first = self._leaders.setdefault(host.term, event)
         if (first.host, first.incarnation) == (event.host, event.incarnation):
             return None
         restarted = first.host == event.host
+        again = " again, after a restart" if restarted else " too"
         lines = (
-            f"{first.host} became leader of term {host.term} at {_at(first)}",
-            f"{event.host} became leader of term {host.term}{' again, after a restart' if restarted else ' too'}, at {_at(event)}",
+            f"{first.host} became leader of term {host.term} at {_format_event_time(first)}",
+            f"{event.host} became leader of term {host.term}{again}, at {_format_event_time(event)}",
             ELECTED_AGAIN if restarted else ELECTED,
         )
         reason = f"term {host.term} had two leaders, {first.host} and {event.host}"
         if restarted:
             reason = f"{event.host} became leader of term {host.term} twice, before and after a restart"
-        return self.violated("two-leaders", reason, lines, first, event)
+        return self.invalid_verdict("two-leaders", reason, lines, first, event)
 
     def count_judged(self) -> Judged:
         return Judged(len(self._leaders), "election", (self._need_leader(), self._need_observation("term")))
@@ -212,12 +213,12 @@ class LogMatching(msgspec.Struct, frozen=True):
 
     name: ClassVar[str] = "LogMatching"
 
-    def start(self) -> _Monitor:
+    def start(self) -> _RaftMonitor:
         """Return a monitor for one run."""
-        return _LogMatching()
+        return _LogMatchingMonitor()
 
 
-class _LogMatching(_Monitor):
+class _LogMatchingMonitor(_RaftMonitor):
     name = LogMatching.name
     promise = "entries of the same index and term had the same logs before them"
     observations = ("log", "snapshot")
@@ -226,19 +227,19 @@ class _LogMatching(_Monitor):
         super().__init__()
         self._seen: dict[tuple[int, int], tuple[str, Observe]] = {}
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:  # noqa: ARG002  # only the reported log is needed
+    def check(self, event: Observe, host: _HostState) -> Verdict | None:  # noqa: ARG002  # only the reported log is needed
         for index, term, chain in _reported_entries(event):
             other_chain, other = self._seen.setdefault((index, term), (chain, event))
             self._comparisons += other is not event
             if other_chain != chain:
                 what = f"had an entry of term {term} at index {index}"
                 lines = (
-                    f"{other.host} {what} at {_at(other)}; its log up to there: {other_chain}",
-                    f"{event.host} {what} at {_at(event)}; its log up to there: {chain}",
+                    f"{other.host} {what} at {_format_event_time(other)}; its log up to there: {other_chain}",
+                    f"{event.host} {what} at {_format_event_time(event)}; its log up to there: {chain}",
                     "a leader makes one entry per index and term, so these logs should be the same up to there",
                 )
                 reason = f"{_host_names(other, event)} had different logs up to index {index}, each with an entry of term {term} there"
-                return self.violated("log-mismatch", reason, lines, other, event)
+                return self.invalid_verdict("log-mismatch", reason, lines, other, event)
         return None
 
     def count_judged(self) -> Judged:
@@ -265,9 +266,9 @@ class LeaderCompleteness(msgspec.Struct, frozen=True):
 
     name: ClassVar[str] = "LeaderCompleteness"
 
-    def start(self) -> _Monitor:
+    def start(self) -> _RaftMonitor:
         """Return a monitor for one run."""
-        return _LeaderCompleteness()
+        return _LeaderCompletenessMonitor()
 
 
 class _Commit(msgspec.Struct, frozen=True):
@@ -283,7 +284,7 @@ class _Leader(msgspec.Struct, frozen=True):
     event: Observe
 
 
-class _LeaderCompleteness(_Monitor):
+class _LeaderCompletenessMonitor(_RaftMonitor):
     name = LeaderCompleteness.name
     promise = "no leader lacked an entry that a host took for committed in an earlier term"
     observations = ("role", "term", "log", "snapshot", "commit")
@@ -294,25 +295,25 @@ class _LeaderCompleteness(_Monitor):
         """The highest commit reported in each term.  Its chain covers all earlier entries."""
         self._leaders: dict[int, _Leader] = {}
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:
+    def check(self, event: Observe, host: _HostState) -> Verdict | None:
         values = event.values
         if host.leads and ("role" in values or "term" in values):
             leader = self._leaders[host.term] = _Leader(host.term, tuple(host.chains), event)
             for commit in self._commits.values():
-                if commit.term < leader.term and (verdict := self._compare(commit, leader, event)) is not None:
+                if commit.term < leader.term and (verdict := self._check_leader_has_commit(commit, leader, event)) is not None:
                     return verdict
         if "commit" in values:
             index = cast("int", values["commit"])
-            commit = _Commit(index, host.term, host.chain(index), event)
+            commit = _Commit(index, host.term, host.chain_hash(index), event)
             known = self._commits.get(host.term)
             if commit.chain and (known is None or known.index < index):
                 self._commits[host.term] = commit
                 for leader in self._leaders.values():
-                    if commit.term < leader.term and (verdict := self._compare(commit, leader, event)) is not None:
+                    if commit.term < leader.term and (verdict := self._check_leader_has_commit(commit, leader, event)) is not None:
                         return verdict
         return None
 
-    def _compare(self, commit: _Commit, leader: _Leader, last: Observe) -> Verdict | None:
+    def _check_leader_has_commit(self, commit: _Commit, leader: _Leader, last: Observe) -> Verdict | None:
         index = commit.index
         there = leader.chains[index - 1] if index <= len(leader.chains) else None
         self._comparisons += there != ""
@@ -321,14 +322,14 @@ class _LeaderCompleteness(_Monitor):
         knew = f"{commit.event.host} took index {index} for committed, in term {commit.term},"
         log = f"another log up to there: {there}" if there else f"nothing there: its log ended at {len(leader.chains)}"
         lines = (
-            f"{knew} at {_at(commit.event)}; its log up to there: {commit.chain}",
-            f"{leader.event.host} became leader of term {leader.term} at {_at(leader.event)}, with {log}",
+            f"{knew} at {_format_event_time(commit.event)}; its log up to there: {commit.chain}",
+            f"{leader.event.host} became leader of term {leader.term} at {_format_event_time(leader.event)}, with {log}",
             COMMITTED,
         )
         lacked = f"{leader.event.host} led term {leader.term} without the log up to index {index}"
         reason = f"{lacked}, which {commit.event.host} took for committed in term {commit.term}"
         first = leader.event if last is commit.event else commit.event
-        return self.violated("leader-lacks-committed", reason, lines, first, last)
+        return self.invalid_verdict("leader-lacks-committed", reason, lines, first, last)
 
     def count_judged(self) -> Judged:
         observed = (self._need_observation("term"), self._need_observation("log", "snapshot"), self._need_observation("commit"))
@@ -343,12 +344,12 @@ class StateMachineSafety(msgspec.Struct, frozen=True):
 
     name: ClassVar[str] = "StateMachineSafety"
 
-    def start(self) -> _Monitor:
+    def start(self) -> _RaftMonitor:
         """Return a monitor for one run."""
-        return _StateMachineSafety()
+        return _StateMachineSafetyMonitor()
 
 
-class _StateMachineSafety(_Monitor):
+class _StateMachineSafetyMonitor(_RaftMonitor):
     name = StateMachineSafety.name
     promise = "no two hosts applied different entries at one index, and none removed what it had applied"
     observations = ("log", "snapshot", "applied")
@@ -359,7 +360,7 @@ class _StateMachineSafety(_Monitor):
         self._last: dict[str, tuple[int, str, Observe]] = {}
         """The last entry that each host applied."""
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:
+    def check(self, event: Observe, host: _HostState) -> Verdict | None:
         if "log" in event.values and host.applied and (verdict := self._check_not_removed(event, host)) is not None:
             return verdict
         applied = event.values.get("applied")
@@ -373,36 +374,36 @@ class _StateMachineSafety(_Monitor):
         if known is not None and known[0] == chain:
             return None
         for index in range(first, last + 1):
-            here = chain if index == last else host.chain(index)
+            here = chain if index == last else host.chain_hash(index)
             if not here:
                 continue
             there, other = self._applied.setdefault(index, (here, event))
             if there != here:
                 lines = (
-                    f"{other.host} had applied index {index} by {_at(other)}; its log up to there: {there}",
-                    f"{event.host} had applied index {index} by {_at(event)}; its log up to there: {here}",
+                    f"{other.host} had applied index {index} by {_format_event_time(other)}; its log up to there: {there}",
+                    f"{event.host} had applied index {index} by {_format_event_time(event)}; its log up to there: {here}",
                 )
                 reason = f"{_host_names(other, event)} applied different entries at index {index}, or before it"
                 if other.host == event.host:
                     restarted = other.incarnation != event.incarnation
                     reason += ", before and after a restart" if restarted else ", one after the other"
-                return self.violated("applied-differs", reason, lines, other, event)
+                return self.invalid_verdict("applied-differs", reason, lines, other, event)
         return None
 
-    def _check_not_removed(self, event: Observe, host: _Host) -> Verdict | None:
+    def _check_not_removed(self, event: Observe, host: _HostState) -> Verdict | None:
         """Return a violation if the newly reported log lacks an entry that the host has applied."""
         index, chain, applied = self._last[event.host]
         self._comparisons += 1
-        there = host.chain(index)
+        there = host.chain_hash(index)
         if there == chain or (not there and index <= len(host.chains)):
             return None
         log = f"another log up to there: {there}" if there else f"nothing there: its log ends at {len(host.chains)}"
         lines = (
-            f"{event.host} had applied index {index} by {_at(applied)}; its log up to there: {chain}",
-            f"{event.host} reported its log at {_at(event)}, with {log}",
+            f"{event.host} had applied index {index} by {_format_event_time(applied)}; its log up to there: {chain}",
+            f"{event.host} reported its log at {_format_event_time(event)}, with {log}",
         )
         reason = f"{event.host} removed the entry at index {index} from its log, or one before it, after it had applied it"
-        return self.violated("applied-removed", reason, lines, applied, event)
+        return self.invalid_verdict("applied-removed", reason, lines, applied, event)
 
     def count_judged(self) -> Judged:
         return Judged(self._comparisons, "comparison", (self._need_observation("applied"),))
@@ -425,12 +426,12 @@ class PersistentState(msgspec.Struct, frozen=True):
     not_after: frozenset[str] = frozenset()
     name: ClassVar[str] = "PersistentState"
 
-    def start(self) -> _Monitor:
+    def start(self) -> _RaftMonitor:
         """Return a monitor for one run."""
-        return _PersistentState(self.not_after)
+        return _PersistentStateMonitor(self.not_after)
 
 
-class _PersistentState(_Monitor):
+class _PersistentStateMonitor(_RaftMonitor):
     name = PersistentState.name
     promise = "no host lost its reported term, vote or log in a restart"
     kinds = (Incident, Observe)
@@ -441,7 +442,7 @@ class _PersistentState(_Monitor):
         self._not_after = not_after
         self._exempting_fault = ""
         """The kind of the injected fault that turned the check off, or empty."""
-        self._last: dict[str, tuple[_Host, Observe]] = {}
+        self._last: dict[str, tuple[_HostState, Observe]] = {}
         """For each host, the last incarnation that reported a term, and its latest event."""
         self._votes: dict[str, tuple[int, str, Observe]] = {}
         """Each host's latest vote: the term, the candidate and the reporting event."""
@@ -456,9 +457,9 @@ class _PersistentState(_Monitor):
             return Verdict(self.name, Status.VALID, exemption_reason(self._exempting_fault))
         return super().finish()
 
-    def check(self, event: Observe, host: _Host) -> Verdict | None:
+    def check(self, event: Observe, host: _HostState) -> Verdict | None:
         verdict = self._compare_votes(event) if "vote" in event.values else None
-        return self._compare(event, host) if verdict is None else verdict
+        return self._check_recovered_state(event, host) if verdict is None else verdict
 
     def _compare_votes(self, event: Observe) -> Verdict | None:
         """Return a violation if the host has forgotten or changed a vote."""
@@ -467,13 +468,13 @@ class _PersistentState(_Monitor):
         if term == known and name != before:
             now = f"has voted for {name}" if name else "does not know that it has voted"
             voted = f"{event.host} voted for {before} in term {term}"
-            lines = (f"{voted}, by {_at(reported)}", f"{event.host} {now} in that term, at {_at(event)}")
-            return self.violated("vote-lost", f"{voted}, and later {now} in that term", lines, reported, event)
+            lines = (f"{voted}, by {_format_event_time(reported)}", f"{event.host} {now} in that term, at {_format_event_time(event)}")
+            return self.invalid_verdict("vote-lost", f"{voted}, and later {now} in that term", lines, reported, event)
         if term > known and name:
             self._votes[event.host] = term, name, event
         return None
 
-    def _compare(self, event: Observe, host: _Host) -> Verdict | None:
+    def _check_recovered_state(self, event: Observe, host: _HostState) -> Verdict | None:
         """When a new incarnation first reports its term, return a violation if it lost the previous term or log entries."""
         before, reported = self._last.get(event.host, (host, event))
         if before is not host and "term" not in event.values:
@@ -484,16 +485,22 @@ class _PersistentState(_Monitor):
         self._comparisons += 1
         came_back = f"{event.host} came back with"
         if host.term < before.term:
-            lines = (f"{event.host} was in term {before.term} by {_at(reported)}", f"{came_back} term {host.term} at {_at(event)}")
+            lines = (
+                f"{event.host} was in term {before.term} by {_format_event_time(reported)}",
+                f"{came_back} term {host.term} at {_format_event_time(event)}",
+            )
             reason = f"{event.host} was in term {before.term}, and in term {host.term} after a restart"
-            return self.violated("term-lost", reason, lines, reported, event)
+            return self.invalid_verdict("term-lost", reason, lines, reported, event)
         end, ended = len(host.chains), len(before.chains)
         if end < ended and (not end or host.chains[-1] in (before.chains[end - 1], "")):
             what = f"a log that ended at {end}" if end else "an empty log"
-            lines = (f"{event.host} had a log that ended at {ended} by {_at(reported)}", f"{came_back} {what} at {_at(event)}")
+            lines = (
+                f"{event.host} had a log that ended at {ended} by {_format_event_time(reported)}",
+                f"{came_back} {what} at {_format_event_time(event)}",
+            )
             entries = f"entry {ended}" if end + 1 == ended else f"entries {end + 1} to {ended}"
             reason = f"{event.host} lost {entries} of its log with a restart"
-            return self.violated("log-lost", reason, lines, reported, event)
+            return self.invalid_verdict("log-lost", reason, lines, reported, event)
         return None
 
     def count_judged(self) -> Judged:

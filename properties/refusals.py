@@ -51,7 +51,7 @@ def with_refusals(history: History) -> tuple[History, int]:
     If the cas convention is ambiguous, only a result of false counts as a rejection.
     """
     if doubt_about(history.operations):
-        swaps = {one.id for one in history.operations if one.function == "cas" and one.ok and _answer(one) is False}
+        swaps = {one.id for one in history.operations if one.function == "cas" and one.ok and _unkeyed_result(one) is False}
         found: AbstractSet[int] = swaps | _rejected_ids(history.operations, ATTEMPTS, "nothing")
     else:
         found = _rejected_ids(history.operations, ATTEMPTS, "")
@@ -82,8 +82,8 @@ def _rejected_ids(operations: Sequence[Operation], attempts: AbstractSet[str], r
         if one.function not in attempts or one.result is None or not one.ok or equal_with_types(one.result, one.argument):
             continue  # a result that echoes the argument is not a rejection, even if it contains false
         if one.function == "cas" and not (_has_key(one.argument) and equal_with_types(one.result, one.argument[1])):
-            swaps.append(_swap(one))
-        elif one.function != "cas" and _answer(one) is False:
+            swaps.append(_parse_swap(one))
+        elif one.function != "cas" and _unkeyed_result(one) is False:
             found.add(one.id)
     if swaps:
         found |= _find_rejected(swaps, returns) if returns else _infer_rejected(swaps, operations)
@@ -94,7 +94,7 @@ def _has_key(given: Value) -> TypeGuard[tuple[Value, Value]]:
     return isinstance(given, tuple) and len(given) == 2 and isinstance(given[1], tuple) and len(given[1]) == 2
 
 
-class _Swap(NamedTuple):
+class _CompareAndSet(NamedTuple):
     """A cas that ended `ok`, with its expected value, new value and result."""
 
     operation: Operation
@@ -103,21 +103,21 @@ class _Swap(NamedTuple):
     result: Value
 
 
-def _swap(one: Operation) -> _Swap:
+def _parse_swap(one: Operation) -> _CompareAndSet:
     given = one.argument
     if _has_key(given):
         given = given[1]
     old, new = given[-2:] if isinstance(given, tuple) and len(given) > 1 else (None, None)
-    return _Swap(one, old, new, _answer(one))
+    return _CompareAndSet(one, old, new, _unkeyed_result(one))
 
 
-def _answer(one: Operation) -> Value:
+def _unkeyed_result(one: Operation) -> Value:
     """Return an operation's result without its key."""
     result = one.result
     return result[1] if isinstance(result, tuple) and len(result) == 2 else result
 
 
-def _find_rejected(swaps: Sequence[_Swap], returns: str) -> set[int]:
+def _find_rejected(swaps: Sequence[_CompareAndSet], returns: str) -> set[int]:
     """Return the ids of the rejected swaps under the convention `returns`."""
     if returns == "nothing":
         return set()
@@ -126,7 +126,7 @@ def _find_rejected(swaps: Sequence[_Swap], returns: str) -> set[int]:
     return {one.operation.id for one in swaps if not equal_with_types(one.result, one.old if returns == "old" else one.new)}
 
 
-def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> set[int]:
+def _infer_rejected(swaps: Sequence[_CompareAndSet], operations: Sequence[Operation]) -> set[int]:
     """Infer the convention, and return the ids of the rejected swaps.
 
     Raises:
@@ -154,7 +154,7 @@ def _infer_rejected(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> 
     raise SpecificationError(f"{what}: set the option {options}").about(swap.operation)
 
 
-def _register_values(swaps: Sequence[_Swap], operations: Sequence[Operation]) -> set[tuple[type, Value]]:
+def _register_values(swaps: Sequence[_CompareAndSet], operations: Sequence[Operation]) -> set[tuple[type, Value]]:
     """Return each value that a write or a swap names, with its type.  The last item of a tuple counts too, because a key may precede it."""
     values = [one.argument for one in operations if one.function == "write"]
     for swap in swaps:

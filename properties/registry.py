@@ -16,13 +16,13 @@ from typing import Any, Literal, NamedTuple
 
 from ._support.plugins import PluginError, PluginGroup
 
-__all__ = ["BUILT_IN", "INSTALLED", "ISOLATION", "LOCKING", "Checker", "Specialized", "all_checkers", "find_checker", "is_installed"]
+__all__ = ["BUILT_IN", "INSTALLED", "ISOLATION", "LOCKING", "Checker", "SpecializedChecker", "all_checkers", "find_checker", "is_installed"]
 
 ISOLATION = "strict-serializable"
 """The default isolation level for transactions."""
 
 
-class Specialized(NamedTuple):
+class SpecializedChecker(NamedTuple):
     """A log-linear linearizability checker that is tried before the general search.
 
     Attributes:
@@ -38,7 +38,7 @@ class Specialized(NamedTuple):
     def load(self) -> Any:
         """Import and return the function."""
         module, _, name = self.function.partition(":")
-        return _import(f".linearizability.specialized.{module}".rstrip(".") + f":{name or 'conflict'}")
+        return _import_reference(f".linearizability.specialized.{module}".rstrip(".") + f":{name or 'conflict'}")
 
 
 @dataclass(frozen=True)
@@ -58,14 +58,14 @@ class Checker:
     name: str
     model: object
     keyless: Collection[str] = ()
-    specialized: Specialized | None = None
+    specialized: SpecializedChecker | None = None
     about: str = ""
     arguments: tuple[object, ...] = ()
 
     @cached_property
     def instance(self) -> Any:
         """The model with its default options."""
-        found = _import(self.model) if isinstance(self.model, str) else self.model
+        found = _import_reference(self.model) if isinstance(self.model, str) else self.model
         return found(*self.arguments) if isinstance(found, type) else found
 
     @cached_property
@@ -85,41 +85,47 @@ class Checker:
         return " ".join(text.splitlines())
 
 
-def _import(reference: str) -> Any:
+def _import_reference(reference: str) -> Any:
     module, _, name = reference.partition(":")
     return getattr(import_module(module, __package__), name)
 
 
-def _transactions(name: str, about: str) -> Checker:
+def _make_isolation_checker(name: str, about: str) -> Checker:
     return Checker(name, ".isolation:Isolation", _TXN, about=about, arguments=(ISOLATION, name))
 
 
 LOCKING = frozenset({"acquire", "release"})
 _COUNTING = ("read", "inc", "incr", "increment", "dec", "decr", "decrement")
 _READ, _DEQUEUE, _POLL, _TXN = ("read",), ("dequeue",), ("poll", "dequeue"), ("txn",)
-_ZONES = Specialized(":decide_register", "by zones")
-_PATTERNS = Specialized("unordered_queue", "by the three patterns of a queue without order")
+_ZONES = SpecializedChecker(":decide_register", "by zones")
+_PATTERNS = SpecializedChecker("unordered_queue", "by the three patterns of a queue without order")
 
 _ENTRIES = (
     Checker("register", ".models.registers:Register", _READ, _ZONES),
     Checker("cas-register", ".models.registers:CasRegister", _READ, _ZONES),
-    Checker("versioned-register", ".models.versioned_register:VersionedRegister", _READ, Specialized("versioned_register", "by versions")),
-    Checker("kv", ".models.kv:KeyValue", (), Specialized("kv", "by the chains of values")),
-    Checker("fifo-queue", ".models.queues:FifoQueue", _DEQUEUE, Specialized("fifo_queue", "by pairs of enqueue and dequeue")),
+    Checker(
+        "versioned-register", ".models.versioned_register:VersionedRegister", _READ, SpecializedChecker("versioned_register", "by versions")
+    ),
+    Checker("kv", ".models.kv:KeyValue", (), SpecializedChecker("kv", "by the chains of values")),
+    Checker("fifo-queue", ".models.queues:FifoQueue", _DEQUEUE, SpecializedChecker("fifo_queue", "by pairs of enqueue and dequeue")),
     Checker("unordered-queue", ".models.unordered_queue:UnorderedQueue", _DEQUEUE, _PATTERNS),
-    Checker("priority-queue", ".models.queues:PriorityQueue", _POLL, Specialized("priority_queue", "by priorities", compiled=True)),
-    Checker("stack", ".models.queues:Stack", ("pop",), Specialized("stack", "by taking away outermost values", compiled=True)),
-    Checker("set", ".models.sets:Set", _READ, Specialized("sets", "by the life of each element")),
-    Checker("grow-set", ".models.sets:GrowSet", _READ, Specialized("grow_set", "by the chain of reads")),
-    Checker("counter", ".models.counter:Counter", _COUNTING, Specialized("counter", "by counting")),
+    Checker("priority-queue", ".models.queues:PriorityQueue", _POLL, SpecializedChecker("priority_queue", "by priorities", compiled=True)),
+    Checker("stack", ".models.queues:Stack", ("pop",), SpecializedChecker("stack", "by taking away outermost values", compiled=True)),
+    Checker("set", ".models.sets:Set", _READ, SpecializedChecker("sets", "by the life of each element")),
+    Checker("grow-set", ".models.sets:GrowSet", _READ, SpecializedChecker("grow_set", "by the chain of reads")),
+    Checker("counter", ".models.counter:Counter", _COUNTING, SpecializedChecker("counter", "by counting")),
     Checker("mutex", ".models.kv:Mutex", LOCKING),
     Checker("owned-mutex", ".models.locks:OwnedMutex", LOCKING),
     Checker("reentrant-mutex", ".models.locks:ReentrantMutex", LOCKING),
     Checker("fenced-mutex", ".models.locks:FencedMutex", LOCKING),
-    Checker("multi-register", ".models.registers:MultiRegister", _TXN, Specialized("multi_register", "by values that nobody wrote")),
+    Checker("multi-register", ".models.registers:MultiRegister", _TXN, SpecializedChecker("multi_register", "by values that nobody wrote")),
     Checker("issuance-ledger", ".models.ledger:IssuanceLedger"),
-    _transactions("list-append", "Transactions that append unique elements to lists and read them, checked for an isolation level."),
-    _transactions("rw-register", "Transactions that write unique values to registers and read them, checked for an isolation level."),
+    _make_isolation_checker(
+        "list-append", "Transactions that append unique elements to lists and read them, checked for an isolation level."
+    ),
+    _make_isolation_checker(
+        "rw-register", "Transactions that write unique values to registers and read them, checked for an isolation level."
+    ),
     Checker("total-queue", ".workloads:TotalQueue", ("dequeue", "drain")),
     Checker("set-final", ".workloads:SetFinal", _READ),
     Checker("set-full", ".workloads:SetFull", _READ),

@@ -99,7 +99,7 @@ class FailedVerdict(Verdict, frozen=True):
     """
 
     @classmethod
-    def of(cls, verdict: Verdict) -> FailedVerdict:
+    def from_verdict(cls, verdict: Verdict) -> FailedVerdict:
         """Copy an invalid verdict."""
         return cls(*msgspec.structs.astuple(verdict))
 

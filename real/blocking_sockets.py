@@ -26,10 +26,10 @@ def gate_sockets(name: str, addresses: Mapping[str, str], gate: LinkFilter, exem
         return
     names |= {host: host for host in addresses}
 
-    def gated(method: str, real: Callable[..., Any]) -> Callable[..., Any]:
-        def call(sock: socket.socket, *args: Any, **kwargs: Any) -> Any:
+    def make_gated_method(method: str, real: Callable[..., Any]) -> Callable[..., Any]:
+        def call_gated(sock: socket.socket, *args: Any, **kwargs: Any) -> Any:
             if gate.cuts and sock.family == socket.AF_INET and not exempt():
-                peer = names.get(_destination(sock, method, args), "")
+                peer = names.get(_find_destination(sock, method, args), "")
                 if method == "connect":
                     if sock.type == socket.SOCK_STREAM and sock.gettimeout() != 0:
                         _wait_while(sock, lambda: gate.is_cut(name, peer) or gate.is_cut(peer, name))
@@ -39,14 +39,14 @@ def gate_sockets(name: str, addresses: Mapping[str, str], gate: LinkFilter, exem
                     return None if method == "sendall" else sum(map(len, args[0])) if method == "sendmsg" else len(args[0])
             return real(sock, *args, **kwargs)
 
-        return call
+        return call_gated
 
     for kind, methods in ((socket.socket, ("connect", "send", "sendall", "sendto", "sendmsg")), (ssl.SSLSocket, ("send", "write"))):
         for method in methods:
-            setattr(kind, method, gated(method, getattr(kind, method)))
+            setattr(kind, method, make_gated_method(method, getattr(kind, method)))
 
 
-def _destination(sock: socket.socket, method: str, args: tuple[Any, ...]) -> str:
+def _find_destination(sock: socket.socket, method: str, args: tuple[Any, ...]) -> str:
     if args and (method in ("connect", "sendto") or (method == "sendmsg" and len(args) == 4)) and isinstance(args[-1], tuple):
         return str(args[-1][0])
     try:

@@ -43,7 +43,7 @@ class TrioBridge:
         self._thread = threading.get_ident()
 
     @property
-    def inside(self) -> bool:
+    def in_loop_thread(self) -> bool:
         """True in the thread of the trio loop."""
         return threading.get_ident() == self._thread
 
@@ -53,14 +53,14 @@ class TrioBridge:
         async def call() -> Any:
             return function()
 
-        return function() if self.inside else self._submit(call).result()
+        return function() if self.in_loop_thread else self._submit(call).result()
 
     def call(self, function: Callable[[], Awaitable[Any]]) -> Any:
         """Run a trio function.  Return an awaitable in an event loop.  In a plain thread, wait and return the result."""
-        if self.inside:
+        if self.in_loop_thread:
             return function()
         if asyncio._get_running_loop() is not None:
-            return self._await(function)
+            return self._await_in_asyncio(function)
         return self._await_in_trio(function) if in_trio() else self._submit(function).result()
 
     async def _await_in_trio(self, function: Callable[[], Awaitable[Any]]) -> Any:
@@ -79,7 +79,7 @@ class TrioBridge:
             future.cancel()  # does nothing if the call has finished
         return future.result()
 
-    async def _await(self, function: Callable[[], Awaitable[Any]]) -> Any:
+    async def _await_in_asyncio(self, function: Callable[[], Awaitable[Any]]) -> Any:
         return await asyncio.wrap_future(self._submit(function))
 
     def _submit(self, function: Callable[[], Awaitable[Any]]) -> Future[Any]:
@@ -168,17 +168,17 @@ class ThreadedHost(RealHost):
         if in_trio() or asyncio._get_running_loop() is not None:
             return self._receive()
         while True:
-            self.bridge.call(self._fetch)
+            self.bridge.call(self._fetch_message)
             with suppress(IndexError):  # another receiver was faster
                 return self._unread.popleft()
 
     async def _receive(self) -> RealMessage:
         while True:
-            await self.bridge.call(self._fetch)
+            await self.bridge.call(self._fetch_message)
             with suppress(IndexError):
                 return self._unread.popleft()
 
-    async def _fetch(self) -> None:
+    async def _fetch_message(self) -> None:
         async with self._fetching:
             if not self._unread:
                 self._unread.append(await super().receive())

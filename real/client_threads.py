@@ -47,7 +47,7 @@ class ClientThreads:
         else:
             future, timeout = Future(), spec.timeout
             call = partial(spec.function, scenario, client, **arguments)
-            threading.Thread(target=_call_plain, args=(call, future), name=f"killpoint operation {spec.name}", daemon=True).start()
+            threading.Thread(target=_call_plain_function, args=(call, future), name=f"killpoint operation {spec.name}", daemon=True).start()
         done, token = trio.Event(), trio.lowlevel.current_trio_token()
 
         def wake(_: object) -> None:
@@ -81,7 +81,7 @@ def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
         loop.run_forever()
 
 
-def _call_plain(call: Callable[[], Value], future: Future[_Ended]) -> None:
+def _call_plain_function(call: Callable[[], Value], future: Future[_Ended]) -> None:
     try:
         future.set_result((OK, call(), None))
     except _EXPECTED as error:

@@ -27,9 +27,9 @@ class LocalChannel:
         self._name = name
         self._diary = diary
 
-    def tell(self, happening: HostEvent) -> None:
+    def report_event(self, happening: HostEvent) -> None:
         """Record an event in the event log."""
-        self._diary.happened(self._name, 1, happening)
+        self._diary.append_host_event(self._name, 1, happening)
 
     def hit(self, *_: str) -> None:
         """Do nothing, because clients have no injection points."""
@@ -57,12 +57,12 @@ class ClientRunner:
         self._processes = 1
         self._process = client.name
 
-    def reserve(self) -> None:
+    def mark_busy(self) -> None:
         """Mark the client as busy before its operation starts."""
         self.idle = trio.Event()
 
     async def call(self, spec: OperationSpec, action: Call) -> None:
-        """Run an operation and record its invocation and completion.  Call `reserve` first."""
+        """Run an operation and record its invocation and completion.  Call `mark_busy` first."""
         values = tuple(action.arguments[name] for name in spec.arguments)
         argument = None if not values else values[0] if len(values) == 1 else values
         encode_recorded(argument, f"operation {spec.name} is called with", "draw a tuple (of a strategy: .map(tuple))")

@@ -23,7 +23,7 @@ class WallClock:
         self._true = time.time
         self._replaced = False
 
-    def set(self, offset: float) -> None:
+    def set_offset(self, offset: float) -> None:
         """Set the offset in seconds.  The first nonzero offset patches the time functions."""
         self.offset = offset
         if offset and not self._replaced:

@@ -52,7 +52,7 @@ class BoundaryHit(msgspec.Struct, frozen=True):
 class ControlChannel(Protocol):
     """The channel on which a host reports its events."""
 
-    def tell(self, happening: HostEvent) -> None:
+    def report_event(self, happening: HostEvent) -> None:
         """Report an event."""
         ...
 
@@ -69,7 +69,7 @@ class ProcessChannel:
         """The injection points for which a fault is armed."""
         self._supervisor = supervisor
 
-    def tell(self, happening: HostEvent) -> None:
+    def report_event(self, happening: HostEvent) -> None:
         """Send an event to the supervisor."""
         self._write(happening)
 

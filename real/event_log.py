@@ -62,7 +62,7 @@ class RealEventLog:
         entry = self._entries[number - 1]
         self._entries[number - 1] = msgspec.structs.replace(entry, detail={**entry.detail, **more})
 
-    def happened(self, host: str, incarnation: int, happening: HostEvent) -> None:
+    def append_host_event(self, host: str, incarnation: int, happening: HostEvent) -> None:
         """Append an event that a host reported."""
         time = happening.time - self.began
         detail = happening.detail
@@ -74,14 +74,14 @@ class RealEventLog:
         if happening.key is not None:
             self._keys[happening.key] = number
 
-    def counts(self) -> dict[str, int]:
+    def count_by_kind(self) -> dict[str, int]:
         """Return the number of entries of each kind."""
         found: dict[str, int] = {}
         for entry in self._entries:
             found[entry.kind] = found.get(entry.kind, 0) + 1
         return found
 
-    def in_order(self) -> tuple[tuple[Event, ...], tuple[TraceEvent, ...], dict[int, int]]:
+    def sort_events(self) -> tuple[tuple[Event, ...], tuple[TraceEvent, ...], dict[int, int]]:
         """Return the sorted events for properties, the full trace, and a map from arrival number to final index."""
         entries = sorted(self._entries, key=lambda entry: (entry.time, entry.number))
         indices = {entry.number: index for index, entry in enumerate(entries, 1)}

@@ -70,7 +70,7 @@ class RealMessage:
             self._host.transmit(self.sender, body, PLAIN, 0)
 
 
-class _Waiting:
+class _PendingRequest:
     """A request that is waiting for its reply."""
 
     def __init__(self) -> None:
@@ -92,14 +92,14 @@ class RealHost:
             identity.addresses,
             identity.secret,
             gate=LinkFilter(),
-            arrived=self._arrived,
-            lost=self._lost,
+            arrived=self._handle_arrival,
+            lost=self._report_drop,
         )
         self.disk = RealDisk(identity.root, line.hit)
         self.memory_limit: int | None = None
         self._line = line
         self._random = Random(keyed_integer(identity.seed, "real", identity.name, identity.incarnation))
-        self._replies: dict[int, _Waiting] = {}
+        self._replies: dict[int, _PendingRequest] = {}
         self._requests = identity.incarnation << 32
         self._sends = 0
         self._deliveries = 0
@@ -125,7 +125,7 @@ class RealHost:
         self._sends += 1
         key = self.name, self.incarnation, self._sends
         sending = make_host_event("send", {"to": to, "body": body, "boundary": self._sends}, key=key)
-        self._line.tell(sending)
+        self._line.report_event(sending)
         self.transport.send(to, TransportMessage(form, request, body, key, sending.time))
 
     def tell(self, body: Value) -> None:
@@ -140,7 +140,7 @@ class RealHost:
         """Send a request and return the reply.  Raise `trio.TooSlowError` after `timeout` seconds."""
         self._requests += 1
         number = self._requests
-        waiting = self._replies[number] = _Waiting()
+        waiting = self._replies[number] = _PendingRequest()
         try:
             with trio.fail_after(timeout):
                 self.transmit(to, body, REQUEST, number)
@@ -149,11 +149,11 @@ class RealHost:
             del self._replies[number]
         return waiting.body
 
-    def _arrived(self, sender: str, parcel: TransportMessage) -> None:
+    def _handle_arrival(self, sender: str, parcel: TransportMessage) -> None:
         self._line.hit("deliver")
         self._deliveries += 1
         detail = {"sender": sender, "body": parcel.body, "sent": parcel.sent, "boundary": self._deliveries}
-        self._line.tell(make_host_event("deliver", detail, cause=parcel.key))
+        self._line.report_event(make_host_event("deliver", detail, cause=parcel.key))
         if parcel.form != REPLY:
             self._put.send_nowait(RealMessage(self, sender, parcel))
         elif parcel.request in self._replies:
@@ -161,15 +161,15 @@ class RealHost:
             waiting.body = parcel.body
             waiting.answered.set()
 
-    def _lost(self, sender: str, to: str, parcel: TransportMessage, why: str) -> None:
-        self._line.tell(make_host_event("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))
+    def _report_drop(self, sender: str, to: str, parcel: TransportMessage, why: str) -> None:
+        self._line.report_event(make_host_event("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))
 
     # -- reporting to the supervisor --------------------------------------------------------------
 
     def observe(self, **values: Value) -> None:
         """Report named values of this host's state to the supervisor."""
         encode_observed(values, self.name)  # raises if a value cannot be recorded
-        self._line.tell(make_host_event("observe", values))
+        self._line.report_event(make_host_event("observe", values))
 
     def sometimes(self, name: str, condition: object = True) -> None:
         """Do nothing.  These conditions are counted only in simulated runs."""

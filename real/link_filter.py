@@ -17,7 +17,7 @@ class LinkFilter:
         self.cuts: frozenset[tuple[str, str]] = frozenset()
         self._changed = trio.Event()
 
-    def set(self, cuts: frozenset[tuple[str, str]]) -> None:
+    def set_cuts(self, cuts: frozenset[tuple[str, str]]) -> None:
         """Replace the set of cut links and wake the waiting tasks."""
         self.cuts = cuts
         changed, self._changed = self._changed, trio.Event()
@@ -27,12 +27,12 @@ class LinkFilter:
         """Return True if the link from `sender` to `to` is cut."""
         return (sender, to) in self.cuts
 
-    async def opened(self, *links: tuple[str, str]) -> None:
+    async def wait_until_open(self, *links: tuple[str, str]) -> None:
         """Wait until none of these links is cut."""
         while not self.cuts.isdisjoint(links):
             await self._changed.wait()
 
     async def poll_until_open(self, *links: tuple[str, str]) -> None:
-        """Wait like `opened`, in a trio loop other than the one that calls `set`."""
+        """Wait like `wait_until_open`, in a trio loop other than the one that calls `set_cuts`."""
         while not self.cuts.isdisjoint(links):  # noqa: ASYNC110  # an event belongs to one loop
             await trio.sleep(POLL)

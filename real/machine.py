@@ -92,7 +92,7 @@ class RealMachine:
 
     # -- starting and stopping --------------------------------------------------------------------
 
-    def begin(self, cuts: frozenset[tuple[str, str]]) -> trio.socket.SocketType:
+    def start_process(self, cuts: frozenset[tuple[str, str]]) -> trio.socket.SocketType:
         """Start a new process.  Return the socket on which it reports events."""
         self.incarnation += 1
         self.observed = {}
@@ -109,10 +109,10 @@ class RealMachine:
             self._process = self._spawn(up, orders, output)
         up.close()
         orders.close()
-        self.order(self._setup(self))
+        self.queue_message(self._setup(self))
         self.cut(cuts)
         self._send_conditions()
-        self._rearm()
+        self._send_armed_points()
         return trio.socket.from_stdlib_socket(news)
 
     def _spawn(self, up: socket.socket, orders: socket.socket, output: IO[bytes]) -> subprocess.Popen[bytes]:
@@ -128,11 +128,13 @@ class RealMachine:
         )
 
     @property
-    def waiting(self) -> bool:
+    def has_queued_messages(self) -> bool:
         """True while messages for the process are still queued."""
         return self._orders is not None and bool(self._partial_frame or self._outbox)
 
-    async def listen(self, news: trio.socket.SocketType, heard: Callable[[HostEvent], None], stood: Callable[[BoundaryHit], None]) -> None:
+    async def read_reports(
+        self, news: trio.socket.SocketType, heard: Callable[[HostEvent], None], stood: Callable[[BoundaryHit], None]
+    ) -> None:
         """Read the process's reports until it exits.  Pass events to `heard` and hits on injection points to `stood`."""
         frames = PickleFrameDecoder()
         with news:
@@ -149,10 +151,10 @@ class RealMachine:
 
     def kill(self) -> float:
         """Send SIGKILL and wait for the process to die.  Return that time on the monotonic clock."""
-        self._signal(signal.SIGKILL)
+        self._signal_process_group(signal.SIGKILL)
         assert self._process is not None
         self._process.wait()
-        self._closed()
+        self._clean_up_after_exit()
         return time.monotonic()
 
     def terminate(self) -> None:
@@ -170,12 +172,12 @@ class RealMachine:
             status = self._process.wait(timeout=EXIT_TIMEOUT)
         except subprocess.TimeoutExpired:
             status = None
-        self._signal(signal.SIGKILL)
+        self._signal_process_group(signal.SIGKILL)
         self._process.wait()
-        self._closed()
+        self._clean_up_after_exit()
         return -signal.SIGKILL if status is None else status
 
-    def _closed(self) -> None:
+    def _clean_up_after_exit(self) -> None:
         self.state = "down"
         self.paused = False
         for end in (self._orders, self._answers):
@@ -188,10 +190,10 @@ class RealMachine:
 
     def stop(self, *, on: bool) -> None:
         """Send SIGSTOP if `on` is true, and SIGCONT otherwise."""
-        self._signal(signal.SIGSTOP if on else signal.SIGCONT)
+        self._signal_process_group(signal.SIGSTOP if on else signal.SIGCONT)
         self.paused = on
 
-    def _signal(self, number: int) -> None:
+    def _signal_process_group(self, number: int) -> None:
         """Signal the whole process group, because a host includes its child processes."""
         assert self._process is not None
         with suppress(ProcessLookupError):
@@ -199,14 +201,14 @@ class RealMachine:
 
     # -- messages to the process ------------------------------------------------------------------
 
-    def order(self, what: object) -> None:
+    def queue_message(self, what: object) -> None:
         """Queue a message for the process.  A `Cuts`, `ArmedPoints` or `Conditions` message replaces a queued one of the same type."""
         if isinstance(what, Cuts | ArmedBoundaries | Conditions):
             self._outbox = [other for other in self._outbox if type(other) is not type(what)]
         self._outbox.append(what)
-        self.say()
+        self.flush_queue()
 
-    def say(self) -> None:
+    def flush_queue(self) -> None:
         """Send as much of the queue as the socket accepts without blocking.  A paused process gets the rest later."""
         while self._orders is not None and (self._partial_frame or self._outbox):
             if not self._partial_frame:
@@ -219,12 +221,12 @@ class RealMachine:
                 self._outbox.clear()
                 self._partial_frame = b""
 
-    def go(self) -> None:
+    def start_program(self) -> None:
         """Mark the host as up and start its program."""
         self.state = "up"
-        self.order(Go())
+        self.queue_message(Go())
 
-    def go_on(self) -> None:
+    def release_from_injection_point(self) -> None:
         """Release a process that is blocked at an injection point."""
         if self._answers is not None:
             with suppress(OSError):
@@ -232,16 +234,16 @@ class RealMachine:
 
     def cut(self, links: frozenset[tuple[str, str]]) -> None:
         """Send the current set of cut links to the process."""
-        self.order(Cuts(links))
+        self.queue_message(Cuts(links))
 
     def _send_conditions(self) -> None:
         """Send the memory limit and clock offset to the process, if there is one.  A new process gets them at startup."""
         if self._orders is not None:
-            self.order(Conditions(self.memory_limits.smallest, self.clock.offset))
+            self.queue_message(Conditions(self.memory_limits.smallest, self.clock.offset))
 
     def tell(self, body: Value) -> None:
         """Send the program a message from outside the system under test."""
-        self.order(ExternalMessage(body))
+        self.queue_message(ExternalMessage(body))
 
     # -- injection points -------------------------------------------------------------------------
 
@@ -252,7 +254,7 @@ class RealMachine:
     def arm(self, armed: ArmedFault) -> None:
         """Arm an action for one of this host's injection points."""
         self.armed.setdefault(armed.event, []).append(armed)
-        self._rearm()
+        self._send_armed_points()
 
     def disarm(self, armed: ArmedFault) -> None:
         """Disarm an action, if it is armed."""
@@ -261,12 +263,12 @@ class RealMachine:
             waiting.remove(armed)
             if not waiting:
                 del self.armed[armed.event]
-            self._rearm()
+            self._send_armed_points()
 
     def disarm_all(self) -> None:
         """Disarm all actions."""
         self.armed.clear()
-        self._rearm()
+        self._send_armed_points()
 
-    def _rearm(self) -> None:
-        self.order(ArmedBoundaries(frozenset(self.armed)))
+    def _send_armed_points(self) -> None:
+        self.queue_message(ArmedBoundaries(frozenset(self.armed)))

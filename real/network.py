@@ -18,11 +18,11 @@ class RealNetwork:
 
     def cut(self, links: Iterable[Link]) -> None:
         """Add one cut to each link."""
-        self._count(links, 1)
+        self._adjust_cut_counts(links, 1)
 
     def heal(self, links: Iterable[Link]) -> None:
         """Remove one cut from each link."""
-        self._count(links, -1)
+        self._adjust_cut_counts(links, -1)
 
     def heal_all(self) -> None:
         """Remove all cuts."""
@@ -38,7 +38,7 @@ class RealNetwork:
         """The links that are cut now."""
         return frozenset(self._cuts)
 
-    def _count(self, links: Iterable[Link], by: int) -> None:
+    def _adjust_cut_counts(self, links: Iterable[Link], by: int) -> None:
         before = self.cuts
         for link in links:
             count = self._cuts.get(link, 0) + by

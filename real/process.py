@@ -71,15 +71,15 @@ async def _start_host(host: RealHost, identity: RealHostConfig, line: ProcessCha
     await nursery.start(host.transport.run)
     nursery.start_soon(_handle_commands, trio.socket.from_stdlib_socket(source), host, line, go)
     install(identity.name, identity.addresses, identity.ports, host.transport.gate)
-    line.tell(make_host_event("ready", {}))
+    line.report_event(make_host_event("ready", {}))
     await go.wait()
 
 
 def _end_process(line: ProcessChannel, error: BaseException | None) -> NoReturn:
     if error is None:
-        line.tell(make_host_event("exit", {}))
+        line.report_event(make_host_event("exit", {}))
         os._exit(0)
-    line.tell(msgspec.structs.replace(make_host_event("crash", crash_detail(error)), clean_exit=is_clean_exit(error)))
+    line.report_event(msgspec.structs.replace(make_host_event("crash", crash_detail(error)), clean_exit=is_clean_exit(error)))
     os._exit(1)
 
 
@@ -118,19 +118,19 @@ def _run_threaded_program(setup: Setup, program: Callable[[Any], object], loop: 
             traceback.print_exc()
         os._exit(1)
 
-    def end(error: BaseException | None) -> None:
+    def end_process(error: BaseException | None) -> None:
         host.bridge.call_sync(partial(_end_process, line, error))
 
     async def run_in_main_thread(rest: Callable[[], Any]) -> None:
         gate = host.transport.gate
         gate_trio_sockets(identity.name, identity.addresses, identity.ports, gate, gate.poll_until_open)
-        await _run_to_end(rest, end)
+        await _run_to_end(rest, end_process)
 
     threading.Thread(target=run_transport, name="killpoint transport", daemon=True).start()
     host = started.result()
     gate_sockets(identity.name, identity.addresses, host.transport.gate, in_trio)
     host.app_runner = AppStarter(identity, setup.path)
-    threading.excepthook = lambda raised: None if raised.exc_type is SystemExit else end(raised.exc_value)
+    threading.excepthook = lambda raised: None if raised.exc_type is SystemExit else end_process(raised.exc_value)
     try:
         rest = _call_main(program, host, loop)
         if rest is not None and loop == "asyncio":
@@ -139,9 +139,9 @@ def _run_threaded_program(setup: Setup, program: Callable[[Any], object], loop: 
             trio.run(run_in_main_thread, rest)
     except BaseException as error:  # noqa: BLE001  # any error in the program is a crash
         if not isinstance(error, SystemExit) or error.code not in (None, 0):
-            end(error)
+            end_process(error)
     threading._shutdown()  # type: ignore[attr-defined]  # wait for the other threads, as the interpreter does at exit
-    end(None)
+    end_process(None)
 
 
 def _call_main(program: Callable[[Any], Any], host: ThreadedHost, loop: str) -> Callable[[], Any] | None:
@@ -153,10 +153,10 @@ def _call_main(program: Callable[[Any], Any], host: ThreadedHost, loop: str) -> 
             advise_async_def(error)
         raise
 
-    async def wait() -> None:
+    async def await_result() -> None:
         await result
 
-    return wait if inspect.isawaitable(result) else None
+    return await_result if inspect.isawaitable(result) else None
 
 
 async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line: ProcessChannel, go: trio.Event) -> None:
@@ -167,12 +167,12 @@ async def _handle_commands(source: trio.socket.SocketType, host: RealHost, line:
                 case Go():
                     go.set()
                 case Cuts(links):
-                    host.transport.gate.set(links)
+                    host.transport.gate.set_cuts(links)
                 case ArmedPoints(boundaries):
                     line.armed = boundaries
                 case Conditions(memory_limit, clock_offset):
                     host.memory_limit = memory_limit
-                    clock.set(clock_offset)
+                    clock.set_offset(clock_offset)
                 case ExternalMessage(body):
                     host.tell(body)
     os._exit(1)  # the supervisor has exited

@@ -167,14 +167,14 @@ class _RealRun:
         self.clients = list_clients(kind, schedule)
         self.unfinished: list[str] = []
         names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares]
-        self.ports = dict(zip(names, _free_ports(len(names)), strict=True))
+        self.ports = dict(zip(names, _find_free_ports(len(names)), strict=True))
         self.addresses = addresses_for(names)
 
     async def run(self) -> Record:
         """Execute all phases and return the record.  Always kill the remaining processes."""
         async with trio.open_nursery() as nursery:
             world = RealWorld(
-                self._machines(),
+                self._create_machines(),
                 self.scenario,
                 nursery,
                 seed=self.schedule.seed,
@@ -182,12 +182,12 @@ class _RealRun:
             )
             self.world = world
             self.nursery = nursery
-            nursery.start_soon(world.keep_telling)
+            nursery.start_soon(world.flush_queues_forever)
             try:
-                desks = await self._clients()
-                await self._boot()
-                await self._act(desks)
-                await self._recover(desks)
+                desks = await self._create_clients()
+                await self._boot_hosts()
+                await self._perform_actions(desks)
+                await self._run_recovery_phase(desks)
             except _StoppedError:
                 world.incident("stopped")
             finally:
@@ -200,41 +200,43 @@ class _RealRun:
                 for machine in world.machines.values():
                     await machine.silent.wait()
             nursery.cancel_scope.cancel()
-        return self._record()
+        return self._build_record()
 
     # -- startup ----------------------------------------------------------------------------------
 
-    def _machines(self) -> Mapping[str, RealMachine]:
+    def _create_machines(self) -> Mapping[str, RealMachine]:
         roles = dict.fromkeys(self.scenario.hosts, "system") | dict.fromkeys(self.scenario.outsiders, "outsider")
         roles |= dict.fromkeys(self.scenario.spares, SPARE)
-        return {name: RealMachine(name, role, self.folder / name, self._setup, self.kind.hash_seed or 0) for name, role in roles.items()}
+        return {
+            name: RealMachine(name, role, self.folder / name, self._build_setup, self.kind.hash_seed or 0) for name, role in roles.items()
+        }
 
-    def _setup(self, machine: RealMachine) -> Setup:
-        identity = self._identity(machine.name, machine.incarnation)
+    def _build_setup(self, machine: RealMachine) -> Setup:
+        identity = self._build_host_config(machine.name, machine.incarnation)
         sizes = {name: value for name, value in self.schedule.settings.items() if name in (HOSTS, CLIENTS)}
         if not sizes:
             return Setup(self.reference, self.schedule.mutant, machine.version, identity, self.path)
         resized = msgspec.json.encode([self.reference, self.schedule.mutant, sizes]).decode()
         return Setup(f"{Resized.__module__}:{Resized.__name__}", resized, machine.version, identity, self.path)
 
-    def _identity(self, name: str, incarnation: int) -> RealHostConfig:
+    def _build_host_config(self, name: str, incarnation: int) -> RealHostConfig:
         root = self.folder / name / "disk"
         root.mkdir(parents=True, exist_ok=True)
         return RealHostConfig(
             name, self.world.members, incarnation, root, self.schedule.seed, self.settings, self.ports, self.secret, self.addresses
         )
 
-    async def _clients(self) -> dict[str, ClientRunner]:
+    async def _create_clients(self) -> dict[str, ClientRunner]:
         desks = {}
         for name in self.clients:
-            identity, line = self._identity(name, 1), LocalChannel(name, self.world.diary)
+            identity, line = self._build_host_config(name, 1), LocalChannel(name, self.world.diary)
             client = ThreadedClient(identity, line, TrioBridge(self.nursery)) if needs_threads(self.kind) else RealClient(identity, line)
             desks[name] = ClientRunner(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))
             self.cleanup.callback(desks[name].threads.close)
             await self.nursery.start(client.transport.run)
         return desks
 
-    async def _boot(self) -> None:
+    async def _boot_hosts(self) -> None:
         """Start all processes, wait until they have loaded, and start their programs together at time 0."""
         machines = {name: machine for name, machine in self.world.machines.items() if machine.role != SPARE}
         loaded = {name: trio.Event() for name in machines}
@@ -243,7 +245,7 @@ class _RealRun:
         with trio.move_on_after(BOOT_TIMEOUT):
             for name, machine in machines.items():
                 while machine.state == "starting" and not loaded[name].is_set():
-                    await self._poll()
+                    await self._sleep_and_check_stop()
         for name, event in loaded.items():
             if not event.is_set():
                 output = self.folder / name / OUTPUT
@@ -251,21 +253,21 @@ class _RealRun:
         self.world.diary.began = time.monotonic()
         for machine in machines.values():
             self.world.incident("start", machine.name, incarnation=1)
-            machine.go()
+            machine.start_program()
 
     # -- actions ----------------------------------------------------------------------------------
 
-    async def _act(self, desks: Mapping[str, ClientRunner]) -> None:
+    async def _perform_actions(self, desks: Mapping[str, ClientRunner]) -> None:
         for number, action in enumerate(self.schedule.actions):
             await self._sleep_until(action.at)
             del self.missed[number]
             if isinstance(action, Call):
-                if not self._call(desks, action):
+                if not self._start_call(desks, action):
                     self.missed[number] = f"{action.client} was {'down' if desks[action.client].dead else 'busy'}"
             elif action.boundary is None:
-                self._inject(number, action)
+                self._inject_fault(number, action)
             else:
-                self._arm(number, action)
+                self._arm_fault(number, action)
         await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind._duration() or 0.0))
 
     async def _sleep_until(self, time: float) -> None:
@@ -280,13 +282,13 @@ class _RealRun:
             if left <= POLL_INTERVAL:
                 return
 
-    async def _poll(self) -> None:
+    async def _sleep_and_check_stop(self) -> None:
         """Sleep for 5 ms, then raise `_StoppedError` if a stop was requested."""
         await trio.sleep(0.005)
         if self.stop():
             raise _StoppedError
 
-    def _call(self, desks: Mapping[str, ClientRunner], action: Call) -> bool:
+    def _start_call(self, desks: Mapping[str, ClientRunner], action: Call) -> bool:
         spec, desk = self.operations.get(action.operation), desks.get(action.client)
         if spec is None or desk is None:
             what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
@@ -294,40 +296,40 @@ class _RealRun:
         if desk.dead or not desk.idle.is_set():
             self.busy += 1
             return False
-        desk.reserve()
+        desk.mark_busy()
         self.nursery.start_soon(desk.call, spec, action)
         return True
 
-    def _inject(self, number: int, action: Inject) -> None:
+    def _inject_fault(self, number: int, action: Inject) -> None:
         phases = {name: str(machine.observed.get("phase", "")) for name, machine in self.world.machines.items()}
         index, result = self.world.strike(number, action.fault)
         phase = phases[result.hosts[0]] if result.hosts else ""
         self.strikes.append(Strike(number, action.fault.kind(), result.effect, self.world.now, index, phase, result.hosts, result.detail))
         self.each(self.world.now, f"{action.fault.describe()}: {result.effect}")
 
-    def _arm(self, number: int, action: Inject) -> None:
+    def _arm_fault(self, number: int, action: Inject) -> None:
         boundary = action.boundary
         assert boundary is not None
         if not action.fault.for_real:
-            self._inject(number, action)
+            self._inject_fault(number, action)
             return
         world = self.world
         machine = world.machines.get(boundary.host)
         machines = [machine] if machine is not None else [world.machines[name] for name in world.system]
         self.waiting[number] = action
 
-        def reached() -> None:
+        def on_point_reached() -> None:
             if self.waiting.pop(number, None) is not None:
-                self._inject(number, action)
+                self._inject_fault(number, action)
 
         role = None if machine is not None or boundary.host == ANY else boundary.host
-        armed = ArmedFault(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
+        armed = ArmedFault(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), on_point_reached)
         for each in machines:
             each.arm(armed)
 
     # -- recovery and results ---------------------------------------------------------------------
 
-    async def _recover(self, desks: Mapping[str, ClientRunner]) -> None:
+    async def _run_recovery_phase(self, desks: Mapping[str, ClientRunner]) -> None:
         world = self.world
         for machine in world.machines.values():
             machine.disarm_all()
@@ -340,16 +342,16 @@ class _RealRun:
         while world.troubled:
             world.end_faults()
             while world.is_any_stopping():
-                await self._poll()
+                await self._sleep_and_check_stop()
         world.network.heal_all()
-        returned = find_returned(world.diary.in_order()[0]) if is_standalone(self.kind, self.schedule) else {}
+        returned = find_returned(world.diary.sort_events()[0]) if is_standalone(self.kind, self.schedule) else {}
         for machine in world.machines.values():
             world.resume(machine)
             if machine.name not in returned:
                 world.restart(machine)
         with trio.move_on_after(BOOT_TIMEOUT):
             while any(machine.state == "starting" for machine in world.machines.values()):
-                await self._poll()
+                await self._sleep_and_check_stop()
         await self._sleep_until(world.now + self.scenario.calm)
         if self.schedule.until_return and self.kind._duration() is None:
             await self._await_programs()
@@ -357,7 +359,7 @@ class _RealRun:
         if first is not None:
             await self._wait_idle(first)
             for spec in self.operations.values():
-                if spec.final and self._call(desks, Call(world.now, first.client.name, spec.name)):
+                if spec.final and self._start_call(desks, Call(world.now, first.client.name, spec.name)):
                     await self._wait_idle(first)
 
     async def _await_programs(self) -> None:
@@ -371,22 +373,22 @@ class _RealRun:
     async def _wait_idle(self, desk: ClientRunner) -> None:
         with trio.move_on_after(LONGEST_OPERATION):
             while not desk.idle.is_set():
-                await self._poll()
+                await self._sleep_and_check_stop()
         await self._sleep_until(self.world.now)
 
-    def _record(self) -> Record:
+    def _build_record(self) -> Record:
         world = self.world
         ended = world.now
-        events, trace, indices = world.diary.in_order()
+        events, trace, indices = world.diary.sort_events()
         properties = add_no_crash(self.scenario.properties)
         if self.schedule.budget == QUORUM_SAFE:
             properties += self.scenario.liveness
         verdicts = [check_events(prop, events) for prop in properties] if self.judge else []
         if self.judge and self.unfinished:
             verdicts.append(describe_unfinished(self.unfinished))
-        counts = world.diary.counts()
+        counts = world.diary.count_by_kind()
         missed = self.missed | dict.fromkeys(self.waiting, ENDED)
-        strikes = sorted((self._reindex(strike, indices) for strike in self.strikes), key=lambda strike: strike.index)
+        strikes = sorted((self._reindex_fault(strike, indices) for strike in self.strikes), key=lambda strike: strike.index)
         return Record(
             schedule=self.schedule,
             digest="",
@@ -409,13 +411,13 @@ class _RealRun:
         )
 
     @staticmethod
-    def _reindex(strike: Strike, indices: Mapping[int, int]) -> Strike:
+    def _reindex_fault(strike: Strike, indices: Mapping[int, int]) -> Strike:
         return Strike(
             strike.action, strike.fault, strike.effect, strike.time, indices[strike.index], strike.phase, strike.hosts, strike.detail
         )
 
 
-def _free_ports(number: int) -> list[int]:
+def _find_free_ports(number: int) -> list[int]:
     """Return `number` distinct loopback ports that are currently free."""
     sockets = [socket.socket() for _ in range(number)]
     try:

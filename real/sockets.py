@@ -40,7 +40,7 @@ def addresses_for(names: Sequence[str]) -> dict[str, str]:
 @contextmanager
 def resolving(addresses: Mapping[str, str]) -> Iterator[None]:
     """Make host names resolve to their addresses inside the `with` block."""
-    replaced = _name_lookups(addresses)
+    replaced = _build_name_lookup_patches(addresses)
     before = [(owner, name, vars(owner).get(name)) for owner, name, _ in replaced]
     for owner, name, replacement in replaced:
         setattr(owner, name, replacement)
@@ -54,7 +54,7 @@ def resolving(addresses: Mapping[str, str]) -> Iterator[None]:
                 setattr(owner, name, real)
 
 
-def _name_lookups(addresses: Mapping[Any, str]) -> list[tuple[Any, str, Any]]:
+def _build_name_lookup_patches(addresses: Mapping[Any, str]) -> list[tuple[Any, str, Any]]:
     """Return an (owner, name, replacement) triple for each function that would ask the system's resolver about a host."""
     by_name, by_address = stdlib.gethostbyname, stdlib.gethostbyaddr
 
@@ -63,7 +63,7 @@ def _name_lookups(addresses: Mapping[Any, str]) -> list[tuple[Any, str, Any]]:
         name = next((name for name, known in addresses.items() if known == address), None)
         return by_address(host) if name is None else (name, [], [address])
 
-    def with_address(real: Callable[..., Any]) -> Callable[..., Any]:
+    def wrap_address_method(real: Callable[..., Any]) -> Callable[..., Any]:
         def method(sock: stdlib.socket, *args: Any) -> Any:
             if sock.family == stdlib.AF_INET and args and isinstance(args[-1], tuple) and args[-1] and args[-1][0] in addresses:
                 args = (*args[:-1], (addresses[args[-1][0]], *args[-1][1:]))
@@ -72,14 +72,14 @@ def _name_lookups(addresses: Mapping[Any, str]) -> list[tuple[Any, str, Any]]:
         return method
 
     return [
-        (stdlib, "getaddrinfo", _resolver(addresses)),
+        (stdlib, "getaddrinfo", _make_getaddrinfo(addresses)),
         (stdlib, "gethostbyname", lambda host: addresses.get(host) or by_name(host)),
         (stdlib, "gethostbyaddr", gethostbyaddr),
-        *((stdlib.socket, name, with_address(getattr(stdlib.socket, name))) for name in ("bind", "connect", "connect_ex", "sendto")),
+        *((stdlib.socket, name, wrap_address_method(getattr(stdlib.socket, name))) for name in ("bind", "connect", "connect_ex", "sendto")),
     ]
 
 
-def _resolver(addresses: Mapping[Any, str]) -> Any:
+def _make_getaddrinfo(addresses: Mapping[Any, str]) -> Any:
     real = stdlib.getaddrinfo
 
     def getaddrinfo(host: Any, port: Any, *args: Any, **kwargs: Any) -> Any:
@@ -92,14 +92,17 @@ def _resolver(addresses: Mapping[Any, str]) -> Any:
 def install(name: str, addresses: Mapping[str, str], ports: Mapping[str, int], gate: LinkFilter) -> None:
     """Patch this process's sockets so that it acts as the host `name`.  Call this inside `trio.run`."""
     own = addresses[name]
-    replaced: dict[str, Any] = {"bind": _bind(own), **{method: _connect(method, own, addresses) for method in ("connect", "connect_ex")}}
+    replaced: dict[str, Any] = {
+        "bind": _make_bind(own),
+        **{method: _make_connect(method, own, addresses) for method in ("connect", "connect_ex")},
+    }
     for method, replacement in replaced.items():
         setattr(stdlib.socket, method, replacement)
     # A server that names no address would also listen on the IPv6 wildcard, which all hosts share.
-    for owner, attribute, replacement in _name_lookups({**addresses, "localhost": own, None: own}):
+    for owner, attribute, replacement in _build_name_lookup_patches({**addresses, "localhost": own, None: own}):
         setattr(owner, attribute, replacement)
     stdlib.gethostname = lambda: name
-    gate_trio_sockets(name, addresses, ports, gate, gate.opened)
+    gate_trio_sockets(name, addresses, ports, gate, gate.wait_until_open)
 
 
 def gate_trio_sockets(
@@ -108,10 +111,10 @@ def gate_trio_sockets(
     """Apply partitions to the sockets of the current trio loop.  `opened(*links)` waits until links heal."""
     names = {address: host for host, address in addresses.items()}
     if len(names) == len(addresses):  # partitions need distinct addresses to identify peers
-        trio.socket.set_custom_socket_factory(_Factory(name, names, frozenset(ports.values()), gate, opened))
+        trio.socket.set_custom_socket_factory(_GatedSocketFactory(name, names, frozenset(ports.values()), gate, opened))
 
 
-def _bind(own: str) -> Callable[..., None]:
+def _make_bind(own: str) -> Callable[..., None]:
     real = stdlib.socket.bind
 
     def bind(sock: stdlib.socket, address: Any) -> None:
@@ -124,7 +127,7 @@ def _bind(own: str) -> Callable[..., None]:
     return bind
 
 
-def _connect(method: str, own: str, addresses: Mapping[str, str]) -> Callable[..., Any]:
+def _make_connect(method: str, own: str, addresses: Mapping[str, str]) -> Callable[..., Any]:
     real = getattr(stdlib.socket, method)
     bind = stdlib.socket.bind
 
@@ -138,7 +141,7 @@ def _connect(method: str, own: str, addresses: Mapping[str, str]) -> Callable[..
     return connect
 
 
-class _Factory(trio.abc.SocketFactory):
+class _GatedSocketFactory(trio.abc.SocketFactory):
     def __init__(
         self, name: str, names: Mapping[str, str], transport: frozenset[int], gate: LinkFilter, opened: Callable[..., Awaitable[None]]
     ) -> None:
@@ -152,9 +155,9 @@ class _Factory(trio.abc.SocketFactory):
         if family == stdlib.AF_INET6:
             # Each host has only an IPv4 address.  Dual-stack programs fall back to it.
             raise OSError(errno.EAFNOSUPPORT, os.strerror(errno.EAFNOSUPPORT))
-        return self.gated(trio.socket.from_stdlib_socket(stdlib.socket(family, type, proto)))
+        return self.wrap_socket(trio.socket.from_stdlib_socket(stdlib.socket(family, type, proto)))
 
-    def gated(self, sock: trio.socket.SocketType) -> GatedSocket:
+    def wrap_socket(self, sock: trio.socket.SocketType) -> GatedSocket:
         return GatedSocket(sock, self)
 
     def links_with(self, address: Any) -> tuple[tuple[str, str], tuple[str, str]]:
@@ -171,13 +174,13 @@ class _Factory(trio.abc.SocketFactory):
 class GatedSocket(trio.socket.SocketType):
     """A trio socket that blocks while the link to its peer is cut."""
 
-    def __init__(self, real: trio.socket.SocketType, factory: _Factory) -> None:
+    def __init__(self, real: trio.socket.SocketType, factory: _GatedSocketFactory) -> None:
         self._real = real
         self._factory = factory
         self._late = b""
         self._ended = False
 
-    def _peer(self) -> tuple[tuple[str, str], tuple[str, str]]:
+    def _peer_address(self) -> tuple[tuple[str, str], tuple[str, str]]:
         try:
             return self._factory.links_with(self._real.getpeername())
         except OSError:  # not connected
@@ -191,19 +194,19 @@ class GatedSocket(trio.socket.SocketType):
     async def accept(self) -> tuple[GatedSocket, Any]:
         """Accept a connection and wrap its socket in the same way."""
         sock, address = await self._real.accept()
-        return self._factory.gated(sock), address
+        return self._factory.wrap_socket(sock), address
 
     async def recv(self, buflen: int, flags: int = 0, /) -> bytes:
         """Receive data.  Data that arrives over a cut link is buffered until the link heals, even if this call is cancelled."""
         while True:
-            await self._factory.opened(self._peer()[1])
+            await self._factory.opened(self._peer_address()[1])
             if self._late and not flags:
                 data, self._late = self._late[:buflen], self._late[buflen:]
                 return data
             if self._ended:
                 return b""
             data = await self._real.recv(buflen, flags)
-            if flags or not self._factory.is_cut(self._peer()[1]):
+            if flags or not self._factory.is_cut(self._peer_address()[1]):
                 return data
             self._late += data
             self._ended = not data
@@ -218,7 +221,7 @@ class GatedSocket(trio.socket.SocketType):
     async def send(self, data: Any, flags: int = 0, /) -> int:
         """Send data.  A stream first waits for the link to heal, because the peer's socket may not be gated."""
         if self._real.type == stdlib.SOCK_STREAM:
-            await self._factory.opened(self._peer()[0])
+            await self._factory.opened(self._peer_address()[0])
         return await self._real.send(data, flags)
 
     async def sendto(self, data: Any, *where: Any) -> int:
@@ -238,7 +241,7 @@ class GatedSocket(trio.socket.SocketType):
                 return data, address
 
 
-def _delegated(name: str) -> Any:
+def _make_delegate(name: str) -> Any:
     def method(self: GatedSocket, *args: Any, **kwargs: Any) -> Any:
         return getattr(self._real, name)(*args, **kwargs)
 
@@ -250,6 +253,6 @@ def _delegated(name: str) -> Any:
 
 for _name in dir(trio.socket.SocketType):
     if not _name.startswith("__") and _name not in vars(GatedSocket):
-        setattr(GatedSocket, _name, _delegated(_name))
+        setattr(GatedSocket, _name, _make_delegate(_name))
 GatedSocket.__enter__ = lambda self: self  # type: ignore[method-assign]
 GatedSocket.__exit__ = lambda self, *_: self._real.close()  # type: ignore[method-assign]

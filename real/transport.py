@@ -68,11 +68,11 @@ class Transport:
         """Accept connections and send queued messages until cancelled."""
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
-            listeners: list[trio.SocketListener] = await self._listeners()
-            nursery.start_soon(trio.serve_listeners, self._serve, listeners)
+            listeners: list[trio.SocketListener] = await self._open_listeners()
+            nursery.start_soon(trio.serve_listeners, self._serve_connection, listeners)
             task_status.started()
 
-    async def _listeners(self) -> list[trio.SocketListener]:
+    async def _open_listeners(self) -> list[trio.SocketListener]:
         """Listen on the host's port, retrying while it is in use.
 
         Raises:
@@ -105,7 +105,7 @@ class Transport:
 
     async def _send_queued(self, to: str, source: trio.MemoryReceiveChannel[Any]) -> None:
         """Send the queued messages for one host, reconnecting when the connection breaks."""
-        link = _Link()
+        link = _PeerLink()
         last_attempt = -inf
         async for item in source:
             if link.stream is None and trio.current_time() >= last_attempt + RETRY:
@@ -120,7 +120,7 @@ class Transport:
                 self._lost(self.name, to, item, "dead")
                 link.stream, last_attempt = None, -inf
 
-    async def _connect(self, to: str, link: _Link) -> None:
+    async def _connect(self, to: str, link: _PeerLink) -> None:
         try:
             stream = await trio.open_tcp_stream(self._addresses[to], self._ports[to])
         except OSError:
@@ -132,9 +132,9 @@ class Transport:
             return
         assert self._nursery is not None
         link.stream = stream
-        self._nursery.start_soon(link.watch, stream)
+        self._nursery.start_soon(link.wait_for_peer_close, stream)
 
-    async def _serve(self, stream: trio.SocketStream) -> None:
+    async def _serve_connection(self, stream: trio.SocketStream) -> None:
         """Verify the run's secret on an incoming connection, then receive its messages."""
         try:
             secret_read = bytearray()
@@ -160,13 +160,13 @@ class Transport:
             await trio.aclose_forcefully(stream)
 
 
-class _Link:
+class _PeerLink:
     """The current connection to another host, or None."""
 
     def __init__(self) -> None:
         self.stream: trio.SocketStream | None = None
 
-    async def watch(self, stream: trio.SocketStream) -> None:
+    async def wait_for_peer_close(self, stream: trio.SocketStream) -> None:
         """Wait until the peer closes the connection, so that the next message reconnects and is not lost.  The peer sends no data."""
         with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
             while await stream.receive_some(_PIECE):

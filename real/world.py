@@ -57,7 +57,7 @@ class RealWorld(Membership[RealMachine]):
         self.scenario = scenario
         self.membership = self  # faults reach `Roster` through this name
         self.diary = RealEventLog()
-        self.network = RealNetwork(self._cuts_changed)
+        self.network = RealNetwork(self._broadcast_cuts)
         self.failed: Exception | None = None
         self.over = False
         self.strike_index: int | None = None
@@ -89,10 +89,10 @@ class RealWorld(Membership[RealMachine]):
 
     def boot(self, machine: RealMachine, ready: Callable[[], None]) -> None:
         """Start a process, and call `ready` once it has loaded its program."""
-        news = machine.begin(self.network.cuts)
-        self._nursery.start_soon(self._listen, machine, news, ready)
+        news = machine.start_process(self.network.cuts)
+        self._nursery.start_soon(self._read_process_reports, machine, news, ready)
 
-    async def _listen(self, machine: RealMachine, news: trio.socket.SocketType, ready: Callable[[], None]) -> None:
+    async def _read_process_reports(self, machine: RealMachine, news: trio.socket.SocketType, ready: Callable[[], None]) -> None:
         incarnation = machine.incarnation
         reported_exit = False
 
@@ -106,14 +106,14 @@ class RealWorld(Membership[RealMachine]):
             if happening.kind == "observe":
                 machine.observed.update(happening.detail)
             reported_exit = reported_exit or happening.kind in ("exit", "crash")
-            self.diary.happened(machine.name, incarnation, happening)
+            self.diary.append_host_event(machine.name, incarnation, happening)
 
         def on_injection_point(point: BoundaryHit) -> None:
             if machine.alive and machine.incarnation == incarnation:
                 self.hit(machine, *point.boundaries)
-                machine.go_on()
+                machine.release_from_injection_point()
 
-        await machine.listen(news, on_event, on_injection_point)
+        await machine.read_reports(news, on_event, on_injection_point)
         was_stopping = machine.stopping is not None
         status = machine.reap()
         if status is None or reported_exit:
@@ -129,11 +129,11 @@ class RealWorld(Membership[RealMachine]):
     def start(self, machine: RealMachine) -> None:
         """Start a machine for the first time."""
 
-        def ready() -> None:
+        def on_loaded() -> None:
             self.incident("start", machine.name, incarnation=1)
-            machine.go()
+            machine.start_program()
 
-        self.boot(machine, ready)
+        self.boot(machine, on_loaded)
 
     def kill(self, machine: RealMachine, *, keep: str | None = None, cause: int | None = None) -> str:
         """Kill a host's process.  A power loss acts like a kill here, because unsynced writes cannot be discarded."""
@@ -161,18 +161,18 @@ class RealWorld(Membership[RealMachine]):
         if self.over:
             return
 
-        def ready() -> None:
+        def on_loaded() -> None:
             self.incident("restart", machine.name, cause, incarnation=machine.incarnation)
-            machine.go()
+            machine.start_program()
 
-        self.boot(machine, ready)
+        self.boot(machine, on_loaded)
 
-    async def keep_telling(self) -> None:
+    async def flush_queues_forever(self) -> None:
         """Keep flushing queued messages to the processes until cancelled."""
         while True:
             await trio.sleep(FLUSH_INTERVAL)
             for machine in self.machines.values():
-                machine.say()
+                machine.flush_queue()
 
     def pause(self, machine: RealMachine, cause: int | None = None) -> None:
         """Pause a host with SIGSTOP."""
@@ -185,7 +185,7 @@ class RealWorld(Membership[RealMachine]):
             self.incident("resume", machine.name, cause)
             machine.stop(on=False)
 
-    def _cuts_changed(self) -> None:
+    def _broadcast_cuts(self) -> None:
         for machine in self.machines.values():
             machine.cut(self.network.cuts)
 
@@ -206,13 +206,13 @@ class RealWorld(Membership[RealMachine]):
 
     def schedule_timer(self, time: float, _machine: RealMachine, call: Callable[[], None]) -> None:
         """Call `call` at `time`, in seconds since the run began."""
-        self._nursery.start_soon(self._at, time, call)
+        self._nursery.start_soon(self._call_at, time, call)
 
     def schedule_end(self, time: float, _action: int, end: Callable[[], None]) -> None:
         """Call `end` at `time` to end a fault, or earlier if the recovery phase begins."""
         self._ends += 1
         self._pending[self._ends] = self.fault_ends.track(self, end)
-        self._nursery.start_soon(self._at, time, partial(self._end, self._ends))
+        self._nursery.start_soon(self._call_at, time, partial(self._end_fault, self._ends))
 
     def end_later(self, duration: float, end: Callable[[], None]) -> None:
         """End the fault being injected after `duration` seconds, or at the recovery phase if `duration` is 0."""
@@ -236,7 +236,7 @@ class RealWorld(Membership[RealMachine]):
         """End all active faults now.  While a host shuts down, the stages that they schedule wait for the next call."""
         while self._pending:
             for number in list(self._pending):
-                self._end(number)
+                self._end_fault(number)
             if self.is_any_stopping():
                 return
 
@@ -244,14 +244,14 @@ class RealWorld(Membership[RealMachine]):
         """Return True while a host shuts down after SIGTERM."""
         return any(machine.stopping is not None for machine in self.machines.values())
 
-    async def _at(self, time: float, call: Callable[[], None]) -> None:
+    async def _call_at(self, time: float, call: Callable[[], None]) -> None:
         await trio.sleep(max(time - self.now, 0.0))
         try:
             call()
         except Exception as error:  # noqa: BLE001  # faults may be user code
             self.fail(error)
 
-    def _end(self, number: int) -> None:
+    def _end_fault(self, number: int) -> None:
         end = self._pending.pop(number, None)
         if end is not None:
             try:

@@ -73,7 +73,7 @@ class Record(msgspec.Struct, frozen=True):
     @property
     def failure(self) -> Verdict | None:
         """The first invalid verdict, or None.  Unlike other verdicts it has a truth value, so `if record.failure:` works."""
-        return next((FailedVerdict.of(verdict) for verdict in self.verdicts if verdict.status is Status.INVALID), None)
+        return next((FailedVerdict.from_verdict(verdict) for verdict in self.verdicts if verdict.status is Status.INVALID), None)
 
     @property
     def status(self) -> Status:

@@ -91,18 +91,18 @@ class CheckTimer:
         """True if the current check has run long enough for its progress to be reported."""
         return bool(self._active_checks) and self._clock() - self._since >= self._seconds
 
-    def begun(self, told: Callable[[], str]) -> None:
+    def on_check_started(self, told: Callable[[], str]) -> None:
         """Record the start of a check, or of a nested part of one.  `told` returns a description of its progress."""
         self._active_checks.append(told)
         if len(self._active_checks) == 1:
             self._since = self._next = self._clock()
             self._due = self._since + self._seconds
 
-    def ended(self) -> None:
+    def on_check_ended(self) -> None:
         """Record the end of the innermost check."""
         self._active_checks.pop()
 
-    def goes_on(self) -> None:
+    def on_check_running(self) -> None:
         """Report the progress of the current check if a report is due, and enforce the time limit.
 
         Raises:
@@ -138,7 +138,7 @@ class CheckTimer:
             Interrupted: The time limit has passed, or a stop was requested.
         """
         if frame is None or frame.f_code not in _BOOKKEEPING:
-            self.goes_on()
+            self.on_check_running()
         if not self._active_checks:
             self._limit_monitor_time(frame)
 
@@ -161,7 +161,14 @@ class CheckTimer:
 
 
 _BOOKKEEPING = tuple(
-    method.__code__ for method in (CheckTimer.begun, CheckTimer.ended, CheckTimer.goes_on, CheckScope.__enter__, CheckScope.__exit__)
+    method.__code__
+    for method in (
+        CheckTimer.on_check_started,
+        CheckTimer.on_check_ended,
+        CheckTimer.on_check_running,
+        CheckScope.__enter__,
+        CheckScope.__exit__,
+    )
 )
 """Code that must not be interrupted, because an exception there would leave a finished check on the stack."""
 

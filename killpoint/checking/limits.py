@@ -111,7 +111,7 @@ class Limits:
         if not self._watching:
             return
         if check_watcher.listener is not None:
-            check_watcher.listener.goes_on()
+            check_watcher.listener.on_check_running()
         now, why = time.monotonic(), self._exceeded_reason()
         if why and self._raised is not None and self._raised.heard:
             return

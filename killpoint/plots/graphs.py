@@ -17,7 +17,7 @@ from matplotlib.axes import Axes
 from matplotlib.lines import Line2D
 from matplotlib.text import Text
 
-from ..properties.graph import HistoryGraph, Node, event_words, operations_of
+from ..properties.graph import HistoryGraph, Node, describe_event, operations_of
 from ..properties.graph_check import GraphCheck
 from ..properties.graph_cycles import Counterexample
 from ..properties.history import Operation, clients_of, render
@@ -146,7 +146,7 @@ def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, mar
         lines = [call_text(operation.function, operation.argument), f"\u2192 {end}"]
         color = OUTCOMES[operation.outcome]
     else:
-        kind, _space, details = event_words(data["event"]).partition(" ")
+        kind, _space, details = describe_event(data["event"]).partition(" ")
         lines, color = [kind, *wrap(short(details, 36), 18)[:2]], GREY
     box = {
         "boxstyle": "round,pad=0.35" if operation is not None else "square,pad=0.3",

@@ -45,7 +45,7 @@ class AdministeredNode(Protocol):
         """The node's ledger."""
         ...
 
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         """Return True if this node believes that it is the leader."""
         ...
 
@@ -68,7 +68,7 @@ class Administration:
     def __init__(self, node: AdministeredNode) -> None:
         self._node = node
 
-    def answering(self, body: Value) -> Callable[[], Awaitable[Value]] | None:
+    def find_handler(self, body: Value) -> Callable[[], Awaitable[Value]] | None:
         """Return an async function that handles `body`, or None if it is not an operator request."""
         match body:
             case ("revoke", str(key)):
@@ -80,7 +80,7 @@ class Administration:
             case ("reserve-name", str(key)):
                 return lambda: self.reserve_name(key)
             case ("reserved-names",):
-                return lambda: self._read(lambda ledger: ("names", ledger.reserved_names()))
+                return lambda: self._read_ledger(lambda ledger: ("names", ledger.reserved_names()))
             case ("replace-key", str(key), int() | float() as since, str(new), bytes(secret)):
                 return lambda: self.replace_key(key, float(since), new, secret)
             case ("register", str(issuer), str(key), bytes(secret)):
@@ -90,13 +90,13 @@ class Administration:
             case ("reissue", str(digest)):
                 return lambda: self.reissue(digest)
             case ("keys",):
-                return lambda: self._read(lambda ledger: ledger.keys())
+                return lambda: self._read_ledger(lambda ledger: ledger.keys())
             case ("documents", str(key)):
-                return lambda: self._read(lambda ledger: ledger.documents(key))
+                return lambda: self._read_ledger(lambda ledger: ledger.documents(key))
             case ("entries", str(key)):
-                return lambda: self._read(lambda ledger: _dated_documents(ledger, key))
+                return lambda: self._read_ledger(lambda ledger: _list_dated_documents(ledger, key))
             case ("key-use",):
-                return lambda: self._read(lambda ledger: tuple(map(tuple, ledger.key_use())))
+                return lambda: self._read_ledger(lambda ledger: tuple(map(tuple, ledger.summarize_key_use())))
             case ("add-member", str(name)):
                 return lambda: self.change_members(add=name)
             case ("remove-member", str(name)):
@@ -184,14 +184,14 @@ class Administration:
             return await self.reissue(before.digest) if ledger.verdict(before) is DocumentVerdict.SUSPECT else ("issued", before.index)
         if ledger.verdict(entry) is not DocumentVerdict.SUSPECT:
             return "rejected", f"document {digest[:16]} is not suspect, so it stays as it is"
-        content = await self._node.archive.content(digest)
+        content = await self._node.archive.fetch_content(digest)
         if content is None:
             return "retry", f"no node that answers has document {digest[:16]}"
         document = parse_signed(content).document
         key = ledger.active_key(document.issuer)
         if key is None:
             return "rejected", f"{document.issuer} has no key that counts; register one first"
-        successor = document.successor(key)
+        successor = document.make_successor(key)
         outcome = await self._node.issue_signed(issue_document(successor, self._node.keys.secrets[key]))
         taken = self._node.ledger.find(successor.request)
         if taken is not None and taken.replaces != digest:  # Earlier releases let clients use this name.
@@ -206,7 +206,7 @@ class Administration:
         """
         raft = self._node.raft
         with trio.move_on_after(PATIENCE):
-            while self._node.leads() and not await self._node.archive.is_safe(raft.members, raft.core.membership.index):  # noqa: ASYNC110
+            while self._node.is_leader() and not await self._node.archive.is_safe(raft.members, raft.core.membership.index):  # noqa: ASYNC110
                 await trio.sleep(0.05)
         try:
             await self._node.raft.change_members(add=add, remove=remove)
@@ -229,12 +229,12 @@ class Administration:
     async def _log(self, request: str, command: tuple[Value, ...]) -> Value:
         return (await self._node.raft.propose(Request(request, SESSION_NUMBER, command))).result
 
-    async def _read(self, question: Callable[[Ledger], Value]) -> Value:
+    async def _read_ledger(self, question: Callable[[Ledger], Value]) -> Value:
         await self._node.read_barrier()
         return question(self._node.ledger)
 
 
-def _dated_documents(ledger: Ledger, key: str) -> Value:
+def _list_dated_documents(ledger: Ledger, key: str) -> Value:
     """Return the rows of `Ledger.documents`, each followed by the ledger's time at its index and whether that is known to have stalled."""
     times = {entry.index: entry.time for entry in ledger.entries}
     return tuple((*row, times[row[3]], row[3] in ledger.stalled) for row in ledger.documents(key))

@@ -59,14 +59,14 @@ class Anchoring:
         """Anchor new documents until cancelled."""
         pause = PAUSE
         while True:
-            if not ledger().unanchored():
+            if not ledger().unanchored_digests():
                 self._issued = trio.Event()
                 await self._issued.wait()
             await trio.sleep(pause)
             if not self._leads():
                 pause = PAUSE
                 continue
-            done = await self.anchor(ledger().unanchored()[:BATCH])
+            done = await self.anchor(ledger().unanchored_digests()[:BATCH])
             pause = PAUSE if done else min(2 * pause, LONGEST_PAUSE)
 
     async def anchor(self, digests: tuple[str, ...]) -> bool:
@@ -74,10 +74,10 @@ class Anchoring:
         wanted = [bytes.fromhex(digest) for digest in digests]
         if not wanted or not await self.log.submit(wanted):
             return not wanted
-        receipts = await self.log.receipts(wanted, within=PATIENCE)
+        receipts = await self.log.fetch_receipts(wanted, within=PATIENCE)
         leaves = []
         for digest, data in receipts.items():
-            leaf, problem = self.leaf_of(digest, data)
+            leaf, problem = self.verify_receipt_leaf(digest, data)
             if problem is None:
                 leaves.append((digest.hex(), leaf))
             else:
@@ -86,7 +86,7 @@ class Anchoring:
             await self._propose(("anchored", tuple(leaves)))
         return bool(receipts)
 
-    def leaf_of(self, digest: bytes, data: bytes) -> tuple[int, str | None]:
+    def verify_receipt_leaf(self, digest: bytes, data: bytes) -> tuple[int, str | None]:
         """Return a receipt's leaf index and the reason why it fails to verify, or None as the reason if it is valid."""
         try:
             receipt = Receipt.decode(data)
@@ -97,4 +97,4 @@ class Anchoring:
     async def receipt(self, digest: str) -> bytes | None:
         """Fetch the receipt of an anchored document.  Return None if the transparency log does not provide it."""
         wanted = bytes.fromhex(digest)
-        return (await self.log.receipts([wanted])).get(wanted)
+        return (await self.log.fetch_receipts([wanted])).get(wanted)

@@ -47,13 +47,13 @@ class Archive:
         others = [name for name in members if name != self._host.name]
         copies = self.copies.send(content_of(signed), others, len(members) // 2)
         await self.store.put(signed)
-        return await copies.kept_by_enough()
+        return await copies.wait_for_enough_copies()
 
     async def is_safe(self, members: Sequence[str], reached: int) -> bool:
         """Return True if a majority of `members` has applied the log up to `reached` and lacks no document."""
         whole = [] if self.absent else [self._host.name]
 
-        async def ask(member: str) -> None:
+        async def request_copy(member: str) -> None:
             with suppress(trio.TooSlowError):
                 status = dict(cast("tuple[tuple[str, Value], ...]", await self._host.request(member, ("status",), timeout=TIMEOUT)))
                 if status.get("absent") == 0 and cast("int", status["applied"]) >= reached:  # A node with a disk error omits these fields.
@@ -62,10 +62,10 @@ class Archive:
         async with trio.open_nursery() as nursery:
             for member in members:
                 if member != self._host.name:
-                    nursery.start_soon(ask, member)
+                    nursery.start_soon(request_copy, member)
         return len(whole) > len(members) // 2
 
-    async def keep(self, contents: Iterable[Value]) -> Value:
+    async def store_from_peer(self, contents: Iterable[Value]) -> Value:
         """Store documents that a peer sent, and return the reply."""
         try:
             documents = [parse_signed(content) for content in contents if isinstance(content, bytes)]
@@ -74,21 +74,21 @@ class Archive:
         await self.store.put_all(documents)
         return ("kept",)
 
-    async def content(self, digest: str) -> bytes | None:
+    async def fetch_content(self, digest: str) -> bytes | None:
         """Return a document's content, fetching it from a peer if it is marked absent.  Return None if that fails."""
-        found = await self.intact(digest)
+        found = await self.read_if_intact(digest)
         if found is None:
             await self.fetch_absent()
-            found = await self.intact(digest)
+            found = await self.read_if_intact(digest)
         return found
 
-    async def intact(self, digest: str) -> bytes | None:
+    async def read_if_intact(self, digest: str) -> bytes | None:
         """Return a document's content from the local store, or None if it is missing or damaged.
 
         A damaged document is quarantined and fetched from a peer later.
         """
         try:
-            content = await self.store.content(digest)
+            content = await self.store.read_content(digest)
         except StoreCorruptionError:
             content = b""
         if content is None or (content and self._is_signed(digest, content)):
@@ -107,9 +107,9 @@ class Archive:
     async def _quarantine(self, digest: str) -> None:
         self.absent[digest] = None
         self._host.observe(damaged=(f"store/{digest}", "the file does not hold what was stored"))
-        await self.store.put_aside(digest)
+        await self.store.quarantine(digest)
 
-    def needs(self, digest: str) -> None:
+    def mark_absent_if_missing(self, digest: str) -> None:
         """Mark a document from the ledger as absent if the local store lacks it."""
         if digest not in self.store:
             self.absent[digest] = None
@@ -127,7 +127,7 @@ class Archive:
                 contents = await self._host.request(peer, ("contents", *wanted), timeout=TIMEOUT)
             except trio.TooSlowError:
                 continue
-            await self.keep(contents if isinstance(contents, tuple) else ())
+            await self.store_from_peer(contents if isinstance(contents, tuple) else ())
             for digest in wanted:
                 if digest in self.store:
                     self.absent.pop(digest, None)  # another task may have fetched it too

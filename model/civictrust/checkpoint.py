@@ -51,7 +51,7 @@ class Checkpoint(msgspec.Struct, frozen=True, array_like=True):
     state: bytes
 
     @classmethod
-    def of(cls, ledger: Ledger, state: bytes, time: float) -> Checkpoint:
+    def from_ledger(cls, ledger: Ledger, state: bytes, time: float) -> Checkpoint:
         """Build the checkpoint of a ledger.  `state` is the encoded snapshot to restore nodes from."""
         return cls(ledger.index, time, ledger.state_hash, dict(ledger.revocations), state)
 
@@ -63,13 +63,13 @@ _decode = msgspec.msgpack.Decoder(Checkpoint).decode
 def checkpoint_parts(checkpoint: Checkpoint, documents: Iterable[bytes]) -> Iterator[bytes]:
     """Yield the bytes of a checkpoint file in pieces.  `documents` are in the form that `content_of` returns."""
     checksum = sha256()
-    for piece in _pieces(checkpoint, documents):
+    for piece in _encode_pieces(checkpoint, documents):
         checksum.update(piece)
         yield piece
     yield checksum.digest()
 
 
-def _pieces(checkpoint: Checkpoint, documents: Iterable[bytes]) -> Iterator[bytes]:
+def _encode_pieces(checkpoint: Checkpoint, documents: Iterable[bytes]) -> Iterator[bytes]:
     yield HEADER
     for part in chain((_encode(checkpoint),), documents):
         yield len(part).to_bytes(LENGTH, "little")
@@ -83,16 +83,16 @@ def read_checkpoint(file: BinaryIO) -> tuple[Checkpoint, Iterator[bytes]]:
     Raises:
         ValueError: The file is not a checkpoint, has a newer version, or is truncated or damaged.
     """
-    size = _check(file)
+    size = _verify_envelope(file)
     file.seek(len(HEADER))
-    parts = _parts(file, size)
+    parts = _read_parts(file, size)
     try:
         return _decode(next(parts, b"")), parts
     except msgspec.DecodeError as error:
         raise ValueError(f"the checkpoint cannot be read: {error}") from error
 
 
-def _check(file: BinaryIO) -> int:
+def _verify_envelope(file: BinaryIO) -> int:
     """Verify the header, end marker and checksum.  Return the offset at which the parts end."""
     file.seek(0)
     head = file.read(len(HEADER))
@@ -118,7 +118,7 @@ def _check(file: BinaryIO) -> int:
     return parts
 
 
-def _parts(file: BinaryIO, end: int) -> Iterator[bytes]:
+def _read_parts(file: BinaryIO, end: int) -> Iterator[bytes]:
     """Yield the parts from the current position to `end`.  The caller may seek in the file between parts."""
     place = file.tell()
     while place < end:

@@ -36,20 +36,20 @@ class Copy:
         if not needed:
             self._done.set()
 
-    def ended(self, *, kept: bool) -> None:
+    def record_peer_result(self, *, kept: bool) -> None:
         """Record whether one peer stored the document."""
         self._kept += kept
         self._open -= 1
         if self._kept >= self._needed or not self._open:
             self._done.set()
 
-    async def kept_by_enough(self) -> bool:
+    async def wait_for_enough_copies(self) -> bool:
         """Wait until enough peers have stored the document or all attempts have ended.  Return True if enough have it."""
         await self._done.wait()
         return self._kept >= self._needed
 
 
-class _Peer:
+class _PeerQueue:
     def __init__(self, name: str) -> None:
         self.name = name
         self.queue: list[Copy] = []
@@ -61,7 +61,7 @@ class Copies:
 
     def __init__(self, host: Host) -> None:
         self._host = host
-        self._peers: dict[str, _Peer] = {}
+        self._peers: dict[str, _PeerQueue] = {}
         self._nursery: trio.Nursery | None = None
 
     async def run(self) -> None:
@@ -74,21 +74,21 @@ class Copies:
         """Queue a document for the peers in `to`.  The returned `Copy` succeeds once `needed` of them have stored it."""
         copy = Copy(content, needed, len(to))
         for name in to:
-            peer = self._peer(name)
+            peer = self._get_peer_queue(name)
             if len(peer.queue) >= QUEUE_LIMIT:
-                peer.queue.pop(0).ended(kept=False)
+                peer.queue.pop(0).record_peer_result(kept=False)
             peer.queue.append(copy)
             peer.filled.set()
         return copy
 
-    def _peer(self, name: str) -> _Peer:
+    def _get_peer_queue(self, name: str) -> _PeerQueue:
         if name not in self._peers:
             assert self._nursery is not None, "run() comes first"
-            self._peers[name] = _Peer(name)
-            self._nursery.start_soon(self._serve, self._peers[name])
+            self._peers[name] = _PeerQueue(name)
+            self._nursery.start_soon(self._send_copies_to_peer, self._peers[name])
         return self._peers[name]
 
-    async def _serve(self, peer: _Peer) -> None:
+    async def _send_copies_to_peer(self, peer: _PeerQueue) -> None:
         while True:
             await peer.filled.wait()
             copies = self._take_batch(peer)
@@ -98,10 +98,10 @@ class Copies:
             except trio.TooSlowError:
                 kept = False
             for copy in copies:
-                copy.ended(kept=kept)
+                copy.record_peer_result(kept=kept)
 
     @staticmethod
-    def _take_batch(peer: _Peer) -> list[Copy]:
+    def _take_batch(peer: _PeerQueue) -> list[Copy]:
         """Remove and return the next batch from the peer's queue."""
         size = number = 0
         for copy in peer.queue:

@@ -49,10 +49,10 @@ class DamagedNode:
         self._damage = strip_advice(damage)
         self._archive = Archive(host, store)
 
-    async def until_replaced(self) -> None:
+    async def serve_until_replaced(self) -> None:
         """Serve read-only requests until the peers have removed this node.  Then quarantine its log and return."""
         self._host.observe(mode=Mode.READ_ONLY.value, damaged=(LOG, self._damage))
-        await self._archive.store.clean()
+        await self._archive.store.rebuild_index()
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self._serve_all, nursery)
             removed = False
@@ -64,9 +64,9 @@ class DamagedNode:
 
     async def _serve_all(self, nursery: trio.Nursery) -> None:
         while True:
-            nursery.start_soon(self._serve, await self._host.receive())
+            nursery.start_soon(self._answer_request, await self._host.receive())
 
-    async def _serve(self, message: Message) -> None:
+    async def _answer_request(self, message: Message) -> None:
         if isinstance(message.body, tuple):
             message.reply(await self.serve(message.body))
 
@@ -74,9 +74,9 @@ class DamagedNode:
         """Answer requests that do not need the log, and refuse the rest."""
         match body:
             case ("contents", *digests):
-                return tuple([await self._archive.intact(str(digest)) for digest in digests])
+                return tuple([await self._archive.read_if_intact(str(digest)) for digest in digests])
             case ("store", *contents):
-                return await self._archive.keep(contents)
+                return await self._archive.store_from_peer(contents)
             case ("clock",):
                 return wall_clock()
             case ("status",):

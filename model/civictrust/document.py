@@ -77,16 +77,16 @@ class Document(msgspec.Struct, frozen=True, omit_defaults=True):
         """The id of the signing key."""
         return self.key or self.issuer
 
-    def signed_by(self, key: str) -> Document:
+    def with_signing_key(self, key: str) -> Document:
         """Return a copy of this document that names `key` as its signing key."""
         return msgspec.structs.replace(self, key="" if key == self.issuer else key)
 
-    def successor(self, key: str) -> Document:
+    def make_successor(self, key: str) -> Document:
         """Return the document that replaces this suspect one, to be signed with `key`.  The result is deterministic."""
         digest = digest_of(self)
-        return msgspec.structs.replace(self, request=f"{SUCCESSOR}{digest}", replaces=digest).signed_by(key)
+        return msgspec.structs.replace(self, request=f"{SUCCESSOR}{digest}", replaces=digest).with_signing_key(key)
 
-    def repeats(self, other: Document) -> bool:
+    def is_same_request(self, other: Document) -> bool:
         """Return True if both documents come from the same request.  The time and the key may differ between attempts."""
         return (self.request, self.issuer, self.subject, self.replaces) == (other.request, other.issuer, other.subject, other.replaces)
 
@@ -98,9 +98,9 @@ class Document(msgspec.Struct, frozen=True, omit_defaults=True):
             return f"request names that begin with {SUCCESSOR} are reserved for successors of suspect documents; choose another name"
         return None
 
-    def canonical(self) -> bytes:
+    def to_canonical_json(self) -> bytes:
         """Return the document as RFC 8785 canonical JSON."""
-        return _canonical(self)
+        return _encode_canonical_json(self)
 
 
 class Signed(msgspec.Struct, frozen=True):
@@ -127,10 +127,10 @@ def _cache_by_size(size: Callable[[Given], int]) -> Callable[[Callable[[Given], 
         small, large = lru_cache(maxsize=4096)(function), lru_cache(maxsize=16)(function)
 
         @wraps(function)
-        def cached(given: Given) -> Made:
+        def call_cached(given: Given) -> Made:
             return (small if size(given) <= SMALL else large)(given)
 
-        return cached
+        return call_cached
 
     return decorate
 
@@ -140,14 +140,14 @@ def _subject_length(document: Document) -> int:
 
 
 @_cache_by_size(_subject_length)
-def _canonical(document: Document) -> bytes:
+def _encode_canonical_json(document: Document) -> bytes:
     return rfc8785.dumps(msgspec.to_builtins(document))
 
 
 @_cache_by_size(_subject_length)
 def digest_of(document: Document) -> str:
     """Return the hexadecimal SHA-256 of the document's canonical form."""
-    return sha256(document.canonical()).hexdigest()
+    return sha256(document.to_canonical_json()).hexdigest()
 
 
 def issue_document(document: Document, secret: bytes) -> Signed:
@@ -158,7 +158,7 @@ def issue_document(document: Document, secret: bytes) -> Signed:
 
 def content_of(signed: Signed) -> bytes:
     """Encode a document and its signature as canonical JSON, for the content store."""
-    return b'{"document":%b,"signature":"%b"}' % (signed.document.canonical(), signed.signature.hex().encode())
+    return b'{"document":%b,"signature":"%b"}' % (signed.document.to_canonical_json(), signed.signature.hex().encode())
 
 
 _BEFORE, _BETWEEN, _AFTER = b'{"document":', b',"signature":"', b'"}'
@@ -212,10 +212,16 @@ def canonical_text(data: bytes) -> str:
         raise ValueError(f"the document is not UTF-8: byte {error.start} cannot be read; save it as UTF-8") from error
     if not text.strip():
         raise ValueError("the document is empty")
-    if _depth(text) > MAX_DEPTH:
+    if _measure_nesting_depth(text) > MAX_DEPTH:
         raise ValueError(f"the document is nested more than {MAX_DEPTH} levels deep")
     try:
-        value = json.loads(text, object_pairs_hook=_object, parse_int=_integer, parse_float=_float, parse_constant=_constant)
+        value = json.loads(
+            text,
+            object_pairs_hook=_build_json_object,
+            parse_int=_parse_integer,
+            parse_float=_parse_float,
+            parse_constant=_reject_json_constant,
+        )
     except json.JSONDecodeError as error:
         raise ValueError(f"the document is not JSON: line {error.lineno}, column {error.colno}: {error.msg}") from error
     if not isinstance(value, dict):
@@ -226,7 +232,7 @@ def canonical_text(data: bytes) -> str:
         raise ValueError("the document has an unpaired surrogate: an escape \\ud800 to \\udfff without its other half") from error
 
 
-def _depth(text: str) -> int:
+def _measure_nesting_depth(text: str) -> int:
     """Return the nesting depth, or 0 if there are too few brackets to exceed the limit.  This guards the recursive parser."""
     if text.count("[") + text.count("{") <= MAX_DEPTH:
         return 0
@@ -246,22 +252,24 @@ def _depth(text: str) -> int:
     return deepest
 
 
-def _object(pairs: list[tuple[str, object]]) -> dict[str, object]:
+def _build_json_object(pairs: list[tuple[str, object]]) -> dict[str, object]:
     fields: dict[str, object] = {}
     for key, value in pairs:
         if key in fields:
-            raise ValueError(f"the document has the key {_short(key)} twice in one object; readers would disagree on which one counts")
+            raise ValueError(
+                f"the document has the key {_quote_excerpt(key)} twice in one object; readers would disagree on which one counts"
+            )
         fields[key] = value
     return fields
 
 
-def _integer(digits: str) -> int:
+def _parse_integer(digits: str) -> int:
     if len(digits) > 17 or abs(int(digits)) > MAX_NUMBER:
         _reject_large_number(digits)
     return int(digits)
 
 
-def _float(digits: str) -> float:
+def _parse_float(digits: str) -> float:
     number = float(digits)
     if abs(number) > MAX_NUMBER:
         _reject_large_number(digits)
@@ -270,19 +278,19 @@ def _float(digits: str) -> float:
     except InvalidOperation:  # The exponent is too large even for Decimal.
         exact = False
     if not exact:
-        raise ValueError(f"the document has the number {_short(digits)}, which would be signed as {number!r}; write it as a string")
+        raise ValueError(f"the document has the number {_quote_excerpt(digits)}, which would be signed as {number!r}; write it as a string")
     return number
 
 
 def _reject_large_number(digits: str) -> NoReturn:
     raise ValueError(
-        f"the document has the number {_short(digits)}, which is beyond 2^53 and would not be kept exactly; write it as a string"
+        f"the document has the number {_quote_excerpt(digits)}, which is beyond 2^53 and would not be kept exactly; write it as a string"
     )
 
 
-def _constant(name: str) -> NoReturn:
+def _reject_json_constant(name: str) -> NoReturn:
     raise ValueError(f"the document has {name} where a number should be; JSON has no such number")
 
 
-def _short(text: str) -> str:
+def _quote_excerpt(text: str) -> str:
     return json.dumps(text if len(text) <= 40 else f"{text[:40]}...")

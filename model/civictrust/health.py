@@ -87,7 +87,7 @@ class Health:
             return Mode.OVERLOADED
         return Mode.NORMAL if self.clock_agrees else Mode.GRACE
 
-    def tell(self, *, quorum: bool) -> None:
+    def report_mode(self, *, quorum: bool) -> None:
         """Report the mode through `host.observe` if it changed."""
         mode = self.mode(quorum=quorum)
         if mode != self._reported_mode:
@@ -100,7 +100,7 @@ class Health:
         """Ask the peers for their time and update `clock_agrees`."""
         differences: list[float] = []
 
-        async def ask(peer: str) -> None:
+        async def request_peer_time(peer: str) -> None:
             with suppress(trio.TooSlowError):
                 theirs = await self._host.request(peer, ("clock",), timeout=0.3)
                 if isinstance(theirs, float):
@@ -108,13 +108,13 @@ class Health:
 
         async with trio.open_nursery() as nursery:
             for peer in self._host.peers:
-                nursery.start_soon(ask, peer)
+                nursery.start_soon(request_peer_time, peer)
         self.clock_agrees = clock_is_in_sync(differences, 1 + len(self._host.peers))
 
     # -- memory -----------------------------------------------------------------------------------
 
     @contextmanager
-    def memory_for(self, size: int, documents: int) -> Iterator[None]:
+    def reserve_memory(self, size: int, documents: int) -> Iterator[None]:
         """Reserve memory for a request of `size` bytes during the block.  `documents` is the number of ledger entries.
 
         Raises:
@@ -135,6 +135,6 @@ class Health:
         limit = self._host.memory_limit
         return limit is not None and documents * DOCUMENT_BYTES + self._in_flight + cost > limit
 
-    def look_at_memory(self, documents: int) -> None:
+    def recheck_overload(self, documents: int) -> None:
         """Leave the `overloaded` mode if there is room for a request again."""
         self._overloaded = self._overloaded and self.lacks_memory(REQUEST_BYTES, documents)

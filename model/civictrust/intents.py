@@ -72,7 +72,7 @@ class IntentLog:
         return None
 
     @property
-    def open(self) -> tuple[Intent, ...]:
+    def open_intents(self) -> tuple[Intent, ...]:
         """The unfinished intents, oldest first."""
         return tuple(self._open.values())
 
@@ -104,4 +104,4 @@ class IntentLog:
         await self._wal.sync()
         if len(self._wal.files) > 1:  # compact, since nearly all recorded intents have ended
             with suppress(OSError):  # if the disk is full, the next flush retries
-                await self._wal.replace((_encode([_Record(intent.digest, intent.document) for intent in self.open]),))
+                await self._wal.replace((_encode([_Record(intent.digest, intent.document) for intent in self.open_intents]),))

@@ -106,13 +106,13 @@ class RevocationIsLogged:
 
     name: str = "RevocationIsLogged"
 
-    def start(self) -> _AcknowledgedRevocations:
+    def start(self) -> _AcknowledgedRevocationsMonitor:
         """Return a new monitor."""
-        return _AcknowledgedRevocations(self.name)
+        return _AcknowledgedRevocationsMonitor(self.name)
 
 
 @dataclass
-class _AcknowledgedRevocations:
+class _AcknowledgedRevocationsMonitor:
     name: str
     logged: dict[Value, Observe] = field(default_factory=dict)
     """The first observation of each logged revocation, by (key, index)."""
@@ -186,7 +186,7 @@ class _IndexMonitor:
             request = self.open.pop(event.operation)
             if event.outcome is Outcome.OK:
                 self.reported[request] = event
-                return self._compare(request)
+                return self._compare_indices(request)
         if not isinstance(event, Observe):
             return None
         accepted, replaced = event.values.get("accepted"), event.values.get("replaced")
@@ -194,10 +194,10 @@ class _IndexMonitor:
             return None
         index, request, _, _ = accepted
         verdict = self._check_index(("request", request), index, event)
-        verdict = self._compare(request) if verdict is None else verdict
+        verdict = self._compare_indices(request) if verdict is None else verdict
         return verdict if replaced is None or verdict is not None else self._check_index(("successor of", replaced), index, event)
 
-    def _compare(self, request: str) -> Verdict | None:
+    def _compare_indices(self, request: str) -> Verdict | None:
         """Return an invalid verdict if the index returned to the client differs from the accepted index."""
         answer, (index, accepted) = self.reported.get(request), self.first.get(("request", request), (None, None))
         if answer is None or accepted is None or answer.result == index:
@@ -448,7 +448,7 @@ class CopiesEverywhere:
         return _CopiesMonitor(self.name)
 
 
-class _Holdings(NamedTuple):
+class _NodeInventory(NamedTuple):
     """One node's row of the inventory."""
 
     host: str
@@ -479,12 +479,12 @@ class _InventoryMonitor:
             return None
         assert isinstance(event.result, tuple)
         self.taken = True
-        return self.check_inventory(event, [_Holdings(*row) for row in event.result])
+        return self.check_inventory(event, [_NodeInventory(*row) for row in event.result])
 
-    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_NodeInventory]) -> Verdict | None:
         raise NotImplementedError
 
-    def invalid(self, kind: str, reason: str, event: Complete, node: _Holdings) -> Verdict:
+    def invalid_verdict(self, kind: str, reason: str, event: Complete, node: _NodeInventory) -> Verdict:
         evidence = Evidence(kind, (f"inventory taken at {event.time:.3f} s",), (event.operation,), (event.index,), (node.host,))
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
@@ -534,7 +534,7 @@ class _StoredMonitor(_InventoryMonitor):
                 return Verdict(self.name, Status.INVALID, reason, Evidence("log-without-document", lines, (), (event.index,), without))
         return None
 
-    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_NodeInventory]) -> Verdict | None:
         stored = {node.host: frozenset(node.stored) for node in nodes}
         for node in nodes:
             self.documents.update(node.logged)
@@ -543,7 +543,7 @@ class _StoredMonitor(_InventoryMonitor):
                 if 2 * len(holders) <= len(nodes):
                     where = f"{len(holders)} of {len(nodes)} nodes ({', '.join(holders)})" if holders else "no node"
                     reason = f"document {digest[:8]} is in the log of {node.host}, and {where} had it in store"
-                    return self.invalid("log-without-document", reason, event, node)
+                    return self.invalid_verdict("log-without-document", reason, event, node)
         return None
 
 
@@ -551,16 +551,16 @@ class _StoredMonitor(_InventoryMonitor):
 class _PartialMonitor(_InventoryMonitor):
     valid_reason = "each stored document is in the log of some node, and no intent is open"
 
-    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_NodeInventory]) -> Verdict | None:
         logged = {digest: node.host for node in nodes for digest in node.logged}
         for node in nodes:
             self.documents.update(node.stored)
             for digest in node.stored:
                 if digest not in logged:
                     reason = f"document {digest[:8]} is in the store of {node.host}, and no node has it in its log"
-                    return self.invalid("document-without-log", reason, event, node)
+                    return self.invalid_verdict("document-without-log", reason, event, node)
             if node.intents:
-                return self.invalid("open-intent", f"{node.host} still has {node.intents} open intents", event, node)
+                return self.invalid_verdict("open-intent", f"{node.host} still has {node.intents} open intents", event, node)
         return None
 
 
@@ -580,11 +580,13 @@ class _CopiesMonitor(_InventoryMonitor):
         """Return a valid verdict after a corrupting fault, which skips the check.  Otherwise defer to the base class."""
         return Verdict(self.name, Status.VALID, exemption_reason(self.corrupted)) if self.corrupted else super().finish()
 
-    def check_inventory(self, event: Complete, nodes: list[_Holdings]) -> Verdict | None:
+    def check_inventory(self, event: Complete, nodes: list[_NodeInventory]) -> Verdict | None:
         for node in [] if self.corrupted else nodes:
             stored = frozenset(node.stored)
             self.documents.update(node.logged)
             for digest in node.logged:
                 if digest not in stored:
-                    return self.invalid("no-copy", f"{node.host} has document {digest[:8]} in its log, and not in its store", event, node)
+                    return self.invalid_verdict(
+                        "no-copy", f"{node.host} has document {digest[:8]} in its log, and not in its store", event, node
+                    )
         return None

@@ -65,7 +65,7 @@ class IndexBeforeCommit(CivicTrust):
             return outcome
 
 
-class _LocalRevocation(Administration):
+class _LocalRevocationAdministration(Administration):
     """Applies revocations to the local ledger without logging them."""
 
     async def _log(self, request: str, command: tuple[Value, ...]) -> Value:
@@ -88,10 +88,10 @@ class RevocationOnLeaderOnly(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that revokes keys locally."""
 
-        administration_class = _LocalRevocation
+        administration_class = _LocalRevocationAdministration
 
 
-class _ClaimedTime(Ledger):
+class _ClaimedTimeLedger(Ledger):
     """Checks a signature at the time that its document claims."""
 
     def place(self, index: int, at: float) -> int:
@@ -102,7 +102,7 @@ class _ClaimedTime(Ledger):
     def objection(self, signed: Signed) -> str | None:
         """Accept a document that claims to predate the revocation."""
         document = signed.document
-        return self.refusal(document.signer, signed.digest, signed.signature, self.place(1 << 62, document.issued_at))
+        return self.find_rejection_reason(document.signer, signed.digest, signed.signature, self.place(1 << 62, document.issued_at))
 
 
 class SignerTimeTrusted(CivicTrust):
@@ -118,7 +118,7 @@ class SignerTimeTrusted(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that trusts the claimed time."""
 
-        ledger_class = _ClaimedTime
+        ledger_class = _ClaimedTimeLedger
 
         async def append(self, signed: Signed) -> tuple[str, Value]:
             """Log the document with the signer's time instead of the leader's."""
@@ -128,7 +128,7 @@ class SignerTimeTrusted(CivicTrust):
             return result
 
 
-class _CheckedOnce(Ledger):
+class _SingleCheckLedger(Ledger):
     """Checks for revocation only before an entry is proposed."""
 
     def is_revoked(self, issuer: str, index: int) -> bool:
@@ -148,10 +148,10 @@ class KeyCheckedBeforeSigning(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node whose ledger skips the second check."""
 
-        ledger_class = _CheckedOnce
+        ledger_class = _SingleCheckLedger
 
 
-class _DropsRevocations(Ledger):
+class _RevocationDroppingLedger(Ledger):
     """Omits revocations from its snapshots."""
 
     def kept_revocations(self) -> dict[str, int]:
@@ -171,7 +171,7 @@ class RevocationsNotInSnapshot(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node whose snapshots omit revocations."""
 
-        ledger_class = _DropsRevocations
+        ledger_class = _RevocationDroppingLedger
 
 
 class _UnsavedSessions(SessionTable):
@@ -209,7 +209,7 @@ class SessionsNotInSnapshot(CivicTrust):
                 """Never detect a duplicate."""
 
 
-class _CutFirst(RaftStorage):
+class _CompactFirstStorage(RaftStorage):
     """Compacts the log before it writes the snapshot."""
 
     async def save_snapshot(self, persist: Persist, snapshot: Snapshot) -> None:
@@ -230,24 +230,24 @@ class LogCutBeforeSnapshot(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that compacts its log first."""
 
-        storage_class = _CutFirst
+        storage_class = _CompactFirstStorage
 
 
-class _Renaming(Administration):
+class _SuccessorRenamingAdministration(Administration):
     """Gives a successor a different request name in each term."""
 
     async def reissue(self, digest: str) -> Value:
         """Issue a successor without checking for an existing one."""
         await self._node.read_barrier()
         entry = self._node.ledger.entry(digest)
-        content = None if entry is None else await self._node.archive.content(digest)
+        content = None if entry is None else await self._node.archive.fetch_content(digest)
         if content is None:
             return "retry", "the document is not here"
         document = parse_signed(content).document
         key = self._node.ledger.active_key(document.issuer)
         if key is None:
             return "rejected", f"{document.issuer} has no key"
-        successor = msgspec.structs.replace(document.successor(key), request=f"reissue/{digest}/{self._node.raft.core.term}")
+        successor = msgspec.structs.replace(document.make_successor(key), request=f"reissue/{digest}/{self._node.raft.core.term}")
         return await self._node.issue_signed(issue_document(successor, self._node.keys.secrets[key]))
 
 
@@ -264,7 +264,7 @@ class SecondSuccessor(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that does not deduplicate successors."""
 
-        administration_class = _Renaming
+        administration_class = _SuccessorRenamingAdministration
 
         class ledger_class(Ledger):  # noqa: N801
             """A ledger that deduplicates by request name only."""
@@ -316,7 +316,7 @@ class SecondLeafAfterCrash(CivicTrust):
             return fresh
 
 
-class _IgnoresTheftTime(Ledger):
+class _TheftTimeIgnoringLedger(Ledger):
     """Maps the time of a theft to the current index."""
 
     def index_at(self, time: float) -> int | None:
@@ -336,7 +336,7 @@ class ForgedStaysValid(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that ignores the time of the theft."""
 
-        ledger_class = _IgnoresTheftTime
+        ledger_class = _TheftTimeIgnoringLedger
 
 
 class CopiesNotFetched(CivicTrust):
@@ -358,7 +358,7 @@ class CopiesNotFetched(CivicTrust):
             self.archive.absent.clear()
 
 
-class _PresentTree(LogState):
+class _LatestTreeLogState(LogState):
     """Builds inclusion proofs against the latest tree."""
 
     def receipt(self, digest: bytes) -> bytes | None:
@@ -366,7 +366,7 @@ class _PresentTree(LogState):
         if receipt is None:
             return None
         old = Receipt.decode(receipt)
-        return msgspec.structs.replace(old, proof=self.tree.inclusion_proof(old.index, self.published)).encode()
+        return msgspec.structs.replace(old, proof=self.tree.inclusion_proof(old.index, self.published_size)).encode()
 
 
 class ReceiptOverLaterTree(CivicTrust):
@@ -382,7 +382,7 @@ class ReceiptOverLaterTree(CivicTrust):
     class log(TransparencyLog):  # noqa: N801
         """A log that returns mismatched receipts."""
 
-        state_class = _PresentTree
+        state_class = _LatestTreeLogState
 
 
 class FullLogIgnored(CivicTrust):

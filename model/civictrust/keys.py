@@ -37,7 +37,7 @@ _made: dict[tuple[bytes, bytes], bytes] = {}
 @lru_cache(maxsize=REMEMBERED)
 def sign(secret: bytes, message: bytes) -> bytes:
     """Return the 64-byte signature of `message` with a 32-byte secret."""
-    signature = _private(secret).sign(message)
+    signature = _load_private_key(secret).sign(message)
     if len(_made) >= REMEMBERED:
         del _made[next(iter(_made))]
     _made[public_of(secret), message] = signature
@@ -45,7 +45,7 @@ def sign(secret: bytes, message: bytes) -> bytes:
 
 
 @lru_cache(maxsize=64)
-def _private(secret: bytes) -> Ed25519PrivateKey:
+def _load_private_key(secret: bytes) -> Ed25519PrivateKey:
     return Ed25519PrivateKey.from_private_bytes(secret)
 
 
@@ -70,7 +70,7 @@ def public_of(secret: bytes) -> bytes:
     """
     if len(secret) != SECRET_SIZE:
         raise ValueError(f"an Ed25519 secret has {SECRET_SIZE} bytes, and this one has {len(secret)}")
-    return _private(secret).public_key().public_bytes_raw()
+    return _load_private_key(secret).public_key().public_bytes_raw()
 
 
 class KeyRing:
@@ -87,17 +87,17 @@ class KeyRing:
         self.secrets = {issuer: sha256(f"{passphrase}/{issuer}".encode()).digest() for issuer in issuers}
         self.public = {issuer: public_of(secret) for issuer, secret in self.secrets.items()}
         self._master = sha256(b"civictrust installation\0" + passphrase.encode()).digest()
-        self.registrar = self._derive(b"registrar")
+        self.registrar = self._derive_key(b"registrar")
         self.registrar_public = public_of(self.registrar)
 
-    def own(self) -> KeyRing:
+    def copy_for_node(self) -> KeyRing:
         """Return a copy for one node.  Adding keys to the copy does not change this ring."""
         ring = KeyRing.__new__(type(self))
         ring.__dict__.update(self.__dict__)
         ring.secrets, ring.public = dict(self.secrets), dict(self.public)
         return ring
 
-    def take(self, key: str, sealed: bytes) -> None:
+    def add_sealed_secret(self, key: str, sealed: bytes) -> None:
         """Unseal a secret and add it under the id `key`.
 
         Raises:
@@ -107,10 +107,10 @@ class KeyRing:
         self.secrets[key], self.public[key] = secret, public_of(secret)
 
     def take_all(self, sealed: Mapping[str, bytes]) -> None:
-        """Unseal and add every key that this ring lacks.  `sealed` is the result of `Ledger.sealed`."""
+        """Unseal and add every key that this ring lacks.  `sealed` is the result of `Ledger.sealed_secrets`."""
         for key, secret in sealed.items():
             if key not in self.secrets:
-                self.take(key, secret)
+                self.add_sealed_secret(key, secret)
 
     def seal(self, key: str, secret: bytes) -> bytes:
         """Encrypt a secret for this installation's nodes with ChaCha20-Poly1305 (RFC 8439), bound to the key's id.
@@ -118,8 +118,8 @@ class KeyRing:
         Sealing is deterministic.  The nonce is a MAC of the id and the secret, so two secrets never share a nonce, even under one id.
         """
         public_of(secret)
-        nonce = hmac.digest(self._derive(b"nonce"), key.encode() + b"\0" + secret, "sha256")[:NONCE_SIZE]
-        return nonce + ChaCha20Poly1305(self._derive(b"seal")).encrypt(nonce, secret, key.encode())
+        nonce = hmac.digest(self._derive_key(b"nonce"), key.encode() + b"\0" + secret, "sha256")[:NONCE_SIZE]
+        return nonce + ChaCha20Poly1305(self._derive_key(b"seal")).encrypt(nonce, secret, key.encode())
 
     def unseal(self, key: str, sealed: bytes) -> bytes:
         """Decrypt a secret that was sealed under the id `key`.
@@ -128,11 +128,11 @@ class KeyRing:
             ValueError: It was sealed for another key or by another installation.
         """
         try:
-            return ChaCha20Poly1305(self._derive(b"seal")).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], key.encode())
+            return ChaCha20Poly1305(self._derive_key(b"seal")).decrypt(sealed[:NONCE_SIZE], sealed[NONCE_SIZE:], key.encode())
         except (InvalidTag, ValueError) as error:
             raise ValueError(
                 f"the secret of key {key} cannot be opened: it was sealed for another key or with another passphrase"
             ) from error
 
-    def _derive(self, purpose: bytes) -> bytes:
+    def _derive_key(self, purpose: bytes) -> bytes:
         return hmac.digest(self._master, purpose, "sha256")

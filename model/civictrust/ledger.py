@@ -98,7 +98,7 @@ class KeyUse(NamedTuple):
     """The time of the key's newest valid document, or None if it has none."""
 
 
-class _State(msgspec.Struct, array_like=True):
+class _LedgerSnapshot(msgspec.Struct, array_like=True):
     """The contents of a ledger snapshot."""
 
     state_hash: str
@@ -115,7 +115,7 @@ class _State(msgspec.Struct, array_like=True):
 
 
 _encode = msgspec.msgpack.Encoder().encode
-_decode = msgspec.msgpack.Decoder(_State).decode
+_decode = msgspec.msgpack.Decoder(_LedgerSnapshot).decode
 
 
 class Ledger:
@@ -163,11 +163,11 @@ class Ledger:
         """Return the entry for a document digest, or None."""
         return self._by_digest.get(digest)
 
-    def has(self, digest: str) -> bool:
+    def has_document(self, digest: str) -> bool:
         """Return True if the document with this digest was issued."""
         return digest in self._by_digest
 
-    def aborted(self, request: str) -> bool:
+    def is_aborted(self, request: str) -> bool:
         """Return True if the request was aborted."""
         return request in self._aborted
 
@@ -191,13 +191,13 @@ class Ledger:
         """Apply the command at a log index.  Return its outcome, such as ("issued", index) or ("rejected", why)."""
         assert isinstance(command, tuple)
         self.index = index
-        take = self._issue_command if command[:1] == ("issue",) else self._other_command
+        take = self._apply_issue_command if command[:1] == ("issue",) else self._apply_other_command
         outcome = take(index, command)
         hash_input = f"{self._hash}/{index}/{command!r}/{outcome!r}"
         self._hash = blake2b(hash_input.encode(), digest_size=8).hexdigest()
         return outcome
 
-    def _issue_command(self, index: int, command: tuple[Any, ...]) -> tuple[str, Value]:
+    def _apply_issue_command(self, index: int, command: tuple[Any, ...]) -> tuple[str, Value]:
         # This is the hot path.  A `match` with a class pattern per field would double its cost.
         if len(command) not in (5, 7) or not all(map(isinstance, command, ISSUE)):  # type: ignore[arg-type]
             return "rejected", "unknown command"
@@ -207,36 +207,36 @@ class Ledger:
         at, replaces = longer
         if at <= self.time:
             self.stalled.add(index)
-        self._advance(at, index)
+        self._advance_time(at, index)
         return self._issue_once(Entry(index, request, key, digest, signature, self.time, replaces), at)
 
-    def _other_command(self, index: int, command: tuple[Value, ...]) -> tuple[str, Value]:
+    def _apply_other_command(self, index: int, command: tuple[Value, ...]) -> tuple[str, Value]:
         match command:
             case ("abort", str(request), str(digest)):
-                return self._abort(index, request)
+                return self._abort_request(index, request)
             case ("revoke" | "revoke/2" as name, str(key)):
-                return self._revoke(index, key, resume=name == "revoke")
+                return self._revoke_key(index, key, resume=name == "revoke")
             case ("revoke" | "revoke/2" as name, str(key), int() | float() as since):
                 return self._revoke_since(index, key, since, resume=name == "revoke")
             case ("suspect/3", str(key), int(cut)):
-                return self._suspect_from(key, cut)
+                return self._mark_suspect_from(key, cut)
             case ("register", str(key), str(issuer), bytes(public), bytes(sealed), int() | float() as at):
-                self._advance(at, index)
-                return self._register(Key(key, issuer, public, sealed, index))
+                self._advance_time(at, index)
+                return self._register_key(Key(key, issuer, public, sealed, index))
             case ("rotate", str(issuer), str(key), bytes(public), bytes(sealed), int() | float() as overlap, int() | float() as at):
-                self._advance(at, index)
-                return self._rotate(Key(key, issuer, public, sealed, index), overlap)
+                self._advance_time(at, index)
+                return self._rotate_key(Key(key, issuer, public, sealed, index), overlap)
             case (
                 "replace" | "replace/2" as name, str(key), int() | float() as since,
                 str(new), bytes(public), bytes(sealed), int() | float() as at,
             ):  # fmt: skip
-                self._advance(at, index)
-                return self._replace(index, key, since, (new, public, sealed), resume=name == "replace")
+                self._advance_time(at, index)
+                return self._replace_key(index, key, since, (new, public, sealed), resume=name == "replace")
             case ("clock", int() | float() as at):
-                self._advance(at, index)
+                self._advance_time(at, index)
                 return "clock", self.time
             case ("anchored", tuple(leaves)):
-                return self._anchor(leaves)
+                return self._record_anchored_leaves(leaves)
             case ("anchor-failed", str(digest), str(why)):
                 return self._give_up_anchoring(index, digest, why)
         return "rejected", "unknown command"
@@ -244,8 +244,8 @@ class Ledger:
     # -- documents --------------------------------------------------------------------------------
 
     def _issue(self, entry: Entry, place: int) -> tuple[str, Value]:
-        why = self.refusal(entry.issuer, entry.digest, entry.signature, place)
-        if why is None and self.aborted(entry.request):
+        why = self.find_rejection_reason(entry.issuer, entry.digest, entry.signature, place)
+        if why is None and self.is_aborted(entry.request):
             why = "the request was aborted"
         if why is not None:
             return "rejected", why
@@ -279,12 +279,12 @@ class Ledger:
         if entry.replaces:
             self._successors.setdefault(entry.replaces, entry)
 
-    def _abort(self, index: int, request: str) -> tuple[str, Value]:
+    def _abort_request(self, index: int, request: str) -> tuple[str, Value]:
         if request in self._by_request:
             return "rejected", "already issued"
         return "aborted", self._aborted.setdefault(request, index)
 
-    def refusal(self, issuer: str, digest: str, signature: bytes, index: int) -> str | None:
+    def find_rejection_reason(self, issuer: str, digest: str, signature: bytes, index: int) -> str | None:
         """Return the reason for rejecting a signature at this log index, or None if it is accepted.
 
         `issuer` is the id of the signing key.
@@ -293,9 +293,9 @@ class Ledger:
         if key is None:
             return f"unknown issuer {issuer}"
         if self.is_revoked(issuer, index):
-            return f"{key.named} is revoked"
+            return f"{key.display_name} is revoked"
         if self.has_ended(issuer, index):
-            return f"{key.named} has ended"
+            return f"{key.display_name} has ended"
         try:
             genuine = verify(key.public, bytes.fromhex(digest), signature)
         except ValueError:
@@ -310,16 +310,16 @@ class Ledger:
         key = self._keys.get(signed.document.signer)
         if key is not None and key.issuer != signed.document.issuer:
             return f"the key {key.key} belongs to {key.issuer}, not to {signed.document.issuer}"
-        return self.refusal(signed.document.signer, signed.digest, signed.signature, ALWAYS)
+        return self.find_rejection_reason(signed.document.signer, signed.digest, signed.signature, ALWAYS)
 
-    def hopeless(self, request: str, issuer: str, digest: str = "") -> bool:
+    def can_never_be_issued(self, request: str, issuer: str, digest: str = "") -> bool:
         """Return True if no future log entry can issue this request's document.
 
         `issuer` is the id of the signing key.  With `digest`, also return True if the request was issued as a different document.
         """
         issued = self._by_request.get(request) if digest else None
         other = issued is not None and issued.digest != digest
-        return other or self.aborted(request) or issuer in self._revoked or issuer in self._keys.ends
+        return other or self.is_aborted(request) or issuer in self._revoked or issuer in self._keys.ends
 
     # -- keys -------------------------------------------------------------------------------------
 
@@ -335,7 +335,7 @@ class Ledger:
 
     def active_key(self, issuer: str) -> str | None:
         """Return the id of the key that signs the issuer's new documents, or None."""
-        key = self._keys.active(issuer)
+        key = self._keys.active_key(issuer)
         return None if key is None else key.key
 
     def key(self, key: str) -> Key | None:
@@ -344,7 +344,7 @@ class Ledger:
 
     def timeline(self, issuer: str) -> tuple[Key, ...]:
         """Return the issuer's keys, oldest first."""
-        return self._keys.of(issuer)
+        return self._keys.keys_of_issuer(issuer)
 
     def suspect_since(self, key: str) -> int | None:
         """Return the log index from which the key's documents are suspect, or None."""
@@ -357,7 +357,7 @@ class Ledger:
         """
         return tuple((key.key, key.issuer, key.public, key.start, self._keys.stop(key), self._keys.status(key).value) for key in self._keys)
 
-    def key_use(self) -> tuple[KeyUse, ...]:
+    def summarize_key_use(self) -> tuple[KeyUse, ...]:
         """Return the state of every key and its documents.  Cost: linear in the documents."""
         last_valid = {entry.issuer: entry.time for entry in self.entries if self.verdict(entry) is DocumentVerdict.VALID}
         return tuple(
@@ -376,18 +376,20 @@ class Ledger:
         known = self._keys.get(key)
         if known is None:
             return True
-        return any(other.introduced < known.introduced and self._keys.stop(other) is None for other in self._keys.of(known.issuer))
+        return any(
+            other.introduced < known.introduced and self._keys.stop(other) is None for other in self._keys.keys_of_issuer(known.issuer)
+        )
 
-    def sealed(self) -> dict[str, bytes]:
+    def sealed_secrets(self) -> dict[str, bytes]:
         """Return the sealed secrets of the valid keys that were added through the log, for `KeyRing.take_all`."""
         return {key.key: key.sealed for key in self._keys if key.sealed and self._keys.stop(key) is None}
 
-    def _revoke(self, index: int, key: str, *, resume: bool) -> tuple[str, Value]:
+    def _revoke_key(self, index: int, key: str, *, resume: bool) -> tuple[str, Value]:
         known = self._keys.get(key)
         resume = resume and known is not None and self.active_key(known.issuer) == key
         revoked = self._revoked.setdefault(key, index)
         if known is not None and resume:
-            self._keys.resume(known.issuer)
+            self._keys.reactivate_latest_key(known.issuer)
             self._deadline = self._keys.next_deadline() or inf
         return "revoked", revoked
 
@@ -398,53 +400,53 @@ class Ledger:
         cut = self.index_at(since)
         if cut is not None:
             self._suspect[key] = min(cut, self._suspect.get(key, cut))
-        return self._revoke(index, key, resume=resume)
+        return self._revoke_key(index, key, resume=resume)
 
-    def _suspect_from(self, key: str, cut: int) -> tuple[str, Value]:
+    def _mark_suspect_from(self, key: str, cut: int) -> tuple[str, Value]:
         """Mark a revoked key's documents from the log index `cut` on as suspect.  A repeat can only move the theft earlier."""
         if key not in self._revoked:
             return "rejected", f"the key {key} is not revoked"
         self._suspect[key] = min(cut, self._suspect.get(key, cut))
         return "suspect", self._suspect[key]
 
-    def _replace(self, index: int, key: str, since: float, new: tuple[str, bytes, bytes], *, resume: bool) -> tuple[str, Value]:
+    def _replace_key(self, index: int, key: str, since: float, new: tuple[str, bytes, bytes], *, resume: bool) -> tuple[str, Value]:
         """Revoke a key and register its replacement.  If the replacement is rejected, the revocation still holds."""
         outcome = self._revoke_since(index, key, since, resume=resume)
         known = self._keys.get(key)
         if outcome[0] != "revoked" or known is None:
             return outcome
         name, public, sealed = new
-        registered = self._register(Key(name, known.issuer, public, sealed, index))
+        registered = self._register_key(Key(name, known.issuer, public, sealed, index))
         return ("replaced", outcome[1]) if registered[0] == "registered" else outcome
 
-    def _register(self, key: Key) -> tuple[str, Value]:
+    def _register_key(self, key: Key) -> tuple[str, Value]:
         known = self._keys.get(key.key)
         if known is not None and (known.issuer, known.public) == (key.issuer, key.public):
             return "registered", known.introduced
         active = self.active_key(key.issuer)
         if active is not None:
             return "rejected", f"{key.issuer} signs with the key {active} already; rotate it"
-        return self._introduce("registered", key, None)
+        return self._add_key("registered", key, None)
 
-    def _rotate(self, key: Key, overlap: float) -> tuple[str, Value]:
+    def _rotate_key(self, key: Key, overlap: float) -> tuple[str, Value]:
         known = self._keys.get(key.key)
         if known is not None and known.introduced and (known.issuer, known.public) == (key.issuer, key.public):
             return "rotated", known.introduced
-        if not self._keys.of(key.issuer):
+        if not self._keys.keys_of_issuer(key.issuer):
             return "rejected", f"unknown issuer {key.issuer}"
         if not 0 <= overlap < inf:
             return "rejected", f"an overlap of {overlap} seconds is none: give 0 or more"
-        return self._introduce("rotated", key, self.overlap_end(overlap) if overlap else None)
+        return self._add_key("rotated", key, self.overlap_end(overlap) if overlap else None)
 
     def overlap_end(self, overlap: float) -> float:
         """Return the time at which the previous key expires after a rotation now, in seconds."""
         return self.time + overlap
 
-    def _introduce(self, done: str, key: Key, overlap_end: float | None) -> tuple[str, Value]:
-        why = self._keys.objection(key)
+    def _add_key(self, done: str, key: Key, overlap_end: float | None) -> tuple[str, Value]:
+        why = self._keys.find_rejection_reason(key)
         if why is not None:
             return "rejected", why
-        self._keys.introduce(key, overlap_end)
+        self._keys.add_key(key, overlap_end)
         self._deadline = self._keys.next_deadline() or inf
         return done, key.introduced
 
@@ -464,26 +466,26 @@ class Ledger:
         position = bisect_left(self.entries, time, key=attrgetter("time"))
         return self.entries[position].index if position < len(self.entries) else None
 
-    def _advance(self, at: float, index: int) -> None:
+    def _advance_time(self, at: float, index: int) -> None:
         if self.time < at < inf:
             self.time = at
             if self._first_time is None:
                 self._first_time = at
             if at >= self._deadline:
-                self._keys.reach(at, index)
+                self._keys.end_expired_overlaps(at, index)
                 self._deadline = self._keys.next_deadline() or inf
 
     # -- the transparency log ---------------------------------------------------------------------
 
-    def unanchored(self) -> tuple[str, ...]:
+    def unanchored_digests(self) -> tuple[str, ...]:
         """Return the digests of the documents that still wait to be anchored, in log order."""
         return tuple(self._unanchored)
 
-    def leaf(self, digest: str) -> int | None:
+    def leaf_index(self, digest: str) -> int | None:
         """Return the document's leaf index in the transparency log, or None if it is not anchored."""
         return self._leaves.get(digest)
 
-    def anchored_ends(self) -> tuple[str, ...]:
+    def first_and_last_anchored(self) -> tuple[str, ...]:
         """Return the digests of the first and the last anchored document, or an empty tuple."""
         return (next(iter(self._leaves)), next(reversed(self._leaves))) if self._leaves else ()
 
@@ -495,7 +497,7 @@ class Ledger:
         """Return the reason why anchoring the document failed permanently, or None."""
         return self._failed.get(digest)
 
-    def _anchor(self, leaves: tuple[Value, ...]) -> tuple[str, Value]:
+    def _record_anchored_leaves(self, leaves: tuple[Value, ...]) -> tuple[str, Value]:
         found: dict[str, int] = {}
         for row in leaves:
             match row:
@@ -523,7 +525,7 @@ class Ledger:
 
     def snapshot(self) -> bytes:
         """Encode the state as magic, version, checksum and a MessagePack body.  Replicas that agree return equal bytes."""
-        state = _State(
+        state = _LedgerSnapshot(
             self._hash,
             self.index,
             self.time,
@@ -550,7 +552,7 @@ class Ledger:
         Raises:
             ValueError: `data` is not a ledger snapshot, is damaged, has a newer version or comes from an installation with other keys.
         """
-        state = _parse(data)
+        state = _parse_snapshot(data)
         theirs = {key.key: key.public for key in state.keys}
         for issuer, key in public.items():
             if theirs.get(issuer, key) != key:
@@ -569,7 +571,7 @@ class Ledger:
         return ledger
 
 
-def _parse(data: bytes) -> _State:
+def _parse_snapshot(data: bytes) -> _LedgerSnapshot:
     head = len(MAGIC) + 1
     if not data.startswith(MAGIC) or len(data) < head + CHECKSUM:
         raise ValueError("the data is not a ledger snapshot: its header is missing or incomplete")

@@ -41,7 +41,7 @@ __all__ = [
 ]
 
 
-class _LateSync(RaftStorage):
+class _LateSyncStorage(RaftStorage):
     """Syncs a record only when the next one is written."""
 
     _written = False
@@ -70,10 +70,10 @@ class AckBeforeFsync(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801  # the attribute that it overrides
         """A node that syncs each record late."""
 
-        storage_class = _LateSync
+        storage_class = _LateSyncStorage
 
 
-class _DropsVote(RaftStorage):
+class _VoteDroppingStorage(RaftStorage):
     """Stores the term but not the vote."""
 
     def kept_hard_state(self, hard_state: HardState | None) -> HardState | None:
@@ -93,10 +93,10 @@ class VoteNotPersisted(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that does not persist its vote."""
 
-        storage_class = _DropsVote
+        storage_class = _VoteDroppingStorage
 
 
-class _Figure8(Raft):
+class _PriorTermCommitRaft(Raft):
     """Commits any entry that a majority has, whatever its term."""
 
     def may_commit(self, index: int) -> bool:  # noqa: ARG002  # ignoring the index is the bug
@@ -120,10 +120,10 @@ class PriorTermCommit(CivicTrust):
         class raft_class(RaftNode):  # noqa: N801
             """A Raft node with the unsafe commit rule."""
 
-            core_class = _Figure8
+            core_class = _PriorTermCommitRaft
 
 
-class _NoTable(SessionTable):
+class _ForgetfulSessionTable(SessionTable):
     """A session table that never detects a retry."""
 
     def seen(self, request: Request) -> bool:  # noqa: ARG002
@@ -146,7 +146,7 @@ class NoRequestDedup(CivicTrust):
         class raft_class(RaftNode):  # noqa: N801
             """A Raft node that ignores sessions."""
 
-            session_class = _NoTable
+            session_class = _ForgetfulSessionTable
 
         class ledger_class(Ledger):  # noqa: N801
             """A ledger that treats every entry as new."""
@@ -178,14 +178,14 @@ class LocalLeaderRead(CivicTrust):
 
         async def read_barrier(self) -> None:
             """Check only that this node believes that it leads."""
-            self._must_lead()
+            self._require_leadership()
 
         def raft_config(self) -> Config:
             """Return the configuration with check-quorum off."""
             return msgspec.structs.replace(super().raft_config(), check_quorum=False)
 
 
-class _Truncating(Raft):
+class _AlwaysTruncatingRaft(Raft):
     """Truncates the log on every append."""
 
     def accept_entries(self, previous: int, entries: tuple[RaftEntry, ...]) -> None:
@@ -209,7 +209,7 @@ class AppendTruncates(CivicTrust):
         class raft_class(RaftNode):  # noqa: N801
             """A Raft node that truncates on every append."""
 
-            core_class = _Truncating
+            core_class = _AlwaysTruncatingRaft
 
 
 class _UnsyncedStore(ContentStore):
@@ -244,7 +244,7 @@ class StoreAfterLog(CivicTrust):
             return await self.conclude(signed, outcome)
 
 
-class _NoFileSync(ContentStore):
+class _NoFileSyncStore(ContentStore):
     """Renames a file into place and syncs the directory, but not the file."""
 
     async def write_file(self, name: str, content: bytes) -> None:
@@ -267,10 +267,10 @@ class RenameWithoutFsync(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that does not sync documents before renaming them."""
 
-        store_class = _NoFileSync
+        store_class = _NoFileSyncStore
 
 
-class _NoDirectorySync(ContentStore):
+class _NoDirectorySyncStore(ContentStore):
     """Syncs a file but not its directory."""
 
     async def write_file(self, name: str, content: bytes) -> None:
@@ -293,10 +293,10 @@ class DirectoryNotSynced(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that does not sync the store's directory."""
 
-        store_class = _NoDirectorySync
+        store_class = _NoDirectorySyncStore
 
 
-class _OffByOne(Ledger):
+class _LateRevocationLedger(Ledger):
     """Applies a revocation one entry too late."""
 
     def is_revoked(self, issuer: str, index: int) -> bool:
@@ -317,10 +317,10 @@ class RevocationOffByOne(CivicTrust):
     class node(CivicTrustNode):  # noqa: N801
         """A node that applies revocations late."""
 
-        ledger_class = _OffByOne
+        ledger_class = _LateRevocationLedger
 
 
-class _NoRecoverySync(WalFile):
+class _NoRecoverySyncWalFile(WalFile):
     """Skips the fsync during recovery."""
 
     _recovering = False
@@ -338,7 +338,7 @@ class _NoRecoverySync(WalFile):
 
 
 class _NoRecoverySyncStorage(RaftStorage):
-    wal_class = _NoRecoverySync
+    wal_class = _NoRecoverySyncWalFile
 
 
 class RecoveredNotSynced(CivicTrust):
@@ -358,7 +358,7 @@ class RecoveredNotSynced(CivicTrust):
         storage_class = _NoRecoverySyncStorage
 
 
-class _StaysCutOff(Raft):
+class _PermanentMinorityRaft(Raft):
     """Keeps believing that it cannot reach a majority, even after it hears from a leader."""
 
     def accept_leader(self, sender: str, term: int) -> bool:
@@ -384,10 +384,10 @@ class MinorityForEver(CivicTrust):
         class raft_class(RaftNode):  # noqa: N801
             """A Raft node that never notices the end of a partition."""
 
-            core_class = _StaysCutOff
+            core_class = _PermanentMinorityRaft
 
 
-class _IgnoresLowerTerms(Raft):
+class _LowerTermIgnoringRaft(Raft):
     """Drops appends from earlier terms without a reply."""
 
     def _on_append(self, sender: str, message: Append) -> None:
@@ -412,4 +412,4 @@ class LowerTermIgnored(CivicTrust):
         class raft_class(RaftNode):  # noqa: N801
             """A Raft node that ignores appends from lower terms."""
 
-            core_class = _IgnoresLowerTerms
+            core_class = _LowerTermIgnoringRaft

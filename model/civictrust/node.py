@@ -14,7 +14,7 @@ So every logged document is on a majority of disks, and every acknowledged docum
 the ledger applies each request name once.  Reusing a name for another document is rejected.  The leader later anchors the document in the
 transparency log (`anchoring.py`).
 
-Requests are tuples of plain values, listed in `_answer` and in `administration.py`.  Any request may get one of these replies:
+Requests are tuples of plain values, listed in `_compute_reply` and in `administration.py`.  Any request may get one of these replies:
 
 =================================  ==================================================================================
 reply                              meaning
@@ -80,7 +80,7 @@ class CivicTrustNode:
     def __init__(self, host: Host, keys: KeyRing, log_key: bytes | None = None, *, joining: bool = False, replaced: bool = False) -> None:
         self.host = host
         self._replaced = replaced
-        self.keys = keys.own()
+        self.keys = keys.copy_for_node()
         self._first_keys = keys.public
         self.health = Health(host)
         self.ledger = self.ledger_class(keys.public)
@@ -92,7 +92,7 @@ class CivicTrustNode:
             host, self, storage=self.storage_class(host.disk), config=self.raft_config(), joining=joining or replaced
         )
         self.administration = self.administration_class(self)
-        self.anchoring = None if log_key is None else Anchoring(host, log_key, leads=self.leads, propose=self._propose_quietly)
+        self.anchoring = None if log_key is None else Anchoring(host, log_key, leads=self.is_leader, propose=self._propose_quietly)
         self._issuing: dict[str, int] = {}
 
     def raft_config(self) -> Config:
@@ -115,28 +115,28 @@ class CivicTrustNode:
             WalCorruptionError: The Raft log is corrupt or has lost acknowledged entries.
         """
         lost = await self.intents.recover()
-        for damage in (*await self.store.clean(), *([(lost[0], strip_advice(lost[1]))] if lost else [])):
+        for damage in (*await self.store.rebuild_index(), *([(lost[0], strip_advice(lost[1]))] if lost else [])):
             self.host.observe(damaged=damage)
         await self.raft.recover()
         self.host.observe(state_hash=self.ledger.state_hash)
         async with trio.open_nursery() as nursery:
             nursery.start_soon(self.raft.run)
             nursery.start_soon(self.archive.copies.run)
-            nursery.start_soon(self._sweep)
+            nursery.start_soon(self._run_maintenance)
             if self._replaced:
-                nursery.start_soon(self._join)
+                nursery.start_soon(self._join_cluster)
             if self.anchoring is not None:
                 nursery.start_soon(self.anchoring.run, lambda: self.ledger)
             while not self.raft.core.forgotten:
                 message = await self.host.receive()
                 if not await self.raft.handle(message):
-                    nursery.start_soon(self._serve, message)
+                    nursery.start_soon(self._answer_request, message)
             nursery.cancel_scope.cancel()
         core = self.raft.core
         lacks = f"raft.wal lacks entry {core.forgotten}, which this node had acknowledged, as the leader says"
         raise WalCorruptionError(f"{lacks}; it ends with entry {core.log.last}")
 
-    async def _join(self) -> None:
+    async def _join_cluster(self) -> None:
         """Keep asking the peers to add this node until it is a member."""
         while self.host.name not in self.raft.members:
             for peer in self.host.peers:
@@ -146,12 +146,12 @@ class CivicTrustNode:
                     return
             await trio.sleep(SWEEP)
 
-    async def _sweep(self) -> None:
+    async def _run_maintenance(self) -> None:
         """Periodically recover partial issuances, fetch missing documents, compare clocks and expire keys."""
         seen: frozenset[str] = frozenset()
         rounds = 0
 
-        def busy(digest: str) -> bool:
+        def is_busy(digest: str) -> bool:
             # A document that is new since the last sweep may still be in flight, or logged in entries that have not arrived yet.
             return digest in self._issuing or digest not in seen
 
@@ -164,26 +164,26 @@ class CivicTrustNode:
                     self,
                     intents=self.intents,
                     policy=self.policy,
-                    busy=busy,
+                    busy=is_busy,
                     killpoint=self.host.killpoint,
                     read=self._read_partial,
                     observe=self.host.observe,
                 )
-            seen = frozenset(self.store.unlogged) | frozenset(intent.digest for intent in self.intents.open)
+            seen = frozenset(self.store.unlogged) | frozenset(intent.digest for intent in self.intents.open_intents)
             await self.intents.flush()
             await self.archive.fetch_absent()
             if rounds % CLOCKS == 0:
                 await self.health.compare_clocks()
             deadline = self.ledger.next_deadline()
-            if deadline is not None and self.leads() and self.time() >= deadline:
+            if deadline is not None and self.is_leader() and self.time() >= deadline:
                 await self._propose_quietly(("clock", self.time()))
-            self.health.look_at_memory(len(self.ledger.entries))
-            self.health.tell(quorum=self.reaches_majority())
+            self.health.recheck_overload(len(self.ledger.entries))
+            self.health.report_mode(quorum=self.reaches_majority())
 
     async def _read_partial(self, digest: str) -> Signed | None:
         """Read an unlogged document.  Return None if it is missing or damaged.  A damaged one is quarantined and not refetched."""
-        content = await self.archive.intact(digest)
-        if content is None and not self.ledger.has(digest):
+        content = await self.archive.read_if_intact(digest)
+        if content is None and not self.ledger.has_document(digest):
             self.archive.absent.pop(digest, None)
         return None if content is None else parse_signed(content)
 
@@ -199,16 +199,16 @@ class CivicTrustNode:
             case "issued":
                 replaced = {"replaced": command[6]} if command[6:] and command[6] else {}
                 self.host.observe(accepted=(index, *command[1:4]), state_hash=self.ledger.state_hash, **replaced)
-                self.archive.needs(str(command[3]))
+                self.archive.mark_absent_if_missing(str(command[3]))
                 if self.anchoring is not None:
                     self.anchoring.wake()
             case "revoked" | "replaced":
                 self.host.observe(revoked=(command[1], outcome[1]), state_hash=self.ledger.state_hash)
-                self.keys.take_all(self.ledger.sealed())
+                self.keys.take_all(self.ledger.sealed_secrets())
             case kind:
                 self.host.observe(state_hash=self.ledger.state_hash)
                 if kind in ("registered", "rotated"):
-                    self.keys.take_all(self.ledger.sealed())
+                    self.keys.take_all(self.ledger.sealed_secrets())
         return outcome
 
     def snapshot(self) -> bytes:
@@ -218,10 +218,10 @@ class CivicTrustNode:
     async def restore(self, index: int, data: bytes) -> None:  # noqa: ARG002  # part of the protocol
         """Replace the ledger with a snapshot, and mark the documents that this node lacks."""
         self.ledger = self.ledger_class.load(self._first_keys, data)
-        self.keys.take_all(self.ledger.sealed())
+        self.keys.take_all(self.ledger.sealed_secrets())
         self.host.observe(state_hash=self.ledger.state_hash)
         for entry in self.ledger.entries:
-            self.archive.needs(entry.digest)
+            self.archive.mark_absent_if_missing(entry.digest)
         if self.anchoring is not None:
             self.anchoring.wake()
 
@@ -236,7 +236,7 @@ class CivicTrustNode:
         except ValueError:
             return False
 
-    def leads(self) -> bool:
+    def is_leader(self) -> bool:
         """Return True if this node believes that it is the leader."""
         return self.raft.core.leader == self.host.name
 
@@ -246,7 +246,7 @@ class CivicTrustNode:
 
     # -- serving ----------------------------------------------------------------------------------
 
-    async def _serve(self, message: Message) -> None:
+    async def _answer_request(self, message: Message) -> None:
         """Answer one request of a client or of another node."""
         message.reply(await self.serve(message.body))
 
@@ -254,39 +254,39 @@ class CivicTrustNode:
         """Return the reply to a request.  Bad requests and lost leadership become error replies, not exceptions."""
         local = isinstance(body, tuple) and bool(body) and body[0] in LOCAL
         if not local and not self.reaches_majority():
-            return self._minority()
+            return self._build_minority_reply()
         try:
-            return await self._answer(body)
+            return await self._compute_reply(body)
         except NotLeaderError as error:
-            return ("redirect", error.leader) if self.reaches_majority() else self._minority()
+            return ("redirect", error.leader) if self.reaches_majority() else self._build_minority_reply()
         except LeadershipLostError as error:
             return ("retry", str(error))
         except RefusedError as error:
-            self.health.tell(quorum=self.reaches_majority())
+            self.health.report_mode(quorum=self.reaches_majority())
             return ("refused", str(error))
 
     def reaches_majority(self) -> bool:
         """Return False while this node knows that it cannot reach a majority."""
         return self.raft.has_quorum
 
-    def _minority(self) -> Value:
-        self.health.tell(quorum=False)
+    def _build_minority_reply(self) -> Value:
+        self.health.report_mode(quorum=False)
         return ("PARTITION_MINORITY", f"{self.host.name} cannot reach a majority of the nodes, so it takes no part in issuing")
 
-    async def _answer(self, body: Value) -> Value:
+    async def _compute_reply(self, body: Value) -> Value:
         match body:
             case ("issue", str(request), str(issuer), str(subject), float(issued_at)):
-                with self.health.memory_for(len(subject), len(self.ledger.entries)):
+                with self.health.reserve_memory(len(subject), len(self.ledger.entries)):
                     return await self.issue(Document(request, issuer, subject, issued_at))
             case ("submit", bytes(content)):
-                with self.health.memory_for(len(content), len(self.ledger.entries)):
+                with self.health.reserve_memory(len(content), len(self.ledger.entries)):
                     try:
                         signed = parse_signed(content)
                     except ValueError as error:
                         return ("rejected", str(error))
                     return await self.accept_signed(signed)
             case ("store", *contents):
-                return await self.archive.keep(contents)
+                return await self.archive.store_from_peer(contents)
             case ("append", str(request), tuple(command)):
                 return (await self.raft.propose(Request(request, 0, command))).result
             case ("audit",):
@@ -301,7 +301,7 @@ class CivicTrustNode:
             case ("receipt", str(request)):
                 return await self.receipt(request)
             case ("contents", *digests):
-                return tuple([await self.archive.intact(str(digest)) for digest in digests])
+                return tuple([await self.archive.read_if_intact(str(digest)) for digest in digests])
             case ("bundle", str(request)):
                 return await self.bundle(request)
             case ("inventory",):
@@ -316,7 +316,7 @@ class CivicTrustNode:
                 return wall_clock(), self.ledger.time, NEWEST_COMMANDS
             case ("recover", str(policy)):
                 return await self.recover(policy)
-        answer = self.administration.answering(body)
+        answer = self.administration.find_handler(body)
         return ("rejected", "unknown request") if answer is None else await answer()
 
     async def read_barrier(self) -> None:
@@ -326,7 +326,7 @@ class CivicTrustNode:
     def status(self) -> tuple[tuple[str, Value], ...]:
         """Return this node's status as (name, value) pairs."""
         core = self.raft.core
-        waiting = self.ledger.unanchored() if self.anchoring is not None else ()
+        waiting = self.ledger.unanchored_digests() if self.anchoring is not None else ()
         oldest = self.ledger.entry(waiting[0]) if waiting else None
         return (
             ("name", self.host.name),
@@ -341,25 +341,25 @@ class CivicTrustNode:
             ("snapshot", core.log.base),
             ("state_hash", self.ledger.state_hash),
             ("documents", len(self.ledger.entries)),
-            ("pending", len(self.intents.open)),
+            ("pending", len(self.intents.open_intents)),
             ("absent", len(self.archive.absent)),
             ("anchoring", len(waiting)),
             ("anchoring_seconds", 0.0 if oldest is None else round(self.time() - oldest.time, 3)),
             ("anchoring_failed", self.ledger.count_anchoring_failures()),
-            ("anchored_ends", self.ledger.anchored_ends()),
+            ("anchored_ends", self.ledger.first_and_last_anchored()),
             ("commands_version", COMMANDS_VERSION),
         )
 
     async def inventory(self) -> Value:
         """Return the digests in the ledger, the digests in the store and the number of open intents.  Reads every document."""
         logged = tuple(sorted(entry.digest for entry in self.ledger.entries))
-        return logged, await self.archive.inventory(), len(self.intents.open)
+        return logged, await self.archive.inventory(), len(self.intents.open_intents)
 
     async def document(self, request: str) -> Value:
         """Return ("document", content) for a request name, or None if the document is unavailable."""
         await self.read_barrier()
         entry = self.ledger.find(request)
-        content = None if entry is None else await self.archive.content(entry.digest)
+        content = None if entry is None else await self.archive.fetch_content(entry.digest)
         return None if content is None else ("document", content)
 
     async def receipt(self, request: str) -> Value:
@@ -370,7 +370,7 @@ class CivicTrustNode:
         failure = self.ledger.anchoring_failure(entry.digest)
         if failure is not None:
             return "failed", failure
-        if self.anchoring is None or self.ledger.leaf(entry.digest) is None:
+        if self.anchoring is None or self.ledger.leaf_index(entry.digest) is None:
             return ("pending",)
         receipt = await self.anchoring.receipt(entry.digest)
         return ("retry", "the transparency log does not answer") if receipt is None else ("anchored", receipt)
@@ -382,7 +382,7 @@ class CivicTrustNode:
         entry = self.ledger.find(request)
         match answer:
             case ("anchored", bytes(receipt)) if entry is not None:
-                content = await self.archive.content(entry.digest)
+                content = await self.archive.fetch_content(entry.digest)
                 if content is None:
                     return "retry", f"no node that answers has the document of {request}"
                 return "bundle", make_bundle(parse_signed(content), receipt, self.ledger, self.keys)
@@ -408,7 +408,7 @@ class CivicTrustNode:
 
     async def issue(self, document: Document) -> tuple[str, Value]:
         """Issue a document by the steps in the module docstring."""
-        self._must_lead()
+        self._require_leadership()
         known = self.known(document.request)
         if known is not None:
             return await self.confirm(document, ("issued", known.index))
@@ -416,13 +416,13 @@ class CivicTrustNode:
             return "rejected", why
         outcome: tuple[str, Value] = "rejected", f"unknown issuer {document.issuer}"
         while (key := await self._active_key(document.issuer)) is not None:
-            outcome = await self._issue_with(key, document.signed_by(key))
+            outcome = await self._issue_with_key(key, document.with_signing_key(key))
             if outcome[0] != "rejected" or key == self.ledger.active_key(document.issuer):
                 break  # otherwise the key was replaced meanwhile, so retry with the new one
         if key is None and self.ledger.timeline(document.issuer):
             outcome = "rejected", f"the key of {document.issuer} is revoked"
         if outcome[0] == "rejected":
-            outcome = await self._reject(document.request, outcome)
+            outcome = await self._abort_and_reject(document.request, outcome)
         return await self.confirm(document, outcome)
 
     async def confirm(self, document: Document, outcome: tuple[str, Value]) -> tuple[str, Value]:
@@ -436,13 +436,13 @@ class CivicTrustNode:
         entry = self.ledger.find(document.request)
         if entry is None and document.replaces:
             return "rejected", f"document {document.replaces[:16]} has another successor, at index {outcome[1]}"
-        if entry is None or entry.digest == digest_of(document.signed_by(entry.issuer)):
+        if entry is None or entry.digest == digest_of(document.with_signing_key(entry.issuer)):
             return outcome
-        content = await self.archive.content(entry.digest)
+        content = await self.archive.fetch_content(entry.digest)
         if content is None:
             return "retry", f"no node that answers has the document of {document.request}"
         first = parse_signed(content).document
-        if document.repeats(first):
+        if document.is_same_request(first):
             return outcome
         return "rejected", f"the name belongs to another document, which {first.issuer} issued at index {entry.index}; choose another name"
 
@@ -454,7 +454,7 @@ class CivicTrustNode:
             key = self.ledger.active_key(issuer)
         return key
 
-    async def _issue_with(self, key: str, document: Document) -> tuple[str, Value]:
+    async def _issue_with_key(self, key: str, document: Document) -> tuple[str, Value]:
         """Issue a document with the given key, by steps 1 to 6 of the module docstring."""
         digest = digest_of(document)
         with self._mark_issuing(digest):
@@ -465,7 +465,7 @@ class CivicTrustNode:
             await self.host.killpoint("after-signature")
             return await self.store_and_log(signed)
 
-    async def _reject(self, request: str, outcome: tuple[str, Value]) -> tuple[str, Value]:
+    async def _abort_and_reject(self, request: str, outcome: tuple[str, Value]) -> tuple[str, Value]:
         """Log an abort before rejecting a request, so that a duplicate still in flight cannot be issued later with another key.
 
         If the request was issued meanwhile, return its index instead of `outcome`.
@@ -480,7 +480,7 @@ class CivicTrustNode:
 
     async def accept_signed(self, signed: Signed) -> tuple[str, Value]:
         """Issue a document that was signed outside the cluster."""
-        self._must_lead()
+        self._require_leadership()
         why = self.ledger.objection(signed) or (None if self.known(signed.document.request) else signed.document.check_name())
         return await self.confirm(signed.document, await self.issue_signed(signed)) if why is None else ("rejected", why)
 
@@ -510,7 +510,7 @@ class CivicTrustNode:
 
         Remove the document from the store if it was rejected, or if its request was meanwhile issued with another key.
         """
-        if outcome[0] == "issued" and self.ledger.has(signed.digest):
+        if outcome[0] == "issued" and self.ledger.has_document(signed.digest):
             await self.intents.end(signed.digest, "committed")
         else:
             await self.store.remove(signed.digest)
@@ -548,16 +548,16 @@ class CivicTrustNode:
             except (NotLeaderError, LeadershipLostError):
                 return
 
-    def _must_lead(self) -> None:
-        if not self.leads():
+    def _require_leadership(self) -> None:
+        if not self.is_leader():
             raise NotLeaderError(self.host.name, self.raft.core.leader)
 
-    def _mark_issuing(self, digest: str) -> _IssuingMark:
+    def _mark_issuing(self, digest: str) -> _IssuingTaskCounter:
         """Return a context manager that marks a document as being issued, so that recovery skips it."""
-        return _IssuingMark(self._issuing, digest)
+        return _IssuingTaskCounter(self._issuing, digest)
 
 
-class _IssuingMark:
+class _IssuingTaskCounter:
     """A context manager that counts the tasks issuing a document."""
 
     def __init__(self, counts: dict[str, int], digest: str) -> None:
@@ -583,7 +583,7 @@ def program(
 ) -> Program:
     """Return a node's host program.  `founders` are the initial members, by default this host and its peers."""
 
-    async def live(host: Host) -> None:
+    async def run_node(host: Host) -> None:
         """Run the node.  If its log is corrupt, have it replaced and start it again."""
         while True:
             replaced = await is_joining(host)
@@ -593,14 +593,14 @@ def program(
                     member.raft.peers = tuple(name for name in founders if name != host.name)
                 await member.run()
             except WalCorruptionError as error:
-                await DamagedNode(host, str(error), node.store_class(host.disk)).until_replaced()
+                await DamagedNode(host, str(error), node.store_class(host.disk)).serve_until_replaced()
             else:
                 return
 
     async def main(host: Host) -> None:
         while True:
             try:
-                await live(host)
+                await run_node(host)
             except (OSError, ExceptionGroup) as error:
                 trouble = describe_disk_error(error)
                 if trouble is None:

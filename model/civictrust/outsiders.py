@@ -80,20 +80,20 @@ async def mallory(host: Host) -> None:
 
     Mallory submits forgeries at random intervals, and an extra burst when the theft is noticed.
     """
-    keys: dict[str, _StolenKey] = {}
+    keys: dict[str, _Forger] = {}
     async with trio.open_nursery() as nursery:
         while True:
             message = await host.receive()
             match message.body:
                 case ("stolen", str(issuer), bytes(secret)) if issuer not in keys:
-                    keys[issuer] = _StolenKey(host, issuer, secret)
-                    nursery.start_soon(keys[issuer].use)
+                    keys[issuer] = _Forger(host, issuer, secret)
+                    nursery.start_soon(keys[issuer].forge_forever)
                 case ("noticed", str(issuer)) if issuer in keys:
                     for _ in range(BURST):
-                        nursery.start_soon(keys[issuer].hurry)
+                        nursery.start_soon(keys[issuer].forge_soon)
 
 
-class _StolenKey:
+class _Forger:
     """Submits forgeries with one stolen key."""
 
     def __init__(self, host: Host, issuer: str, secret: bytes) -> None:
@@ -103,18 +103,18 @@ class _StolenKey:
         self._memory: dict[str, Value] = {}
         self._number = 0
 
-    async def use(self) -> None:
+    async def forge_forever(self) -> None:
         """Submit forgeries at random intervals, forever."""
         while True:
-            await self.forge()
+            await self.forge_document()
             await trio.sleep(self._host.random.uniform(0.0, PATIENCE))
 
-    async def hurry(self) -> None:
+    async def forge_soon(self) -> None:
         """Submit one forgery after a short random delay."""
         await trio.sleep(self._host.random.uniform(0.0, RUSH))
-        await self.forge()
+        await self.forge_document()
 
-    async def forge(self) -> None:
+    async def forge_document(self) -> None:
         """Sign and submit one forged document."""
         self._number += 1
         document = Document(f"{FORGED}-{self._issuer}-{self._number}", self._issuer, "a title to somebody else's land", 0.0)

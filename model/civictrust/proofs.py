@@ -62,7 +62,7 @@ class ForgedIsSuspect:
 
 
 @dataclass
-class _Monitor:
+class _ProofMonitor:
     """Base class of the monitors that check each row of `proofs`.  `valid_reason` ends the reason in a valid verdict."""
 
     valid_reason: ClassVar[str]
@@ -104,7 +104,7 @@ class _Monitor:
         return Verdict(self.name, Status.VALID, f"{self.seen} documents, {self.valid_reason}" if self.seen else "no document was looked at")
 
 
-class _ReceiptsMonitor(_Monitor):
+class _ReceiptsMonitor(_ProofMonitor):
     valid_reason = "and no sampled receipt is invalid"
 
     def check(self, proof: Proof, replaced: frozenset[Value]) -> tuple[str, str] | None:  # noqa: ARG002  # part of the interface
@@ -116,7 +116,7 @@ class _ReceiptsMonitor(_Monitor):
 
 
 @dataclass
-class _ForgedMonitor(_Monitor):
+class _ForgedMonitor(_ProofMonitor):
     forgeries: int = 0
 
     valid_reason = "and no forgery is valid after the stolen key was replaced"

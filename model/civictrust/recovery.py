@@ -87,8 +87,8 @@ async def recover_partial_issuances(
     """
     done = Recovered()
     for digest in tuple(store.unlogged):
-        if log.ledger.has(digest):
-            store.logged(digest)
+        if log.ledger.has_document(digest):
+            store.mark_logged(digest)
             continue
         if busy(digest):
             continue
@@ -96,18 +96,18 @@ async def recover_partial_issuances(
         if signed is None:
             continue
         await killpoint("recovery-found-partial")
-        if log.ledger.has(digest):  # its entry was applied during the read
-            store.logged(digest)
+        if log.ledger.has_document(digest):  # its entry was applied during the read
+            store.mark_logged(digest)
             continue
         observe(partial=(signed.document.request, "found"))
         completed, left = done.completed, done.left
-        if log.ledger.hopeless(signed.document.request, signed.document.signer, digest):
+        if log.ledger.can_never_be_issued(signed.document.request, signed.document.signer, digest):
             await store.remove(digest)
             done.rolled_back += 1
         elif policy == "complete":
-            await _complete(signed, store, log, done)
+            await _complete_issuance(signed, store, log, done)
         else:
-            await _roll_back(signed, store, log, done)
+            await _roll_back_issuance(signed, store, log, done)
         state = "completed" if done.completed > completed else "left" if done.left > left else "rolled back"
         observe(partial=(signed.document.request, state))
         await killpoint("recovery-ended-partial")
@@ -115,7 +115,7 @@ async def recover_partial_issuances(
     return done
 
 
-async def _complete(signed: Signed, store: ContentStore, log: LogWriter, done: Recovered) -> None:
+async def _complete_issuance(signed: Signed, store: ContentStore, log: LogWriter, done: Recovered) -> None:
     # This may be the only copy, and a logged document must be on a majority.
     stored = await log.store_on_majority(signed)
     # Use the current time, so that a forgery does not count as older than the theft.
@@ -130,7 +130,7 @@ async def _complete(signed: Signed, store: ContentStore, log: LogWriter, done: R
         done.rolled_back += 1
 
 
-async def _roll_back(signed: Signed, store: ContentStore, log: LogWriter, done: Recovered) -> None:
+async def _roll_back_issuance(signed: Signed, store: ContentStore, log: LogWriter, done: Recovered) -> None:
     request = signed.document.request
     outcome = await log.submit(f"abort {request}", ("abort", request, signed.digest))
     if outcome is None:
@@ -145,10 +145,10 @@ async def _roll_back(signed: Signed, store: ContentStore, log: LogWriter, done: 
 
 async def _end_intents(store: ContentStore, log: LogWriter, intents: IntentLog, busy: Callable[[str], bool], done: Recovered) -> None:
     """End open intents: as committed if the document is logged, or as aborted if it is not in the store either."""
-    for intent in intents.open:
+    for intent in intents.open_intents:
         if busy(intent.digest):
             continue
-        if log.ledger.has(intent.digest):
+        if log.ledger.has_document(intent.digest):
             await intents.end(intent.digest, "committed")
         elif intent.digest not in store:
             await intents.end(intent.digest, "aborted")

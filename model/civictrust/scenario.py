@@ -225,17 +225,17 @@ class CivicTrust(Scenario):
 
     def __init_subclass__(cls) -> None:
         super().__init_subclass__()
-        cls._install()
+        cls._build_host_programs()
 
     @classmethod
     def _resized(cls, hosts: int | None, clients: int | None) -> type[Scenario]:
         made = super()._resized(hosts, clients)
         assert issubclass(made, CivicTrust)
-        made._install()
+        made._build_host_programs()
         return made
 
     @classmethod
-    def _install(cls) -> None:
+    def _build_host_programs(cls) -> None:
         """Build the programs of all hosts from this class's `node`, `log` and initial members."""
         cls.hosts = dict.fromkeys(cls.hosts, program(cls.node, _keys, _log_key, founders=tuple(cls.hosts)))
         cls.spares = dict.fromkeys(cls.spares, program(cls.node, _keys, _log_key, joining=True))

@@ -42,7 +42,7 @@ class ContentStore:
         self._files: dict[str, str] = {}  # file name by digest
         self._waiting: dict[str, Signed] = {}
         self.unlogged: dict[str, None] = {}
-        """The digests of stored documents that have not been passed to `logged` yet."""
+        """The digests of stored documents that have not been passed to `mark_logged` yet."""
         # Retries, peers' copies and recovery may put and remove the same document concurrently.
         self._changing = trio.Lock()
         self._written = SharedSync(self._write_waiting)
@@ -66,12 +66,12 @@ class ContentStore:
 
     async def _write_waiting(self) -> None:
         """Write the queued documents.  After an error or cancellation, unwritten ones stay queued for the next call."""
-        for batch in _batches(tuple(self._waiting.values())):
+        for batch in _split_into_batches(tuple(self._waiting.values())):
             async with self._changing:
                 documents = [signed for signed in batch if signed.digest in self._waiting]  # others were removed meanwhile
                 if not documents:
                     continue
-                name, content = _file_of(documents)
+                name, content = _build_file(documents)
                 await self.write_file(name, content)
                 for signed in documents:
                     self._files[signed.digest] = name
@@ -79,7 +79,7 @@ class ContentStore:
 
     async def write(self, signed: Signed) -> None:
         """Write a document to its own file, even if it is already stored."""
-        await self.write_file(*_file_of((signed,)))
+        await self.write_file(*_build_file((signed,)))
 
     async def write_file(self, name: str, content: bytes) -> None:
         """Write a file atomically and durably."""
@@ -95,10 +95,10 @@ class ContentStore:
         Raises:
             StoreCorruptionError: The stored content does not match the digest.
         """
-        content = await self.content(digest)
+        content = await self.read_content(digest)
         return None if content is None else parse_signed(content)
 
-    async def content(self, digest: str) -> bytes | None:
+    async def read_content(self, digest: str) -> bytes | None:
         """Like `get`, but return the stored bytes without parsing them."""
         name = self._files.get(digest, digest)
         try:
@@ -106,7 +106,7 @@ class ContentStore:
         except FileNotFoundError:
             return None
         if name.endswith(PACK):
-            content = _line_of(content, digest)
+            content = _find_in_pack(content, digest)
         if not holds(content, digest):
             raise StoreCorruptionError(f"{self._directory}/{name} does not hold document {digest}")
         return content
@@ -139,18 +139,18 @@ class ContentStore:
         """Return the sorted digests of all documents."""
         return tuple(sorted(self._files))
 
-    def logged(self, digest: str) -> None:
+    def mark_logged(self, digest: str) -> None:
         """Record that the document has a log entry."""
         self.unlogged.pop(digest, None)
 
-    async def put_aside(self, digest: str) -> None:
+    async def quarantine(self, digest: str) -> None:
         """Quarantine a damaged document by moving its remains to `damaged/DIGEST`."""
         async with self._changing:
             name = self._files.pop(digest, digest)
             if name.endswith(PACK):
                 content = await self._disk.read(f"{self._directory}/{name}")
-                await self._disk.write(f"damaged/{digest}", _line_of(content, digest))
-                await self._rewrite(name, content, digest)
+                await self._disk.write(f"damaged/{digest}", _find_in_pack(content, digest))
+                await self._rewrite_pack(name, content, digest)
             else:
                 await self._disk.rename(f"{self._directory}/{digest}", f"damaged/{digest}")
                 await self._disk.fsync_directory(self._directory)
@@ -165,17 +165,17 @@ class ContentStore:
             if not await self._disk.exists(path):
                 return
             if name.endswith(PACK):
-                await self._rewrite(name, await self._disk.read(path), digest)
+                await self._rewrite_pack(name, await self._disk.read(path), digest)
             else:
                 await self._disk.remove(path)
                 await self._disk.fsync_directory(self._directory)
 
-    async def _rewrite(self, name: str, content: bytes, without: str) -> None:
+    async def _rewrite_pack(self, name: str, content: bytes, without: str) -> None:
         """Rewrite a pack without the document whose digest is `without`."""
         gone = without.encode() + b" "
         await self.write_file(name, b"".join(line for line in content.splitlines(keepends=True) if not line.startswith(gone)))
 
-    async def clean(self) -> tuple[tuple[str, str], ...]:
+    async def rebuild_index(self) -> tuple[tuple[str, str], ...]:
         """Rebuild the index after a restart.  Delete temporary files and sync the directory, since callers will rely on its files.
 
         Return a (path, problem) pair for each pack with a bad header or a line that has no readable digest.
@@ -188,7 +188,7 @@ class ContentStore:
             elif name.endswith(PACK):
                 content = await self._disk.read(path)
                 lines = content.splitlines(keepends=True)
-                digests = [digest for digest in map(_digest_in, lines[1:]) if digest]
+                digests = [digest for digest in map(_parse_line_digest, lines[1:]) if digest]
                 self._files.update(dict.fromkeys(digests, name))
                 self.unlogged.update(dict.fromkeys(digests))
                 if content[: len(HEADER)] != HEADER or len(digests) != len(lines) - 1:
@@ -200,7 +200,7 @@ class ContentStore:
         return tuple(damaged)
 
 
-def _batches(documents: Sequence[Signed]) -> Iterator[Sequence[Signed]]:
+def _split_into_batches(documents: Sequence[Signed]) -> Iterator[Sequence[Signed]]:
     """Split documents into groups that each fit in one file."""
     first = size = 0
     for place, signed in enumerate(documents):
@@ -212,7 +212,7 @@ def _batches(documents: Sequence[Signed]) -> Iterator[Sequence[Signed]]:
         yield documents[first:]
 
 
-def _file_of(documents: Sequence[Signed]) -> tuple[str, bytes]:
+def _build_file(documents: Sequence[Signed]) -> tuple[str, bytes]:
     """Return the file name and content for these documents.  The name depends on their digests, so no other file is overwritten."""
     if len(documents) == 1:
         return documents[0].digest, content_of(documents[0])
@@ -220,14 +220,14 @@ def _file_of(documents: Sequence[Signed]) -> tuple[str, bytes]:
     return name + PACK, HEADER + b"".join([b"%b %b\n" % (signed.digest.encode(), content_of(signed)) for signed in documents])
 
 
-def _line_of(pack: bytes, digest: str) -> bytes:
+def _find_in_pack(pack: bytes, digest: str) -> bytes:
     """Return a document's content from a pack, or empty bytes if it is not found."""
     name = b"\n" + digest.encode() + b" "
     start = pack.find(name) + len(name)
     return b"" if start < len(name) else pack[start : pack.find(b"\n", start)]
 
 
-def _digest_in(line: bytes) -> str:
+def _parse_line_digest(line: bytes) -> str:
     """Return the digest at the start of a pack's line, or "" if the line is malformed."""
     digest = line[:64].decode("ascii", "replace")
     return digest if line[64:65] == b" " and line.endswith(b"\n") and all(letter in "0123456789abcdef" for letter in digest) else ""

@@ -114,10 +114,10 @@ def make_bundle(signed: Signed, receipt: bytes, ledger: Ledger, keys: KeyRing) -
     )
     register = _Register(issuer, ledger.index, periods, signed.digest, entry.index)
     registrar = sign(keys.registrar, _signed_bytes(register)).hex()
-    return _encode(_Bundle(FORMAT, VERSION, signed.document, signed.signature.hex(), receipt.decode(), register, registrar))
+    return _encode_bundle(_Bundle(FORMAT, VERSION, signed.document, signed.signature.hex(), receipt.decode(), register, registrar))
 
 
-def _encode(bundle: _Bundle) -> bytes:
+def _encode_bundle(bundle: _Bundle) -> bytes:
     return rfc8785.dumps(msgspec.to_builtins(bundle)) + b"\n"
 
 
@@ -139,56 +139,58 @@ def verify_bundles(bundles: Iterable[bytes], trust: Trust) -> tuple[Verification
 
     Cost: three signature checks per bundle, or fewer if bundles share a checkpoint.
     """
-    parsed = [_parse(data) for data in bundles]
+    parsed = [_parse_bundle(data) for data in bundles]
     strictest: dict[str, _Period] = {}
     for bundle in parsed:
         if isinstance(bundle, _Bundle) and _is_registered(bundle, trust):
             for period in bundle.register.keys:
-                strictest[period.public] = _narrow(period, strictest.get(period.public, period))
-    return tuple(_verify(bundle, trust, strictest) if isinstance(bundle, _Bundle) else bundle for bundle in parsed)
+                strictest[period.public] = _merge_key_periods(period, strictest.get(period.public, period))
+    return tuple(_verify_bundle(bundle, trust, strictest) if isinstance(bundle, _Bundle) else bundle for bundle in parsed)
 
 
-def _narrow(period: _Period, other: _Period) -> _Period:
+def _merge_key_periods(period: _Period, other: _Period) -> _Period:
     """Merge two records of one key, keeping the earlier revocation and the earlier theft."""
 
-    def earlier(*indices: int | None) -> int | None:
+    def earliest_index(*indices: int | None) -> int | None:
         return min((index for index in indices if index is not None), default=None)
 
-    return msgspec.structs.replace(period, revoked=earlier(period.revoked, other.revoked), suspect=earlier(period.suspect, other.suspect))
+    return msgspec.structs.replace(
+        period, revoked=earliest_index(period.revoked, other.revoked), suspect=earliest_index(period.suspect, other.suspect)
+    )
 
 
-def _parse(data: bytes) -> _Bundle | Verification:
+def _parse_bundle(data: bytes) -> _Bundle | Verification:
     """Parse a bundle, or return a failed `Verification`.  Only canonical bytes are accepted, so no edit goes unnoticed."""
     try:
         if len(data) > MAX_BUNDLE:
-            return _unreadable(f"it has {len(data):,} bytes, and a bundle has at most {MAX_BUNDLE:,}")
+            return _reject_unreadable_bundle(f"it has {len(data):,} bytes, and a bundle has at most {MAX_BUNDLE:,}")
         fields = json.loads(data.decode())
         if not isinstance(fields, dict) or fields.get("format") != FORMAT:
-            return _unreadable(f"its format is not {FORMAT}")
+            return _reject_unreadable_bundle(f"its format is not {FORMAT}")
         if fields.get("version") != VERSION:
-            return _unreadable(f"its version is {fields.get('version')!r:.20}, and this program reads version {VERSION}")
+            return _reject_unreadable_bundle(f"its version is {fields.get('version')!r:.20}, and this program reads version {VERSION}")
         bundle = msgspec.convert(fields, _Bundle)
-        if _encode(bundle) != data:
-            return _unreadable("it was changed after it was written: it is not canonical JSON")
+        if _encode_bundle(bundle) != data:
+            return _reject_unreadable_bundle("it was changed after it was written: it is not canonical JSON")
     except UnicodeDecodeError as error:
-        return _unreadable(f"byte {error.start} is not UTF-8")
+        return _reject_unreadable_bundle(f"byte {error.start} is not UTF-8")
     except json.JSONDecodeError as error:
-        return _unreadable(f"it is not valid JSON at character {error.pos}; it may have been cut off")
+        return _reject_unreadable_bundle(f"it is not valid JSON at character {error.pos}; it may have been cut off")
     except RecursionError:
-        return _unreadable("it is nested too deeply")
+        return _reject_unreadable_bundle("it is nested too deeply")
     except ValueError as error:  # from msgspec, rfc8785 or number parsing
-        return _unreadable(str(error))
+        return _reject_unreadable_bundle(str(error))
     return bundle
 
 
-def _unreadable(why: str) -> Verification:
+def _reject_unreadable_bundle(why: str) -> Verification:
     return Verification(DocumentVerdict.INVALID_PROOF, f"this is not a valid bundle: {why}", "bundle")
 
 
-def _verify(bundle: _Bundle, trust: Trust, strictest: Mapping[str, _Period]) -> Verification:
+def _verify_bundle(bundle: _Bundle, trust: Trust, strictest: Mapping[str, _Period]) -> Verification:
     """Run the four checks in the module docstring."""
     digest = digest_of(bundle.document)
-    verdict, failed, reason = DocumentVerdict.INVALID_PROOF, _failed_proof(bundle.receipt, digest, trust.log), ""
+    verdict, failed, reason = DocumentVerdict.INVALID_PROOF, _find_failed_receipt_check(bundle.receipt, digest, trust.log), ""
     if failed:
         reason = PROOF_FAILURES[failed]
     else:
@@ -204,7 +206,7 @@ PROOF_FAILURES = {
 }
 
 
-def _failed_proof(receipt: str, digest: str, log: bytes) -> str:
+def _find_failed_receipt_check(receipt: str, digest: str, log: bytes) -> str:
     """Return the name of the first receipt check that fails, or ""."""
     try:
         return verify_receipt(Receipt.decode(receipt.encode()), bytes.fromhex(digest), log) or ""
@@ -231,7 +233,7 @@ def _check_issuer(bundle: _Bundle, digest: str, trust: Trust, strictest: Mapping
     key = next((period for period in periods if period.key == document.signer), None)
     if key is None or not verify(bytes.fromhex(key.public), bytes.fromhex(digest), _decode_hex(bundle.signature)):
         return invalid, f"the signature is not by the key {document.signer} of {document.issuer}"
-    return _verdict_at(_narrow(key, strictest[key.public]), register.place)
+    return _verdict_at_index(_merge_key_periods(key, strictest[key.public]), register.place)
 
 
 def _is_registered(bundle: _Bundle, trust: Trust) -> bool:
@@ -239,7 +241,7 @@ def _is_registered(bundle: _Bundle, trust: Trust) -> bool:
     return verify(trust.registrar, _signed_bytes(bundle.register), _decode_hex(bundle.registrar))
 
 
-def _verdict_at(key: _Period, place: int) -> tuple[DocumentVerdict, str]:
+def _verdict_at_index(key: _Period, place: int) -> tuple[DocumentVerdict, str]:
     """Return the verdict and the reason for a correctly signed document at log index `place`."""
     if key.revoked is not None and place > key.revoked:
         return DocumentVerdict.REVOKED, f"the key {key.key} was revoked at log index {key.revoked}, before the document at index {place}"

@@ -1,9 +1,9 @@
 """Raft as a sans-I/O state machine, in the style of etcd/raft.
 
 The core uses no clock, socket or disk.  A driver feeds it inputs (`receive`, `tick`, `propose`, `read`), each with the time in seconds on a
-monotonic clock.  The driver then collects the effects with `take`: it persists first, then sends, applies and answers.  It calls `tick`
-when `deadline` is reached.  All inputs between two calls of `take` share one batch of effects, which gives group commit.  The driver
-supplies a `random.Random`, which is used when an election timer is re-armed but not at every heartbeat.
+monotonic clock.  The driver then collects the effects with `take_effects`: it persists first, then sends, applies and answers.  It calls
+`tick` when `deadline` is reached.  All inputs between two calls of `take_effects` share one batch of effects, which gives group commit.
+The driver supplies a `random.Random`, which is used when an election timer is re-armed but not at every heartbeat.
 
 Each protocol rule is one small method, so that a test can check it and a mutant can override it.  This module holds elections and the
 follower.  `member` holds the state common to all roles, and `leading` holds the leader.
@@ -94,9 +94,9 @@ class Raft(LeaderRole):
             self._round_due = True
 
     def receive(self, now: float, sender: str, message: RaftMessage) -> None:
-        """Process a message.  Ignore a sender that is not a member, unless `heeds_stranger` allows it."""
+        """Process a message.  Ignore a sender that is not a member, unless `accepts_from_non_member` allows it."""
         self._now = now
-        if sender not in self._targets and not self.heeds_stranger(message):
+        if sender not in self._targets and not self.accepts_from_non_member(message):
             return
         kind = type(message)
         if kind is Append:
@@ -122,7 +122,7 @@ class Raft(LeaderRole):
         self.start_read(request)
         return True
 
-    def take(self) -> Effects | None:
+    def take_effects(self) -> Effects | None:
         """Return and clear the effects produced since the last call, or None if there are none."""
         if self._round_due:
             self._send_round()
@@ -199,13 +199,13 @@ class Raft(LeaderRole):
         silence = self._now - self._heard_leader
         return self.role is Role.LEADER or (self.leader is not None and silence < self.config.election_timeout[0])
 
-    def counts_vote(self, reply: VoteReply) -> bool:
+    def is_current_vote(self, reply: VoteReply) -> bool:
         """Return True if `reply` grants a vote in the current election or pre-vote."""
         if reply.pre:
             return reply.granted and self.role is Role.PRE_CANDIDATE and reply.term == self.term + 1
         return reply.granted and self.role is Role.CANDIDATE and reply.term == self.term
 
-    def heeds_stranger(self, message: RaftMessage) -> bool:
+    def accepts_from_non_member(self, message: RaftMessage) -> bool:
         """Return True if this message should be processed although its sender is not a known member.
 
         The local log may lack the entry that added the sender.  So appends and snapshots are accepted.  A vote request is accepted if the
@@ -240,7 +240,7 @@ class Raft(LeaderRole):
             self._cut_off = False
         if reply.term > self.term and not (reply.pre and reply.granted):
             self.become_follower(reply.term, None)
-        elif self.counts_vote(reply):
+        elif self.is_current_vote(reply):
             self._votes.add(sender)
             if len(self._votes) >= self._quorum:
                 if reply.pre:
@@ -293,7 +293,7 @@ class Raft(LeaderRole):
             return
         previous = message.previous
         if not self.log.matches(previous, message.previous_term):
-            hint = self.log.last_not_after(previous, message.previous_term)
+            hint = self.log.last_index_up_to_term(previous, message.previous_term)
             self._messages.append((sender, AppendReply(self.term, False, previous, message.round, hint, self.log.term(hint))))
             return
         self.accept_entries(previous, message.entries)
@@ -323,12 +323,12 @@ class Raft(LeaderRole):
             self.commit = max(self.commit, part.index)
         else:
             data = self._incoming.add(sender, part)
-            if data is None or not self._try_install(data, part.index):
+            if data is None or not self._try_install_snapshot(data, part.index):
                 self._messages.append((sender, SnapshotReply(self.term, part.index, part.round, self._incoming.received)))
                 return
         self._messages.append((sender, AppendReply(self.term, True, part.index, part.round)))
 
-    def _try_install(self, data: bytes, index: int) -> bool:
+    def _try_install_snapshot(self, data: bytes, index: int) -> bool:
         """Install the encoded snapshot.  Return False if it is invalid and must be sent again."""
         try:
             snapshot = Snapshot.decode(data)
@@ -336,5 +336,5 @@ class Raft(LeaderRole):
             return False
         if snapshot.index != index:
             return False
-        self.install(snapshot)
+        self.install_snapshot(snapshot)
         return True

@@ -30,15 +30,15 @@ def decode_value(data: bytes) -> Value:
     Raises:
         msgspec.DecodeError: `data` does not encode a plain value.
     """
-    return _freeze(msgspec.msgpack.decode(data))
+    return _freeze_value(msgspec.msgpack.decode(data))
 
 
 _PLAIN = frozenset({type(None), bool, int, float, str, bytes})
 
 
-def _freeze(value: Value) -> Value:
+def _freeze_value(value: Value) -> Value:
     if type(value) is list:
-        return tuple([item if type(item) in _PLAIN else _freeze(item) for item in value])
+        return tuple([item if type(item) in _PLAIN else _freeze_value(item) for item in value])
     if type(value) in _PLAIN:
         return value
     raise msgspec.DecodeError(f"{type(value).__name__} is not a plain value; give the storage a decode function for it")

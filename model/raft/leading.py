@@ -63,9 +63,9 @@ class LeaderRole(Member):
         self.write_log(self.log.last + 1, (Entry(self.term),))
         self._advance_commit()
 
-    def leave_office(self) -> None:
+    def reset_leader_state(self) -> None:
         """Drop pending reads and abandon the joining host, if any."""
-        super().leave_office()
+        super().reset_leader_state()
         self._round_due = self._replicate_due = False
         self._reads.clear()
         self._early_reads.clear()
@@ -109,13 +109,13 @@ class LeaderRole(Member):
         if reply.round > progress.round:
             progress.round = reply.round
         if reply.accepted:
-            if progress.accept(reply.index, self._round):
+            if progress.record_match(reply.index, self._round):
                 self._advance_commit()
             if progress.next <= self.log.last and not self._replicate_due:
                 self._send_append(sender, progress)
         elif progress.has_forgotten(reply.index, reply.round):
             self._messages.append((sender, Forgotten(self.term, progress.match, self.log.term(progress.match))))
-        elif progress.reject(reply.index, self.log.last_not_after(reply.hint, reply.hint_term)):
+        elif progress.record_mismatch(reply.index, self.log.last_index_up_to_term(reply.hint, reply.hint_term)):
             self._send_append(sender, progress)
 
     def _advance_commit(self) -> None:
@@ -131,7 +131,7 @@ class LeaderRole(Member):
             for request in early:
                 self.start_read(request)
             if not self._own and not self.change_is_under_way():
-                self._resign()
+                self._step_down_after_removal()
 
     def _replicate(self) -> None:
         """Send new entries and the commit index to every follower that is not being probed."""
@@ -165,7 +165,7 @@ class LeaderRole(Member):
 
     # ---- snapshots
 
-    def cut_at(self, index: int) -> int:
+    def compaction_index(self, index: int) -> int:
         """Return the index up to which the in-memory log is compacted.
 
         A leader keeps up to `snapshot_every` entries that responsive followers still lack, because sending a snapshot costs more.
@@ -224,7 +224,7 @@ class LeaderRole(Member):
         self._now = now
         return self.propose(now, Members(members)) if self.role is Role.LEADER and self.may_change_members() else None
 
-    def welcome(self, now: float, name: str) -> None:
+    def start_joining(self, now: float, name: str) -> None:
         """Start replicating the log to a host that is about to be added."""
         self._now = now
         if self.role is Role.LEADER and name not in self._progress:
@@ -241,7 +241,7 @@ class LeaderRole(Member):
         progress = self._targets.get(name)
         return progress is not None and not progress.probing and progress.match >= self.commit
 
-    def dismiss(self, name: str) -> None:
+    def stop_joining(self, name: str) -> None:
         """End the host's joining state.  Stop replicating to it unless it became a member."""
         if self._joining == name:
             self._joining = None
@@ -263,7 +263,7 @@ class LeaderRole(Member):
         if len(self._targets) == len(self._progress):
             self._targets = self._progress
 
-    def _resign(self) -> None:
+    def _step_down_after_removal(self) -> None:
         """Step down after this host's removal is committed, sending the commit index first."""
         self._replicate()
         self.become_follower(self.term, None)

@@ -1,7 +1,7 @@
 """The in-memory replicated log and its hash chain.
 
-`chain(i)` hashes entry i together with `chain(i - 1)`, so it identifies the whole prefix.  Two logs agree up to i if and only if their
-chains at i are equal.  Observing a log therefore costs a few bytes per entry.
+`chain_hash(i)` hashes entry i together with `chain_hash(i - 1)`, so it identifies the whole prefix.  Two logs agree up to i if and only if
+their chains at i are equal.  Observing a log therefore costs a few bytes per entry.
 
 A compacted log starts after its **base**, the last entry that was discarded.  The base's index, term and chain are kept, so compaction does
 not change later hashes.
@@ -46,7 +46,7 @@ class Log:
         """Return the term at `index`, or 0 if it is not between `base` and `last`."""
         return self._entries[index - self.base].term if self.base <= index <= self.last else 0
 
-    def chain(self, index: int) -> str:
+    def chain_hash(self, index: int) -> str:
         """Return the hash of the log up to `index` (`base` to `last`) as 16 hexadecimal digits.  It is empty at index 0."""
         return self._chains[index - self.base]
 
@@ -55,7 +55,7 @@ class Log:
         start = first - self.base
         return tuple(self._entries[start : None if count is None else start + count])
 
-    def summary(self, first: int) -> tuple[tuple[int, str], ...]:
+    def terms_and_hashes(self, first: int) -> tuple[tuple[int, str], ...]:
         """Return the (term, chain) of every entry from index `first`, which must be above the base."""
         start = first - self.base
         terms = (entry.term for entry in self._entries[start:])
@@ -70,7 +70,7 @@ class Log:
             return self.base > 0 or term == 0
         return index <= self.last and self._entries[index - self.base].term == term
 
-    def last_not_after(self, index: int, term: int) -> int:
+    def last_index_up_to_term(self, index: int, term: int) -> int:
         """Return the greatest index up to `index` whose term is at most `term`.
 
         This is the last index at which a log that ends at (`index`, `term`) can agree with this one.  A result below the base means that
@@ -81,7 +81,7 @@ class Log:
         if index < self.base:
             return index
         high = min(index, self.last) - self.base + 1
-        return max(0, self.base + bisect_right(self._entries, term, hi=high, key=_term) - 1)
+        return max(0, self.base + bisect_right(self._entries, term, hi=high, key=_entry_term) - 1)
 
     def replace(self, first: int, entries: Iterable[Entry]) -> None:
         """Replace the log from index `first` (`base` + 1 to `last` + 1) on with `entries`.
@@ -112,5 +112,5 @@ class Log:
         self.base = index
 
 
-def _term(entry: Entry) -> int:
+def _entry_term(entry: Entry) -> int:
     return entry.term

@@ -91,7 +91,7 @@ class Member:
         """The current members, sorted, including this host if it is one."""
         return tuple(sorted(self.membership.members))
 
-    def leave_office(self) -> None:
+    def reset_leader_state(self) -> None:
         """Reset the state of a leader or candidate that steps down."""
         self._targets = self._progress
 
@@ -102,7 +102,7 @@ class Member:
             self.vote = None
         if self.role is not Role.FOLLOWER:
             self.role = Role.FOLLOWER
-            self.leave_office()
+            self.reset_leader_state()
             self._arm_election_timer()
         self.leader = leader
 
@@ -143,11 +143,11 @@ class Member:
         self.snapshot = snapshot
         self._snapshot_changed = True
         self._first_changed = snapshot.index + 1
-        base = max(self.log.base, self.cut_at(snapshot.index))
+        base = max(self.log.base, self.compaction_index(snapshot.index))
         self.log.compact(base)
         self.membership.compact(base)
 
-    def cut_at(self, index: int) -> int:
+    def compaction_index(self, index: int) -> int:
         """Return the index up to which the in-memory log is compacted after a snapshot at `index`."""
         return index
 
@@ -156,7 +156,7 @@ class Member:
         """True if a leader's snapshot has replaced the log but has not been passed to the state machine yet."""
         return self._installed is not None
 
-    def install(self, snapshot: Snapshot) -> None:
+    def install_snapshot(self, snapshot: Snapshot) -> None:
         """Replace the whole log with a leader's snapshot."""
         self.snapshot = self._installed = snapshot
         self._snapshot_changed = True
@@ -176,7 +176,7 @@ class Member:
         if first:
             if self._snapshot_changed:
                 return self._take_snapshot()
-            return Persist(hard_state, first, self.log.slice(first), self.log.summary(first))
+            return Persist(hard_state, first, self.log.slice(first), self.log.terms_and_hashes(first))
         return Persist(hard_state) if hard_state is not None else None
 
     def _take_snapshot(self) -> Persist:
@@ -185,11 +185,11 @@ class Member:
         self._snapshot_changed = False
         self._hard_state = HardState(self.term, self.vote)
         first = self.snapshot.index + 1
-        return Persist(self._hard_state, first, self.log.slice(first), self.log.summary(first), self.snapshot)
+        return Persist(self._hard_state, first, self.log.slice(first), self.log.terms_and_hashes(first), self.snapshot)
 
     def _take_committed(self) -> list[Committed]:
         if self._delivered == self.commit:
             return []
         log, first = self.log, self._delivered + 1
         self._delivered = self.commit
-        return [Committed(index, log.chain(index), log.entry(index)) for index in range(first, min(self.commit, log.last) + 1)]
+        return [Committed(index, log.chain_hash(index), log.entry(index)) for index in range(first, min(self.commit, log.last) + 1)]

@@ -65,7 +65,7 @@ class Membership:
         """The current members."""
         return self._changes[-1][1]
 
-    def at(self, index: int) -> tuple[str, ...]:
+    def members_at(self, index: int) -> tuple[str, ...]:
         """Return the membership in effect at log index `index`."""
         return next((members for start, members in reversed(self._changes) if start <= index), self._changes[0][1])
 

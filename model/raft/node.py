@@ -94,14 +94,14 @@ class RaftNode(EffectRunner):
         saved = await self.storage.recover()
         core = self._core = self.core_class(self.host.name, self.peers, self.host.random, trio.current_time(), saved, self._config)
         if saved.snapshot is not None:
-            self.tell_snapshot(saved.snapshot, core.log.summary(core.log.base + 1))
+            self.report_snapshot(saved.snapshot, core.log.terms_and_hashes(core.log.base + 1))
             await self.restore(saved.snapshot)
         elif core.log.last:
-            self.host.observe(log=(1, core.log.summary(1)))
+            self.host.observe(log=(1, core.log.terms_and_hashes(1)))
         self._plan_snapshot()
-        self.tell_phase()
-        self.tell_vote(saved.hard_state)
-        self.tell_state(core.role, core.term, core.leader)
+        self.report_phase()
+        self.report_vote(saved.hard_state)
+        self.report_state(core.role, core.term, core.leader)
 
     async def run(self) -> None:
         """Fire election and heartbeat timers until cancelled or until the disk fails."""
@@ -110,7 +110,7 @@ class RaftNode(EffectRunner):
             now = trio.current_time()
             if now >= core.deadline:
                 core.tick(now)
-            await self._drain()
+            await self._perform_pending_effects()
             self._wake_at = core.deadline
             with trio.CancelScope(deadline=self._wake_at) as self._timer:
                 await trio.sleep_forever()
@@ -123,7 +123,7 @@ class RaftNode(EffectRunner):
         now = trio.current_time()
         core = self.core
         core.receive(now, message.sender, body)
-        await self._drain()
+        await self._perform_pending_effects()
         deadline = core.deadline
         if deadline < self._wake_at or (deadline != self._wake_at and self._wake_at - now < self._slack):
             self._wake_at = self._timer.deadline = deadline
@@ -141,9 +141,9 @@ class RaftNode(EffectRunner):
     async def _wait_applied(self, place: tuple[int, int] | None) -> Applied:
         """Wait until the entry at this (index, term) is applied."""
         if place is None:
-            raise self._not_leader()
+            raise self._not_leader_error()
         waiter = self._proposals[place] = Waiter(place[1])
-        self._wake()
+        self._wake_timer_task()
         try:
             return Applied(place[0], await waiter.wait())
         finally:
@@ -166,7 +166,7 @@ class RaftNode(EffectRunner):
         self._changing = True
         try:
             if add is not None:
-                await self._catch_up(add)
+                await self._catch_up_joining_host(add)
             while not core.may_change_members():
                 await trio.sleep(self._config.heartbeat)
                 self._require_leader()
@@ -176,7 +176,7 @@ class RaftNode(EffectRunner):
         finally:
             self._changing = False
             if add is not None:
-                core.dismiss(add)
+                core.stop_joining(add)
 
     async def take_snapshot(self) -> Snapshot:
         """Take a durable snapshot, compact the log and return the snapshot.  Reuse the last one if nothing was applied since.
@@ -184,11 +184,11 @@ class RaftNode(EffectRunner):
         Raises:
             TypeError: The state machine does not support snapshots.
         """
-        self._snapshotting()
+        self._require_snapshotting_machine()
         waiter = Waiter(0)
         self._snapshots.append(waiter)
         self._snapshot_at = 0
-        self._wake()
+        self._wake_timer_task()
         snapshot = await waiter.wait()
         assert isinstance(snapshot, Snapshot)
         return snapshot
@@ -202,9 +202,9 @@ class RaftNode(EffectRunner):
         self._next_read += 1
         number = self._next_read
         if self._core is None or not self._core.read(trio.current_time(), number):
-            raise self._not_leader()
+            raise self._not_leader_error()
         waiter = self._reads[number] = Waiter(self._core.term)
-        self._wake()
+        self._wake_timer_task()
         try:
             await waiter.wait()
         finally:
@@ -213,7 +213,7 @@ class RaftNode(EffectRunner):
 
     # ---- helpers for waiting tasks
 
-    def _wake(self) -> None:
+    def _wake_timer_task(self) -> None:
         """Wake the timer task to perform pending effects, unless another task is already performing them."""
         if not self._performing:
             self._timer.cancel()
@@ -221,14 +221,14 @@ class RaftNode(EffectRunner):
     def _require_leader(self) -> Raft:
         """Return the core, or raise `NotLeaderError` if this host is not the leader."""
         if self._core is None or self._core.role is not Role.LEADER:
-            raise self._not_leader()
+            raise self._not_leader_error()
         return self._core
 
-    async def _catch_up(self, name: str) -> None:
+    async def _catch_up_joining_host(self, name: str) -> None:
         """Replicate the log to a joining host and wait until it has caught up."""
         core = self._require_leader()
-        core.welcome(trio.current_time(), name)
-        self._wake()
+        core.start_joining(trio.current_time(), name)
+        self._wake_timer_task()
         while not core.has_caught_up(name):
             await trio.sleep(self._config.heartbeat)
             self._require_leader()

@@ -78,7 +78,7 @@ class EffectRunner:
 
     # ---- performing effects
 
-    async def _drain(self) -> None:
+    async def _perform_pending_effects(self) -> None:
         """Perform batches of effects until none are left.  Return at once if another task is already doing so."""
         if self._performing:
             return
@@ -88,22 +88,22 @@ class EffectRunner:
             while True:
                 if self.applied >= self._snapshot_at:
                     self.compact()
-                effects = core.take()
+                effects = core.take_effects()
                 if effects is None:
                     break
-                await self.perform(effects)
+                await self.perform_effects(effects)
         finally:
             self._performing = False
-        self.tell_phase()
-        self.tell_state(core.role, core.term, core.leader)
+        self.report_phase()
+        self.report_state(core.role, core.term, core.leader)
         if self._proposals or self._reads:
             self._fail_waiters()
 
-    async def perform(self, effects: Effects) -> None:
+    async def perform_effects(self, effects: Effects) -> None:
         """Perform one batch.  Nothing is sent or applied before the batch is durable."""
         if effects.persist is not None:
             await self.persist(effects.persist)
-            self.tell_state(effects.role, effects.term, effects.leader)
+            self.report_state(effects.role, effects.term, effects.leader)
             # Report the role first, so that a fault aimed at the leader can hit the leader's first entry.
             await self.host.killpoint("raft-after-persist")
         if effects.committed:
@@ -122,13 +122,13 @@ class EffectRunner:
 
     async def persist(self, persist: Persist) -> None:
         """Save `persist` durably, then report the vote, snapshot and log that changed."""
-        self.tell_phase()
+        self.report_phase()
         await self.host.killpoint("raft-before-persist")
         await self.storage.save(persist)
         if persist.hard_state is not None and persist.hard_state.vote is not None:
-            self.tell_vote(persist.hard_state)
+            self.report_vote(persist.hard_state)
         if persist.snapshot is not None:
-            self.tell_snapshot(persist.snapshot, persist.summary)
+            self.report_snapshot(persist.snapshot, persist.summary)
             self._finish_snapshot(persist.snapshot)
         elif persist.first:
             self.host.observe(log=(persist.first, persist.summary))
@@ -163,7 +163,7 @@ class EffectRunner:
         if self.sessions.seen(command):
             return self.sessions.result(command)
         result = await self.machine.apply(index, command.command)
-        self.sessions.remember(command, result)
+        self.sessions.record_result(command, result)
         return result
 
     def confirm_reads(self, effects: Effects) -> None:
@@ -178,8 +178,10 @@ class EffectRunner:
     def make_snapshot(self) -> Snapshot:
         """Return a snapshot of the state machine, the session table and the membership at the last applied entry."""
         log, index = self.core.log, self.applied
-        members = tuple(sorted(self.core.membership.at(index)))
-        return Snapshot(index, log.term(index), log.chain(index), members, self.sessions.rows(), self._snapshotting().snapshot())
+        members = tuple(sorted(self.core.membership.members_at(index)))
+        return Snapshot(
+            index, log.term(index), log.chain_hash(index), members, self.sessions.rows(), self._require_snapshotting_machine().snapshot()
+        )
 
     def compact(self) -> None:
         """Take a snapshot, which the next batch persists.  Do nothing while a leader's snapshot is being installed."""
@@ -193,14 +195,14 @@ class EffectRunner:
 
     async def restore(self, snapshot: Snapshot) -> None:
         """Reset the state machine and the session table to a durable snapshot."""
-        await self._snapshotting().restore(snapshot.index, snapshot.data)
+        await self._require_snapshotting_machine().restore(snapshot.index, snapshot.data)
         self.sessions = self.session_class()
         self.sessions.restore(snapshot.sessions)
         self.applied = snapshot.index
         self._plan_snapshot()
         self.host.observe(applied=(snapshot.index, snapshot.chain))
 
-    def _snapshotting(self) -> Snapshotting:
+    def _require_snapshotting_machine(self) -> Snapshotting:
         if not isinstance(self.machine, Snapshotting):
             raise TypeError(f"{type(self.machine).__name__} does not support snapshots: give it the methods snapshot and restore")
         return self.machine
@@ -223,11 +225,11 @@ class EffectRunner:
 
     # ---- observations
 
-    def tell_snapshot(self, snapshot: Snapshot, behind: tuple[tuple[int, str], ...]) -> None:
+    def report_snapshot(self, snapshot: Snapshot, behind: tuple[tuple[int, str], ...]) -> None:
         """Report a snapshot and the log entries after it."""
         self.host.observe(snapshot=(snapshot.index, snapshot.term, snapshot.chain), log=(snapshot.index + 1, behind))
 
-    def tell_phase(self) -> None:
+    def report_phase(self) -> None:
         """Report the current phase if it changed."""
         core = self.core
         phase = "election" if core.leader is None else "commit" if self.applied < core.log.last else "idle"
@@ -235,7 +237,7 @@ class EffectRunner:
             self._reported_phase = phase
             self.host.observe(phase=phase)
 
-    def tell_state(self, role: Role, term: int, leader: str | None) -> None:
+    def report_state(self, role: Role, term: int, leader: str | None) -> None:
         """Report any of the role, term and leader that changed.  They must already be durable."""
         state = (role.value, term, leader)
         if state != self._reported_state:
@@ -243,7 +245,7 @@ class EffectRunner:
             self._reported_state = state
             self.host.observe(**changed)
 
-    def tell_vote(self, state: HardState) -> None:
+    def report_vote(self, state: HardState) -> None:
         """Report this host's term and vote if they changed."""
         vote = state.term, state.vote
         if vote != self._reported_vote:
@@ -261,7 +263,7 @@ class EffectRunner:
                 waiter.finish(error=LeadershipLostError(core.name, index, term))
         for waiter in self._reads.values():
             if waiter.term != leading:
-                waiter.finish(error=self._not_leader())
+                waiter.finish(error=self._not_leader_error())
 
-    def _not_leader(self) -> NotLeaderError:
+    def _not_leader_error(self) -> NotLeaderError:
         return NotLeaderError(self.host.name, self._core.leader if self._core else None)

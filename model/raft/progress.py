@@ -34,7 +34,7 @@ class Progress:
         self.heard = now
         self.transfer: Outgoing | None = None
 
-    def accept(self, index: int, round: int = 0) -> bool:  # noqa: A002  # the field's name
+    def record_match(self, index: int, round: int = 0) -> bool:  # noqa: A002  # the field's name
         """Record that the follower's log matches up to `index`, as learned in `round`.  Return True if `match` increased.
 
         Replies may arrive late or out of order.
@@ -52,7 +52,7 @@ class Progress:
             self.next = index + 1
         return news
 
-    def reject(self, previous: int, hint: int) -> bool:
+    def record_mismatch(self, previous: int, hint: int) -> bool:
         """Record that the follower's log does not match at `previous`.  Return False if the rejection is stale."""
         if not self.probing:
             if previous <= self.match:

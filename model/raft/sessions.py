@@ -40,7 +40,7 @@ class SessionTable:
         """Return the result of a request that was already applied."""
         return self._results[request.client, request.number]
 
-    def remember(self, request: Request, result: Value) -> None:
+    def record_result(self, request: Request, result: Value) -> None:
         """Record the result of an applied request."""
         self._results[request.client, request.number] = result
 

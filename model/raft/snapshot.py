@@ -31,7 +31,7 @@ SessionRow: TypeAlias = tuple[str, int, Value]
 """A client's name, a request number and the request's result."""
 
 
-class _Content(msgspec.Struct, frozen=True, array_like=True):
+class _SnapshotContent(msgspec.Struct, frozen=True, array_like=True):
     index: int
     term: int
     chain: str
@@ -64,7 +64,7 @@ class Snapshot(msgspec.Struct, frozen=True):
             TypeError: msgspec cannot encode the result of a client request.
         """
         sessions = encode_value(self.sessions)
-        body = encode_value(_Content(self.index, self.term, self.chain, self.members, sessions, self.data))
+        body = encode_value(_SnapshotContent(self.index, self.term, self.chain, self.members, sessions, self.data))
         return MARK + bytes([VERSION]) + _CHECKSUM.pack(crc32(body)) + body
 
     @classmethod
@@ -86,22 +86,22 @@ class Snapshot(msgspec.Struct, frozen=True):
             raise ValueError("the snapshot is damaged: its checksum does not match its content")
         try:
             content = _decode_content(body)
-            sessions = tuple(_row(row) for row in _rows(decode_value(content.sessions)))
+            sessions = tuple(_check_session_row(row) for row in _check_session_rows(decode_value(content.sessions)))
         except (ValueError, RecursionError) as error:
             raise ValueError(f"the snapshot has a valid checksum but invalid content: {error}") from error
         return cls(content.index, content.term, content.chain, content.members, sessions, content.data)
 
 
-_decode_content = msgspec.msgpack.Decoder(_Content).decode
+_decode_content = msgspec.msgpack.Decoder(_SnapshotContent).decode
 
 
-def _rows(value: Value) -> tuple[Value, ...]:
+def _check_session_rows(value: Value) -> tuple[Value, ...]:
     if not isinstance(value, tuple):
         raise ValueError("its session table is not a list of rows")  # noqa: TRY004  # bad data, not a wrong call
     return value
 
 
-def _row(value: Value) -> SessionRow:
+def _check_session_row(value: Value) -> SessionRow:
     match value:
         case (str(client), int(number), result):
             return client, number, result

@@ -61,7 +61,7 @@ class _StepResult(NamedTuple):
     leads: int
 
 
-class _Shortest:
+class _LowerBoundRandom:
     """A stand-in for `random.Random`.  Timeouts do not matter here, because the search decides when a timer expires."""
 
     def uniform(self, low: float, _high: float) -> float:
@@ -99,7 +99,7 @@ class RaftStates(StateSpace[Cluster]):
 
     def initial(self) -> Cluster:
         """Return the state in which every host has just started with an empty disk."""
-        hosts = tuple(self._intern(self._begin(name, Saved())) for name in self._names)
+        hosts = tuple(self._intern_host_state(self._create_host(name, Saved())) for name in self._names)
         return Cluster(hosts, ((),) * len(hosts) ** 2, (), (), (), self._left)
 
     def wrong(self, state: Cluster) -> str:
@@ -154,16 +154,16 @@ class RaftStates(StateSpace[Cluster]):
 
     # ---- one host
 
-    def _begin(self, name: str, saved: Saved) -> Raft:
+    def _create_host(self, name: str, saved: Saved) -> Raft:
         peers = [other for other in self._names if other != name]
-        # `_Shortest` has the one method that the core calls.
-        return self._core(name, peers, _Shortest(), 0.0, saved, self._config)  # type: ignore[arg-type]
+        # `_LowerBoundRandom` has the one method that the core calls.
+        return self._core(name, peers, _LowerBoundRandom(), 0.0, saved, self._config)  # type: ignore[arg-type]
 
     def _step_host(self, number: int, what: str, more: object) -> _StepResult:
         """Apply an event to a copy of a host and return the result.  Writes are assumed durable before messages are sent."""
         before = self._hosts[number]
         if what == RESTART:
-            host = self._begin(before.name, Saved(HardState(before.term, before.vote), before.log.slice(1)))
+            host = self._create_host(before.name, Saved(HardState(before.term, before.vote), before.log.slice(1)))
         else:
             host = _copy_host(before)
         now = host.deadline
@@ -176,13 +176,15 @@ class RaftStates(StateSpace[Cluster]):
         elif isinstance(more, RaftMessage):
             host.receive(now, what, more)
         sent, committed, reads = [], [], []
-        while (effects := host.take()) is not None:
+        while (effects := host.take_effects()) is not None:
             sent += effects.messages
             committed += [(entry.index, entry.chain) for entry in effects.committed]
             reads += [(read.request, read.index) for read in effects.reads]
-        return _StepResult(self._intern(host), tuple(sent), tuple(committed), tuple(reads), host.term if host.role is Role.LEADER else 0)
+        return _StepResult(
+            self._intern_host_state(host), tuple(sent), tuple(committed), tuple(reads), host.term if host.role is Role.LEADER else 0
+        )
 
-    def _intern(self, host: Raft) -> int:
+    def _intern_host_state(self, host: Raft) -> int:
         """Return the id of a host's state.  States that behave identically share an id."""
         key = _encode(_state_key(host))
         number = self._numbers.get(key)
@@ -197,7 +199,7 @@ _encode = msgspec.msgpack.Encoder(order="deterministic").encode
 
 def _state_key(host: Raft) -> tuple[object, ...]:
     """Return the fields that determine a host's behaviour, except its clock.  Leader fields are reset on election, so others omit them."""
-    own = (host.name, host.role, host.term, host.vote, host.leader, host.commit, host.log.last, host.log.chain(host.log.last))
+    own = (host.name, host.role, host.term, host.vote, host.leader, host.commit, host.log.last, host.log.chain_hash(host.log.last))
     if host.role is not Role.LEADER:
         return (*own, host._votes if host.role is Role.CANDIDATE else None)
     progress = [(each.match, each.next, each.probing, each.round, each.learned) for each in host._targets.values()]
@@ -207,10 +209,10 @@ def _state_key(host: Raft) -> tuple[object, ...]:
 
 def _copy_host(host: Raft) -> Raft:
     """Return an independent copy of a host."""
-    return _copy(host, {})  # type: ignore[return-value]  # the same type
+    return _deep_copy(host, {})  # type: ignore[return-value]  # the same type
 
 
-def _copy(value: object, known: dict[int, object]) -> object:
+def _deep_copy(value: object, known: dict[int, object]) -> object:
     kind: Any = type(value)
     if id(value) in known:
         return known[id(value)]  # preserve aliasing between attributes
@@ -218,11 +220,11 @@ def _copy(value: object, known: dict[int, object]) -> object:
     if kind is list or kind is set or kind is deque:
         copy = value.copy()  # type: ignore[attr-defined]  # All three types have `copy`, and their items are immutable.
     elif kind is dict:
-        copy = {key: _copy(item, known) for key, item in value.items()}  # type: ignore[attr-defined]
+        copy = {key: _deep_copy(item, known) for key, item in value.items()}  # type: ignore[attr-defined]
     elif isinstance(value, _PARTS):
         copy = object.__new__(kind)
-        for name in _slots(kind):
-            setattr(copy, name, _copy(getattr(value, name), known))
+        for name in _list_slot_names(kind):
+            setattr(copy, name, _deep_copy(getattr(value, name), known))
     else:
         return value
     known[id(value)] = copy
@@ -233,5 +235,5 @@ _PARTS = (Raft, Log, Membership, Progress, Incoming)
 
 
 @cache
-def _slots(kind: Any) -> tuple[str, ...]:
+def _list_slot_names(kind: Any) -> tuple[str, ...]:
     return tuple(name for base in kind.__mro__ for name in getattr(base, "__slots__", ()))

@@ -81,13 +81,13 @@ class RaftStorage:
             try:
                 record = _decode_record(data)
                 base = base or record.base
-                self._replay(record, entries, base)
+                self._replay_record(record, entries, base)
             except ValueError as error:
                 raise WalCorruptionError(f"{self._path}: record {number} has a valid checksum but invalid content: {error}") from error
             hard_state = record.hard_state or hard_state
         if not base:
             return Saved(hard_state, tuple(entries))
-        return await self._with_snapshot(hard_state, entries, base)
+        return await self._combine_with_snapshot(hard_state, entries, base)
 
     async def restore(self, snapshot: Snapshot) -> None:
         """Initialize a new member from a backup snapshot.  Call this before `recover`, on a disk without a log.
@@ -145,7 +145,7 @@ class RaftStorage:
         """Rewrite the log with only the entries after the snapshot."""
         await self._wal.replace((self.record(persist),))
 
-    async def _with_snapshot(self, hard_state: HardState, entries: list[Entry], base: int) -> Saved:
+    async def _combine_with_snapshot(self, hard_state: HardState, entries: list[Entry], base: int) -> Saved:
         """Combine the snapshot with a log that starts after `base`."""
         snapshot = await self._read_snapshot(base)
         if snapshot.index == base:
@@ -172,7 +172,7 @@ class RaftStorage:
             raise WalCorruptionError(f"{self._path} starts after entry {base}, but {path} ends at entry {snapshot.index}: {advice}")
         return snapshot
 
-    def _replay(self, record: ReadRecord, entries: list[Entry], base: int) -> None:
+    def _replay_record(self, record: ReadRecord, entries: list[Entry], base: int) -> None:
         if record.first and not base < record.first <= base + len(entries) + 1:
             raise ValueError(f"it replaces entries from {record.first} on, but only {len(entries)} precede it")
         if record.first:

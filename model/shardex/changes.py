@@ -23,7 +23,7 @@ class Changes:
     """
 
     def __init__(self, size: int) -> None:
-        self._room = Rows.none(size)
+        self._room = Rows.empty(size)
 
     def apply(self, view: View, removed: NDArray[np.uint64], added: Rows) -> View:
         """Return the view after removing the documents `removed` and then adding the postings `added`.
@@ -37,7 +37,7 @@ class Changes:
         if not len(added):
             return view
         marks = None if view.removed is None else np.concatenate([view.removed, np.zeros(len(added), np.bool_)])
-        return view._replace(pending=self._put(view.pending, added), removed=marks)
+        return view._replace(pending=self._append_pending(view.pending, added), removed=marks)
 
     def mark_gone(self, view: View, removed: NDArray[np.uint64], added: Rows) -> View:
         """Return the view without the postings that a transaction removes or replaces.  See `apply` for cost and errors."""
@@ -47,12 +47,12 @@ class Changes:
             raise DamageError(
                 f"{error.filename} is missing: restore it from a copy, or drop its postings with `shardex recover`"
             ) from error
-        return view._replace(parts=parts, removed=_merge_masks(view.removed, _marked(view.pending, removed, added)))
+        return view._replace(parts=parts, removed=_merge_masks(view.removed, _mask_removed_rows(view.pending, removed, added)))
 
-    def _put(self, pending: Rows, added: Rows) -> Rows:
+    def _append_pending(self, pending: Rows, added: Rows) -> Rows:
         count, end = len(pending), len(pending) + len(added)
         if end > len(self._room):
-            self._room = Rows.joined([pending, Rows.room(max(end, 64), added.vectors.shape[1])])
+            self._room = Rows.concatenate([pending, Rows.allocate(max(end, 64), added.vectors.shape[1])])
         for column in ("documents", "spans", "vectors", "names"):
             getattr(self._room, column)[count:end] = getattr(added, column)
         return self._room.take(slice(end))
@@ -71,7 +71,7 @@ class Changes:
 
     def without(self, part: Part, removed: NDArray[np.uint64], added: Rows) -> Part:
         """Return `part` with the postings of removed documents, and those that `added` replaces, marked as removed."""
-        marks = _marked(part.shard, removed, added)
+        marks = _mask_removed_rows(part.shard, removed, added)
         return part if marks is None else part._replace(removed=_merge_masks(part.removed, marks))
 
 
@@ -79,7 +79,7 @@ def _merge_masks(marks: Mask | None, more: Mask | None) -> Mask | None:
     return more if marks is None else marks if more is None else marks | more
 
 
-def _marked(rows: Rows | Shard, removed: NDArray[np.uint64], added: Rows) -> Mask | None:
+def _mask_removed_rows(rows: Rows | Shard, removed: NDArray[np.uint64], added: Rows) -> Mask | None:
     """Return a mask of the rows that a transaction removes or replaces, or None if there are none."""
     marks = np.zeros(len(rows), np.bool_)
     if len(rows) and len(removed):

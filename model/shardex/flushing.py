@@ -42,12 +42,12 @@ class Flush:
             OSError, DamageError: A shard cannot be written or read.
         """
         size = self._config.vector_size
-        loose = [view.fresh(), *self.extra]
+        loose = [view.pending_rows(), *self.extra]
         stay: list[Part] = []
         centers: list[Vectors] = []
         touched = []
         for part, center in zip(view.parts, view.centroids, strict=True):
-            alive = part.alive
+            alive = part.live_count
             if not alive or alive < min(self._config.shard_size // 8, len(part.shard) // 2):
                 loose.append(self.rest(part))
                 continue
@@ -78,7 +78,7 @@ class Flush:
         table = np.array([centers[at] for at in left], np.float32).reshape(len(left), size)
         entries = tuple(self.entry(part, center) for part, center in zip(parts, table, strict=True))
         manifest = Manifest(self._config, self._generation, number, sequence, entries, tuple(lost))
-        return manifest, View.of(parts, table)
+        return manifest, View.from_shards(parts, table)
 
     def rest(self, part: Part) -> Rows:
         """Return the remaining postings of a nearly empty shard that is being dropped.  They move to other shards."""

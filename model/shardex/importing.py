@@ -109,7 +109,7 @@ def _stream_table(
     path: Path, size: int | None, first: int | None, told: ReadProgress | None, *, only_vectors: bool = False
 ) -> Iterator[Rows]:
     for vectors, ids, row, total in read_portions(path):
-        rows = Rows.room(len(vectors), 0)
+        rows = Rows.allocate(len(vectors), 0)
         if ids is None or only_vectors:
             start = _require_first(path, first) + row
             ids = list(range(start, start + len(vectors)))  # noqa: PLW2901
@@ -150,11 +150,11 @@ def _stream_json(
 def _check_postings(path: Path, placed: Sequence[tuple[str, Posting]], size: int) -> Rows:
     """Return postings as rows.  Raise InputError with the place of the first one that cannot be used."""
     try:
-        return Rows.of([posting for _, posting in placed], size)
+        return Rows.from_postings([posting for _, posting in placed], size)
     except InputError:
         for where, posting in placed:
             try:
-                Rows.of([posting], size)
+                Rows.from_postings([posting], size)
             except InputError as error:
                 raise InputError(f"{path}, {where}: {error.problem}") from None
         raise
@@ -176,7 +176,7 @@ def _parse_posting(value: Any, number: int | None, *, only_vectors: bool) -> Pos
     if not vector:
         raise InputError("its vector is empty")
     if not set(map(type, vector)) <= {float, int}:
-        vector = [_number(item) for item in vector]  # the elements were saved as strings
+        vector = [_parse_numeric_string(item) for item in vector]  # the elements were saved as strings
         for at, item in enumerate(vector):
             if type(item) not in (float, int):
                 raise InputError(f"number {at} of its vector is {json.dumps(item)[:40]}: it must be a number")
@@ -207,7 +207,7 @@ def _read_integer(fields: Mapping[str, Any], names: Sequence[str]) -> int | None
     return value
 
 
-def _number(value: Any) -> Any:
+def _parse_numeric_string(value: Any) -> Any:
     """Parse a numeric string as a float.  Return any other value unchanged."""
     try:
         return float(value) if isinstance(value, str) else value

@@ -31,7 +31,7 @@ import msgspec
 import numpy as np
 from numpy.typing import ArrayLike, NDArray
 
-from ..wal.end_mark import End
+from ..wal.end_mark import LogEnd
 from ..wal.examining import read_log
 from ..wal.ordinary import make_directory
 from ..wal.reading import find_segments
@@ -102,7 +102,7 @@ class Shardex:
         self._broken = ""
         self._progress: Progress | None = None
 
-    def _begin(self, replay: Replay) -> Self:
+    def _adopt_replay(self, replay: Replay) -> Self:
         """Adopt the state that a replay produced, and return the index."""
         self.replayed, self.skipped = replay.replayed, replay.skipped
         self.given_up = tuple(replay.given_up)
@@ -134,7 +134,7 @@ class Shardex:
                     raise DirectoryError(f"{directory} has the shards of an index that lost its manifest: restore that, or remove them")
                 if not find_segments(directory / LOG):  # so that a crash before the first segment does not look like its loss
                     with closing(open_mark(directory)) as mark:
-                        mark.save(End())
+                        mark.save(LogEnd())
                 write_manifest(directory, Manifest(config or Config()))
             finally:
                 lock.release()
@@ -179,13 +179,13 @@ class Shardex:
                 directory / LOG,
                 segment_size=manifest.config.segment_size,
                 progress=partial(progress, "read the log") if progress else None,
-                accept=partial(index._accept_log, replay),
+                accept=partial(index._check_log_for_damage, replay),
                 mark=open_mark(directory),
             )
             if not strict:
                 replay.drop_damaged()
             replay.run(log)
-            index._begin(replay)
+            index._adopt_replay(replay)
             index.clear()
         except BaseException as error:
             if log is not None:
@@ -200,7 +200,7 @@ class Shardex:
             raise
         return index
 
-    def _accept_log(self, replay: Replay, log: SegmentedLog) -> None:
+    def _check_log_for_damage(self, replay: Replay, log: SegmentedLog) -> None:
         """Check a log for damage before opening modifies it.
 
         If the log's last records are lost, record that in the manifest now.  Opening starts a new segment, which would hide the loss.
@@ -231,7 +231,7 @@ class Shardex:
             before, (manifest, _) = manifest, read_manifest(directory)
             if manifest.generation == before.generation:
                 if failure is None:
-                    return index._begin(replay)
+                    return index._adopt_replay(replay)
                 raise explain_os_error(directory, failure) if isinstance(failure, OSError) else failure
 
     # ---- reading
@@ -308,15 +308,15 @@ class Shardex:
     def stats(self) -> Stats:
         """Return statistics of the index.  Cost: reads the document ids of all shards."""
         view = self._view
-        documents = np.concatenate([view.fresh().documents, *(part.documents() for part in view.parts)])
+        documents = np.concatenate([view.pending_rows().documents, *(part.documents() for part in view.parts)])
         return Stats(
             shards=len(view.parts),
             postings=view.size,
-            pending=view.waiting,
-            removed=sum(len(part.shard) - part.alive for part in view.parts),
+            pending=view.pending_count,
+            removed=sum(len(part.shard) - part.live_count for part in view.parts),
             documents=len(np.unique(documents, axis=0)),
             transactions=self._number,
-            memory=view.pending.vectors.nbytes + sum(part.shard.memory for part in view.parts),
+            memory=view.pending.vectors.nbytes + sum(part.shard.cached_bytes for part in view.parts),
             disk=sum(path.stat().st_size for path in self.directory.rglob("*") if path.is_file()),
             lost=tuple(map(str, self._lost)),
         )
@@ -338,7 +338,7 @@ class Shardex:
             InputError: A posting is invalid.  Nothing was added.
             StorageError: The disk failed.  Nothing was added, unless the error is an `UnknownOutcomeError`.
         """
-        rows = postings if isinstance(postings, Rows) else Rows.of(postings, self.config.vector_size)
+        rows = postings if isinstance(postings, Rows) else Rows.from_postings(postings, self.config.vector_size)
         if rows.vectors.shape[1] != self.config.vector_size:
             size = rows.vectors.shape[1]
             raise InputError(f"the vectors have {size} numbers, and the index has vectors of {self.config.vector_size}")
@@ -363,12 +363,12 @@ class Shardex:
         gone = as_documents(documents)
         before = len(self)
         if len(gone):
-            self.commit(gone, Rows.none(self.config.vector_size), durable=durable)
+            self.commit(gone, Rows.empty(self.config.vector_size), durable=durable)
         return before - len(self)
 
     def commit(self, removed: NDArray[np.uint64], added: Rows, *, durable: bool) -> int:
         """Commit a transaction that removes the documents `removed` and then adds `added`.  Return its number."""
-        log = self._writer()
+        log = self._require_writable_log()
         number = self._number + 1
         if len(added) >= self.config.pending:  # bypass the log, which would write the postings twice and copy them in memory
             self._write_shards(self._changes.mark_gone(self._view, removed, added), number, added)
@@ -380,18 +380,18 @@ class Shardex:
             full = error.errno in (errno.ENOSPC, errno.EDQUOT) and not log.failed  # an fsync of earlier records can also report a full disk
             raise self._handle_write_error(error, harmless=full) from error
         self._unsynced = True
-        if durable or view.waiting >= self._flush_at:  # a flush needs the sync anyway, and the caller must see its failure
+        if durable or view.pending_count >= self._flush_at:  # a flush needs the sync anyway, and the caller must see its failure
             self.sync()
         self._number, self._view = number, view
-        if view.waiting >= self._flush_at:
-            self._flush_at = view.waiting + self.config.pending // 4  # when to retry if this flush fails
+        if view.pending_count >= self._flush_at:
+            self._flush_at = view.pending_count + self.config.pending // 4  # when to retry if this flush fails
             with suppress(ShardexError):  # the transaction is safe in the log even if the flush fails
                 self.flush()
         return number
 
     def records(self, number: int, removed: NDArray[np.uint64], added: Rows) -> list[bytes]:
         """Encode a transaction as log records.  There is only one record, which makes the transaction atomic."""
-        return [Transaction.of(number, removed, added).encode()]
+        return [Transaction.from_changes(number, removed, added).encode()]
 
     def sync(self) -> None:
         """Make all earlier transactions durable.
@@ -401,12 +401,12 @@ class Shardex:
         """
         if self._unsynced:
             try:
-                self._writer().sync()
+                self._require_writable_log().sync()
             except OSError as error:
                 raise self._handle_write_error(error, harmless=False) from error
             self._unsynced = False
 
-    def _writer(self) -> SegmentedLog:
+    def _require_writable_log(self) -> SegmentedLog:
         """Return the log, or raise if the index is read-only, closed, or unusable after a disk error."""
         if self._broken:
             raise UnknownOutcomeError(self._broken)
@@ -434,7 +434,7 @@ class Shardex:
             StorageError: The disk failed.  All durable transactions are still in the index.
             DamageError: A shard that must be rewritten cannot be read.
         """
-        self._writer()
+        self._require_writable_log()
         if self._number > self.manifest.applied or self._lost != self.manifest.lost:
             self._write_shards(self._view, self._number)
 
@@ -445,12 +445,12 @@ class Shardex:
         record.
         """
         self.sync()
-        self._writer().sync_mark()  # cheap compared with a flush, and limits how far a power loss can set the mark back
+        self._require_writable_log().sync_mark()  # cheap compared with a flush, and limits how far a power loss can set the mark back
         self._generation += 1
         flush = self.flush_type(self.directory, self.config, self._generation, self._progress)
         flush.extra += extra
         try:
-            manifest, view = flush.run(view, number, self._writer().next_sequence, self._lost)
+            manifest, view = flush.run(view, number, self._require_writable_log().next_sequence, self._lost)
         except OSError as error:
             raise self._handle_write_error(error, harmless=True) from error
         try:
@@ -473,7 +473,7 @@ class Shardex:
     def clear(self) -> None:
         """Remove the log segments and shards that the manifest no longer needs.  After an error, leave the rest for the next call."""
         with suppress(OSError):
-            self._writer().truncate_before(self.manifest.sequence)
+            self._require_writable_log().truncate_before(self.manifest.sequence)
             used = {entry.file for entry in self.manifest.shards}
             for path in sorted((self.directory / SHARDS).iterdir()):
                 if path.name not in used:

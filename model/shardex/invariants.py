@@ -139,7 +139,7 @@ SYNCING = frozenset({"add", "replace", "remove", "flush", "sync"})
 """Operations that make all earlier transactions durable."""
 
 
-class _Unsynced:
+class _UnsyncedTransactions:
     """Tracks the acknowledged transactions that a crash may have undone because they were not synced."""
 
     def __init__(self) -> None:
@@ -148,13 +148,13 @@ class _Unsynced:
         self._opened = -1
         """The index of the event at which the host last opened its index."""
 
-    def opened(self, event: Event, last: int) -> None:
+    def record_reopening(self, event: Event, last: int) -> None:
         """Record that the index was reopened with transaction `last` as its latest.  All surviving transactions are now durable."""
         self._taken.update(write.id for write in self._waiting if cast("int", write.result) > last)
         self._waiting.clear()
         self._opened = event.index
 
-    def ended(self, operation: Operation) -> None:
+    def record_success(self, operation: Operation) -> None:
         """Record a successful operation.  If the index was reopened during the operation, their order is unknown."""
         undisturbed = operation.invoked > self._opened
         if operation.function == "add_unsynced":
@@ -165,7 +165,7 @@ class _Unsynced:
         elif operation.function in SYNCING and undisturbed:
             self._waiting = [write for write in self._waiting if cast("int", write.completed) > operation.invoked]
 
-    def may_be_gone(self, write: Operation) -> bool:
+    def may_be_undone(self, write: Operation) -> bool:
         """Return whether a crash may have undone `write`."""
         return write.id in self._taken
 
@@ -174,11 +174,11 @@ class _Unsynced:
         return write.id not in self._taken and all(other.id != write.id for other in self._waiting)
 
 
-class _Past:
+class _OperationHistory:
     """The operations so far, and the transactions that were reported lost."""
 
     def __init__(self) -> None:
-        self.unsynced = _Unsynced()
+        self.unsynced = _UnsyncedTransactions()
         self.writes: dict[Text, Operation] = {}
         self.clearings: dict[int, dict[int, Operation | None]] = {}
         """The removes and replaces of each document, by operation id.  The value is None while the operation may still take effect."""
@@ -210,7 +210,7 @@ class _Past:
                 self.lost.append((first, last or 2**63))
                 self.given_up = self.given_up or bool(postings)
             if "transactions" in event.values:
-                self.unsynced.opened(event, cast("int", event.values["transactions"]))
+                self.unsynced.record_reopening(event, cast("int", event.values["transactions"]))
         if isinstance(event, Invoke):
             document, text = get_cleared_document(event), written(event)
             if document is not None:
@@ -225,21 +225,21 @@ class _Past:
             if text is not None:
                 self.writes[text[0]] = operation
             if operation.ok:
-                self.unsynced.ended(operation)
+                self.unsynced.record_success(operation)
         return operation
 
-    def may_be_cleared(self, text: Text, write: Operation) -> bool:
+    def may_be_removed(self, text: Text, write: Operation) -> bool:
         """Return whether another remove or replace of the document may have taken effect after `write`."""
         others = (clearing for number, clearing in self.clearings.get(text.document, {}).items() if number != write.id)
         return any(other is None or cast("int", other.completed) > write.invoked for other in others)
 
-    def excused(self, number: int) -> bool:
+    def may_be_missing(self, number: int) -> bool:
         """Return whether transaction `number` may be missing, because of a reported loss or an undetectable one."""
         return bool(self.hopeless) or self.given_up or any(first <= number <= last for first, last in self.lost)
 
 
 @dataclass(frozen=True)
-class _Rule:
+class _SearchProperty:
     """The base class of properties that check each search result against the preceding events.
 
     Subclasses implement `judge`, and set `held` to the message of the valid verdict.
@@ -250,13 +250,13 @@ class _Rule:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Monitor(self)
+        return _SearchMonitor(self)
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
+    def judge(self, operation: Operation, look: Look, past: _OperationHistory) -> Verdict | None:
         """Return an invalid verdict if the search result violates the property, and None otherwise."""
         raise NotImplementedError
 
-    def invalid(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
+    def invalid_verdict(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
         """Build an invalid verdict with `operations` as its evidence."""
         told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
@@ -264,9 +264,9 @@ class _Rule:
 
 
 @dataclass
-class _Monitor:
-    rule: _Rule
-    past: _Past = field(default_factory=_Past)
+class _SearchMonitor:
+    rule: _SearchProperty
+    past: _OperationHistory = field(default_factory=_OperationHistory)
     seen: int = 0
 
     def feed(self, event: Event) -> Verdict | None:
@@ -293,7 +293,7 @@ class _Monitor:
 
 
 @dataclass(frozen=True)
-class AcknowledgedIsFound(_Rule):
+class AcknowledgedIsFound(_SearchProperty):
     """Every posting of an acknowledged transaction is found by a search that begins later.
 
     Formula: a search returns all postings of each add or replace that ended before it began.  There are three exceptions: a remove or
@@ -304,20 +304,22 @@ class AcknowledgedIsFound(_Rule):
     name: str = "AcknowledgedIsFound"
     held: ClassVar[str] = "none missed an acknowledged posting that had to be there"
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
+    def judge(self, operation: Operation, look: Look, past: _OperationHistory) -> Verdict | None:
         """Check that the result includes each acknowledged document version."""
         there = texts(look)
         for text, write in past.writes.items():
-            if not write.ok or write.completed is None or write.completed > operation.invoked or past.unsynced.may_be_gone(write):
+            if not write.ok or write.completed is None or write.completed > operation.invoked or past.unsynced.may_be_undone(write):
                 continue
             missing = [(text.document, start) for start in starts(text.version, past.counts[text]) if start not in there.get(text, ())]
-            if missing and not past.may_be_cleared(text, write) and not past.excused(cast("int", write.result)):
-                return self.invalid("lost", f"postings {format_items(missing)} were acknowledged, and are not found", write, operation)
+            if missing and not past.may_be_removed(text, write) and not past.may_be_missing(cast("int", write.result)):
+                return self.invalid_verdict(
+                    "lost", f"postings {format_items(missing)} were acknowledged, and are not found", write, operation
+                )
         return None
 
 
 @dataclass(frozen=True)
-class RemovedStaysAway(_Rule):
+class RemovedStaysAway(_SearchProperty):
     """Removed or replaced postings never return, either from an old shard or from the log.
 
     Formula: after an acknowledged remove or replace of a document, a search returns no posting whose write ended before that remove or
@@ -327,7 +329,7 @@ class RemovedStaysAway(_Rule):
     name: str = "RemovedStaysAway"
     held: ClassVar[str] = "none returned a posting that had to stay removed or replaced"
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
+    def judge(self, operation: Operation, look: Look, past: _OperationHistory) -> Verdict | None:
         """Check that no document version in the result was removed or replaced earlier."""
         for text in texts(look):
             write = past.writes.get(text)
@@ -338,12 +340,12 @@ class RemovedStaysAway(_Rule):
                     continue
                 if cast("int", write.completed) <= clearing.invoked:
                     done = "removed" if clearing.function == "remove" else "replaced"
-                    return self.invalid("returned", f"{text} was {done}, and is found again", clearing, operation)
+                    return self.invalid_verdict("returned", f"{text} was {done}, and is found again", clearing, operation)
         return None
 
 
 @dataclass(frozen=True)
-class WholeTransactions(_Rule):
+class WholeTransactions(_SearchProperty):
     """Transactions are atomic: a search finds all postings of a transaction, or none.
 
     Formula: a search that returns one posting of a document version returns all of them, and never returns two replacements of one
@@ -353,7 +355,7 @@ class WholeTransactions(_Rule):
     name: str = "WholeTransactions"
     held: ClassVar[str] = "none returned only part of a transaction that had to be whole"
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
+    def judge(self, operation: Operation, look: Look, past: _OperationHistory) -> Verdict | None:
         """Check the number of postings of each document version in the result."""
         replaced: dict[int, Text] = {}
         for text, there in texts(look).items():
@@ -362,21 +364,21 @@ class WholeTransactions(_Rule):
                 reason = f"{text} has {count} postings in one transaction, and {len(there)} are found"
                 if text not in past.counts:
                     reason = f"no client added {text}, and {len(there)} postings of it are found"
-                return self.invalid("half", reason, *_writes(past, text), operation)
+                return self.invalid_verdict("half", reason, *_find_writes(past, text), operation)
             other = replaced.setdefault(text.document, text) if text.version else text
             if other != text and not past.lost:
                 reason = f"{other} and version {text.version} are found at once, and each replaces all others"
-                return self.invalid("both", reason, *_writes(past, other, text), operation)
+                return self.invalid_verdict("both", reason, *_find_writes(past, other, text), operation)
         return None
 
 
-def _writes(past: _Past, *wanted: Text) -> list[Operation]:
+def _find_writes(past: _OperationHistory, *wanted: Text) -> list[Operation]:
     """Return the finished operations that wrote these document versions."""
     return [past.writes[text] for text in wanted if text in past.writes]
 
 
 @dataclass(frozen=True)
-class RefusedStaysAway(_Rule):
+class RefusedStaysAway(_SearchProperty):
     """A transaction that was reported as failed never becomes visible.
 
     Formula: no search returns a posting of an add or replace that failed before the search began.  Evidence: `refused-found`.  Cost: a
@@ -386,17 +388,17 @@ class RefusedStaysAway(_Rule):
     name: str = "RefusedStaysAway"
     held: ClassVar[str] = "none returned a posting of a refused write"
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:
+    def judge(self, operation: Operation, look: Look, past: _OperationHistory) -> Verdict | None:
         """Check that the result has no posting of a failed write."""
         for text in texts(look):
             write = past.writes.get(text)
             if write is not None and write.outcome is Outcome.FAIL and write.completed is not None and write.completed < operation.invoked:
-                return self.invalid("refused-found", f"{text} was refused, and is found", write, operation)
+                return self.invalid_verdict("refused-found", f"{text} was refused, and is found", write, operation)
         return None
 
 
 @dataclass(frozen=True)
-class ExactIsBruteForce(_Rule):
+class ExactIsBruteForce(_SearchProperty):
     """A search returns the same scores as a brute-force comparison, best first.
 
     Formula: each score is the cosine between the posting's vector and the query, and the scores do not increase.  Evidence: `wrong-score`,
@@ -406,18 +408,18 @@ class ExactIsBruteForce(_Rule):
     name: str = "ExactIsBruteForce"
     held: ClassVar[str] = "all scores match brute force, best first"
 
-    def judge(self, operation: Operation, look: Look, past: _Past) -> Verdict | None:  # noqa: ARG002  # earlier events are irrelevant here
+    def judge(self, operation: Operation, look: Look, past: _OperationHistory) -> Verdict | None:  # noqa: ARG002  # earlier events are irrelevant here
         """Check the scores and their order against brute force."""
         probe = make_posting_vector(look.probe, 0)
         scores = [sumprod(make_posting_vector(*posting), probe) for posting in look.postings]
         for posting, score, told in zip(look.postings, scores, look.scores, strict=True):
             if abs(score - told) > TOLERANCE:
                 reason = f"the search for vector {look.probe} found posting {posting} with score {told:.4f}, and it has {score:.4f}"
-                return self.invalid("wrong-score", reason, operation)
+                return self.invalid_verdict("wrong-score", reason, operation)
         for (farther, less), (nearer, more) in pairwise(zip(look.postings, scores, strict=True)):
             if more > less + TOLERANCE:
                 behind = f"posting {nearer}, with score {more:.4f}, behind posting {farther}, with {less:.4f}"
-                return self.invalid("wrong-order", f"the search for vector {look.probe} shows {behind}", operation)
+                return self.invalid_verdict("wrong-order", f"the search for vector {look.probe} shows {behind}", operation)
         return None
 
 
@@ -444,7 +446,7 @@ class GapsAreReported:
 class _GapsMonitor:
     def __init__(self, name: str) -> None:
         self._name = name
-        self._past = _Past()
+        self._past = _OperationHistory()
         self._given: dict[int, Operation] = {}
         self._count = 0
 
@@ -454,16 +456,16 @@ class _GapsMonitor:
             number = cast("int", operation.result)
             self._count += not self._past.hopeless
             first = self._given.get(number, operation)
-            if first is operation or self._past.unsynced.may_be_gone(first):
+            if first is operation or self._past.unsynced.may_be_undone(first):
                 self._given[number] = operation
-            elif not self._past.unsynced.may_be_gone(operation) and not self._past.excused(number):
+            elif not self._past.unsynced.may_be_undone(operation) and not self._past.may_be_missing(number):
                 lines = (first.describe(), operation.describe())
                 evidence = Evidence("number-twice", lines, (first.id, operation.id), (event.index,))
                 return Verdict(self._name, Status.INVALID, f"two transactions were given the number {number}", evidence)
         if isinstance(event, Observe) and "transactions" in event.values:
             last = cast("int", event.values["transactions"])
-            later = (number for number, write in self._given.items() if number > last and not self._past.unsynced.may_be_gone(write))
-            missing = [number for number in later if not self._past.excused(number)]
+            later = (number for number, write in self._given.items() if number > last and not self._past.unsynced.may_be_undone(write))
+            missing = [number for number in later if not self._past.may_be_missing(number)]
             if missing:
                 reason = f"{event.host} came back with transaction {last} as the last, and {max(missing)} was acknowledged"
                 write = self._given[max(missing)]
@@ -494,13 +496,13 @@ class VerifyIsRight:
 
     def start(self) -> Monitor:
         """Return a fresh monitor."""
-        return _Verifications(self.name)
+        return _VerificationMonitor(self.name)
 
 
-class _Verifications:
+class _VerificationMonitor:
     def __init__(self, name: str) -> None:
         self._name = name
-        self._past = _Past()
+        self._past = _OperationHistory()
         self._count = 0
 
     def feed(self, event: Event) -> Verdict | None:
@@ -515,7 +517,7 @@ class _Verifications:
             return Verdict(self._name, Status.INVALID, f"no file was damaged, and verifying reports: {findings[0]}", evidence)
         for write in () if findings else past.writes.values():
             number = cast("int", write.result)
-            if write.ok and number > last and past.unsynced.is_durable(write) and not past.excused(number):
+            if write.ok and number > last and past.unsynced.is_durable(write) and not past.may_be_missing(number):
                 reason = f"verifying finds nothing wrong with an index that ends at transaction {last}, and {number} was acknowledged"
                 evidence = Evidence("false-success", (write.describe(),), (write.id,), (event.index,), (event.host,))
                 return Verdict(self._name, Status.INVALID, reason, evidence)

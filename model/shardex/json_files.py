@@ -72,7 +72,7 @@ def _read_stream(path: Path, stream: io.TextIOBase) -> Iterator[tuple[str, Any]]
     if not is_array and not line.endswith("\n"):
         line += stream.readline()
     if is_array or _is_unfinished(line):
-        for count, value in enumerate(_Scanner(path, stream, line, number).read_values(), 1):
+        for count, value in enumerate(_JsonScanner(path, stream, line, number).read_values(), 1):
             yield f"value {count}", value
         return
     while line:
@@ -106,7 +106,7 @@ def _build_error(path: Path, line: int, error: Exception) -> InputError:
     return InputError(f"{path}, line {line}: this is not valid JSON: {error.msg if isinstance(error, json.JSONDecodeError) else error}")
 
 
-class _Scanner:
+class _JsonScanner:
     """Reads values that span lines.  `text` was read from the stream already, and starts at line `line`."""
 
     def __init__(self, path: Path, stream: io.TextIOBase, text: str, line: int) -> None:
@@ -127,7 +127,7 @@ class _Scanner:
                 yield self._read_value()
                 separator = self._peek()
             if separator != "]":
-                raise self._fail(self._at, ValueError("Expecting ',' or ']'"))
+                raise self._build_syntax_error(self._at, ValueError("Expecting ',' or ']'"))
             self._at += 1
 
     def _peek(self) -> str:
@@ -151,12 +151,12 @@ class _Scanner:
             except json.JSONDecodeError as error:
                 cut = error.pos >= len(self._text) - _LONGEST_TOKEN or error.msg.startswith("Unterminated string")
                 if self._ended or not cut:
-                    raise self._fail(error.pos, error) from None
+                    raise self._build_syntax_error(error.pos, error) from None
             except (ValueError, RecursionError) as error:
-                raise self._fail(self._at, error) from None
+                raise self._build_syntax_error(self._at, error) from None
             else:
                 return value
             self._read_more()
 
-    def _fail(self, position: int, error: Exception) -> InputError:
+    def _build_syntax_error(self, position: int, error: Exception) -> InputError:
         return _build_error(self._path, self._line + self._text.count("\n", 0, position), error)

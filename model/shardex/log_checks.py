@@ -45,8 +45,8 @@ def find_losses(manifest: Manifest, damaged: list[Damage]) -> list[Lost]:
     lost = []
     for damage in damaged:
         if damage.first is not None and (damage.last is None or damage.last >= manifest.sequence):
-            first = manifest.number_of(max(damage.first, manifest.sequence))
-            last = 0 if damage.last is None else manifest.number_of(damage.last)
+            first = manifest.transaction_number(max(damage.first, manifest.sequence))
+            last = 0 if damage.last is None else manifest.transaction_number(damage.last)
             why = f"at offset {damage.offset}: {damage.reason}" if damage.offset else damage.reason
             lost.append(Lost(first, last, 0, damage.file, why))
     return lost

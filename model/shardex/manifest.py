@@ -74,7 +74,7 @@ class Manifest(msgspec.Struct, frozen=True):
     shards: tuple[Entry, ...] = ()
     lost: tuple[Lost, ...] = ()
 
-    def number_of(self, sequence: int) -> int:
+    def transaction_number(self, sequence: int) -> int:
         """Return the number of the transaction in log record `sequence`.  From `self.sequence` on, each record holds one transaction."""
         return self.applied + 1 + sequence - self.sequence
 

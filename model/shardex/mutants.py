@@ -86,7 +86,7 @@ class FsyncErrorLeftToTheNext(ShardexScenario):
         log_type = IgnoresFsyncErrors
 
 
-class _OneByOne(SegmentedLog):
+class _FramePerRecordLog(SegmentedLog):
     """A log that writes each record in a separate frame."""
 
     def append(self, records: Sequence[bytes]) -> int:
@@ -109,13 +109,13 @@ class TransactionInPieces(ShardexScenario):
     class index(Shardex):  # noqa: N801
         """An index that splits transactions into several records."""
 
-        log_type = _OneByOne
+        log_type = _FramePerRecordLog
 
         def records(self, number: int, removed: NDArray[np.uint64], added: Rows) -> list[bytes]:
             """Return one record for the removals, if any, and one for each posting."""
             nobody = as_documents(())
-            pieces = [Transaction.of(number, nobody, added.take(slice(at, at + 1))).encode() for at in range(len(added))]
-            return [*([Transaction.of(number, removed, added.take(slice(0))).encode()] if len(removed) else []), *pieces]
+            pieces = [Transaction.from_changes(number, nobody, added.take(slice(at, at + 1))).encode() for at in range(len(added))]
+            return [*([Transaction.from_changes(number, removed, added.take(slice(0))).encode()] if len(removed) else []), *pieces]
 
 
 class KeptThoughRefused(ShardexScenario):
@@ -162,7 +162,7 @@ class _OffByOneReplay(Replay):
         return transaction.number >= self._manifest.applied
 
 
-class _NeverReplaces(Changes):
+class _NonReplacingChanges(Changes):
     """A variant of `Changes` that does not replace existing postings in shards."""
 
     def without(self, part: Part, removed: NDArray[np.uint64], added: Rows) -> Part:
@@ -184,7 +184,7 @@ class ReplaysTheLastAgain(ShardexScenario):
         """An index with the off-by-one replay and without replacement in shards."""
 
         replay_type = _OffByOneReplay
-        changes_type = _NeverReplaces
+        changes_type = _NonReplacingChanges
 
 
 class ManifestBeforeShards(ShardexScenario):
@@ -234,7 +234,7 @@ class LogCutBeforeManifest(ShardexScenario):
 
         def publish(self, manifest: Manifest) -> None:
             """Truncate the log, then write the manifest."""
-            self._writer().truncate_before(manifest.sequence)
+            self._require_writable_log().truncate_before(manifest.sequence)
             super().publish(manifest)
 
 
@@ -335,7 +335,7 @@ class DocumentsSortedAlone(ShardexScenario):
                 super().write_shard(path, Rows(rows.documents[order], rows.spans[order], rows.vectors, rows.names[order]))
 
 
-class _Tombstones(Changes):
+class _TombstoneChanges(Changes):
     """A variant of `Changes` that remembers removed document ids, and hides new postings with those ids."""
 
     def __init__(self, size: int) -> None:
@@ -367,7 +367,7 @@ class UpdateStaysRemoved(ShardexScenario):
     class index(Shardex):  # noqa: N801
         """An index that hides removed documents by id."""
 
-        changes_type = _Tombstones
+        changes_type = _TombstoneChanges
 
 
 class SearchMissesTheLog(ShardexScenario):
@@ -387,7 +387,7 @@ class SearchMissesTheLog(ShardexScenario):
             """Search without the pending postings, unless `exact` is set."""
             view = self._view
             if not exact:
-                self._view = view._replace(pending=Rows.none(self.config.vector_size), removed=None)
+                self._view = view._replace(pending=Rows.empty(self.config.vector_size), removed=None)
             try:
                 return super().search(vector, k, slop, exact=exact)
             finally:
@@ -433,7 +433,7 @@ class RestOfShardDropped(ShardexScenario):
 
             def rest(self, part: Part) -> Rows:  # noqa: ARG002  # the shard is assumed to be empty
                 """Return no postings."""
-                return Rows.none(self._config.vector_size)
+                return Rows.empty(self._config.vector_size)
 
 
 class SpareNotSynced(ShardexScenario):
@@ -469,7 +469,7 @@ class NewestSegmentNotMissed(LostFiles):
         log_type = IgnoresMark
 
 
-class _ShardsOnly(Verifier):
+class _ShardsOnlyVerifier(Verifier):
     def check_log(self, manifest: Manifest) -> tuple[list[str], list[str], list[tuple[int, bytes]]]:
         return [], [], super().check_log(manifest)[2]
 
@@ -487,4 +487,4 @@ class VerifySkipsTheLog(LostFiles):
     @staticmethod
     def verify(directory: str) -> Verification:
         """Verify the index, ignoring any damage in the log."""
-        return _ShardsOnly(directory).run()
+        return _ShardsOnlyVerifier(directory).run()

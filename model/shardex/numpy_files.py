@@ -19,10 +19,10 @@ from numpy.lib import format as npy
 from .errors import InputError
 from .postings import rows_per_portion
 
-__all__ = ["Portion", "read_portions"]
+__all__ = ["RowBatch", "read_portions"]
 
 
-class Portion(NamedTuple):
+class RowBatch(NamedTuple):
     """Rows of a table from row `first` on, with their ids if the file has any.  The table has `total` rows."""
 
     vectors: np.ndarray
@@ -31,7 +31,7 @@ class Portion(NamedTuple):
     total: int
 
 
-class _Array:
+class _NumpyArrayFile:
     """An array whose header was read.  `size` is the number of bytes in `file`."""
 
     def __init__(self, file: IO[bytes], size: int) -> None:
@@ -41,18 +41,18 @@ class _Array:
         if not self.dtype.hasobject and (min(self.shape, default=0) < 0 or self.start + prod(self.shape) * self.dtype.itemsize > size):
             raise ValueError(f"it is too short for an array of shape {self.shape}")
 
-    def _read(self, position: int, count: int) -> np.ndarray:
+    def _read_elements(self, position: int, count: int) -> np.ndarray:
         self.file.seek(self.start + position * self.dtype.itemsize)
         return np.frombuffer(self.file.read(count * self.dtype.itemsize), self.dtype, count)
 
     def read_rows(self, first: int, count: int) -> np.ndarray:
         rows, *others = self.shape
         if others and self.by_column:
-            return np.stack([self._read(column * rows + first, count) for column in range(others[0])], axis=1)
-        return self._read(first * prod(others), count * prod(others)).reshape(count, *others)
+            return np.stack([self._read_elements(column * rows + first, count) for column in range(others[0])], axis=1)
+        return self._read_elements(first * prod(others), count * prod(others)).reshape(count, *others)
 
 
-def read_portions(path: Path) -> Iterator[Portion]:
+def read_portions(path: Path) -> Iterator[RowBatch]:
     """Yield the table of a numpy file.
 
     Raises:
@@ -61,28 +61,28 @@ def read_portions(path: Path) -> Iterator[Portion]:
     """
     try:
         with ExitStack() as stack:
-            table, column = _choose(path, _open_arrays(path, stack))
+            table, column = _choose_vector_and_id_arrays(path, _open_arrays(path, stack))
             total, width = table.shape
             step = rows_per_portion(width)
             for first in range(0, total if width else 0, step):
                 count = min(step, total - first)
                 ids = None if column is None else column.read_rows(first, count).tolist()
                 decoded = ids and [one.decode() if isinstance(one, bytes) else one for one in ids]
-                yield Portion(table.read_rows(first, count), decoded, first, total)
+                yield RowBatch(table.read_rows(first, count), decoded, first, total)
     except InputError:
         raise
     except (ValueError, EOFError, RuntimeError, SyntaxError, TokenError, zipfile.BadZipFile, zlib.error) as error:
         raise InputError(f"{path} is not a complete numpy file: {error}") from None
 
 
-def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _Array]:
+def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _NumpyArrayFile]:
     file = stack.enter_context(path.open("rb"))
     if not file.peek(2).startswith(b"PK"):
-        return {"": _Array(file, path.stat().st_size)}
+        return {"": _NumpyArrayFile(file, path.stat().st_size)}
     archive = stack.enter_context(zipfile.ZipFile(file))
     arrays = {}
     for member in archive.infolist():
-        array = arrays[member.filename.removesuffix(".npy")] = _Array(stack.enter_context(archive.open(member)), member.file_size)
+        array = arrays[member.filename.removesuffix(".npy")] = _NumpyArrayFile(stack.enter_context(archive.open(member)), member.file_size)
         if array.by_column:  # reading rows seeks backwards, which starts a member of an archive from its beginning
             unpacked = stack.enter_context(TemporaryFile())  # noqa: SIM115
             shutil.copyfileobj(array.file, unpacked)
@@ -90,7 +90,7 @@ def _open_arrays(path: Path, stack: ExitStack) -> dict[str, _Array]:
     return arrays
 
 
-def _choose(path: Path, arrays: dict[str, _Array]) -> tuple[_Array, _Array | None]:
+def _choose_vector_and_id_arrays(path: Path, arrays: dict[str, _NumpyArrayFile]) -> tuple[_NumpyArrayFile, _NumpyArrayFile | None]:
     """Return the table of vectors, and the column of ids if there is one."""
     if any(array.dtype.hasobject for array in arrays.values()):
         raise InputError(f"{path} holds Python objects, not numbers: save it again with np.save(path, np.stack(vectors))")

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 
 import numpy as np
 
-from .pool import Numbers, Pool
+from .pool import Numbers, PostingPool
 from .postings import Mask, Rows, Vectors
 
 __all__ = ["arrange", "centroid", "halves"]
@@ -44,7 +44,7 @@ def halves(vectors: Vectors) -> Mask:
 
     The clustering is deterministic, and starts from two vectors that are far apart.
     """
-    return _cut(vectors @ _find_direction(vectors))
+    return _mask_upper_half(vectors @ _find_direction(vectors))
 
 
 def _find_direction(vectors: Vectors) -> Vectors:
@@ -54,14 +54,14 @@ def _find_direction(vectors: Vectors) -> Vectors:
     second = np.zeros(len(vectors), np.bool_)
     for _ in range(STEPS):
         direction: Vectors = right - left
-        before, second = second, _cut(vectors @ direction)
+        before, second = second, _mask_upper_half(vectors @ direction)
         if (before == second).all():
             break
         left, right = centroid(vectors[~second]), centroid(vectors[second])
     return direction
 
 
-def _cut(leaning: Vectors) -> Mask:
+def _mask_upper_half(leaning: Vectors) -> Mask:
     """Return a mask of the highest scores: the positive ones, adjusted to between a quarter and three quarters of all scores."""
     count = len(leaning)
     size = int(np.clip(np.count_nonzero(leaning > 0), max(count // 4, 1), count - max(count // 4, 1)))
@@ -78,16 +78,16 @@ def arrange(
     Indexes from `len(centroids)` on are new shards.  `load` returns the current content of a shard.  The shards in `touched` are always
     rewritten.  The returned mapping builds a shard's rows on each look-up.
     """
-    placement = _Placement(centroids, load, size, touched)
+    placement = _ShardPlacement(centroids, load, size, touched)
     placement.place([loose] if isinstance(loose, Rows) else loose)
     return placement
 
 
-class _Placement(Mapping[int, Rows]):
-    """Maps the index of each changed shard to its rows.  It stores only `Pool` numbers, and builds the rows on each look-up."""
+class _ShardPlacement(Mapping[int, Rows]):
+    """Maps the index of each changed shard to its rows.  It stores only `PostingPool` numbers, and builds the rows on each look-up."""
 
     def __init__(self, centroids: Vectors, load: Callable[[int], Rows], size: int, touched: Sequence[int]) -> None:
-        self._pool = Pool()
+        self._pool = PostingPool()
         self._load, self._size = load, size
         self._centers = list(centroids)
         self._members = {number: self._pool.add(load(number)) for number in touched}
@@ -108,20 +108,22 @@ class _Placement(Mapping[int, Rows]):
             self._members[0] = loose
         elif len(loose):
             table = np.stack(self._centers).T
-            self._put(loose, np.concatenate([np.argmax(part @ table, axis=1) for part in self._pool.scan(loose, len(self._centers))]))
+            self._assign_to_shards(
+                loose, np.concatenate([np.argmax(part @ table, axis=1) for part in self._pool.scan_vectors(loose, len(self._centers))])
+            )
         for _ in range(ROUNDS):
-            fresh = self._split()
+            fresh = self._split_large_shards()
             if not fresh:
                 break
-            self._move_strays(fresh)
-        self._split()
+            self._move_to_nearer_shards(fresh)
+        self._split_large_shards()
 
-    def _put(self, postings: Numbers, targets: Numbers) -> None:
+    def _assign_to_shards(self, postings: Numbers, targets: Numbers) -> None:
         for number in np.unique(targets).tolist():
             content = self._members[number] if number in self._members else self._pool.add(self._load(number))
             self._members[number] = np.concatenate([content, postings[targets == number]])
 
-    def _move_strays(self, fresh: Sequence[int]) -> None:
+    def _move_to_nearer_shards(self, fresh: Sequence[int]) -> None:
         """Move the postings of these shards that are nearer to another centroid."""
         table = np.stack(self._centers).T
         moves = []
@@ -134,19 +136,19 @@ class _Placement(Mapping[int, Rows]):
                 moves.append((members[leaving], nearest[leaving]))
                 self._members[number] = members[~leaving]
         for postings, targets in moves:
-            self._put(postings, targets)
+            self._assign_to_shards(postings, targets)
         for number, members in self._members.items():
             if len(members):
                 self._centers[number] = self._find_center(members)
 
-    def _split(self) -> list[int]:
+    def _split_large_shards(self) -> list[int]:
         """Split shards until none is too large.  Return the resulting shards."""
         fresh: list[int] = []
         waiting = [number for number in sorted(self._members) if len(self._members[number]) > self._size]
         while waiting:
             number = waiting.pop()
             members = self._members[number]
-            second = self._halve(members)
+            second = self._halve_shard(members)
             self._centers.append(self._centers[number])
             for target, part in ((number, members[~second]), (len(self._centers) - 1, members[second])):
                 self._members[target] = part
@@ -157,17 +159,17 @@ class _Placement(Mapping[int, Rows]):
                     fresh.append(target)
         return sorted(fresh)
 
-    def _halve(self, members: Numbers) -> Mask:
-        sample = self._sample(members)
+    def _halve_shard(self, members: Numbers) -> Mask:
+        sample = self._sample_vectors(members)
         if len(sample) == len(members):
             return halves(sample)
         direction = _find_direction(sample)
-        return _cut(np.concatenate([part @ direction for part in self._pool.scan(members)]))
+        return _mask_upper_half(np.concatenate([part @ direction for part in self._pool.scan_vectors(members)]))
 
     def _find_center(self, members: Numbers) -> Vectors:
-        return centroid(self._sample(members))
+        return centroid(self._sample_vectors(members))
 
-    def _sample(self, members: Numbers) -> Vectors:
+    def _sample_vectors(self, members: Numbers) -> Vectors:
         """Return the vectors of these postings, or of `SAMPLE` of them.  A regular stride could follow a pattern in the input."""
         if len(members) > SAMPLE:
             members = members[np.sort(np.arange(SAMPLE, dtype=np.int64) * _PRIME % len(members))]

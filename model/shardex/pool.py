@@ -10,12 +10,12 @@ from numpy.typing import NDArray
 
 from .postings import Rows, Vectors, rows_per_portion
 
-__all__ = ["Numbers", "Pool"]
+__all__ = ["Numbers", "PostingPool"]
 
 Numbers = NDArray[np.intp]
 
 
-class Pool:
+class PostingPool:
     """A collection of posting tables that numbers all their postings consecutively from 0, without copying them."""
 
     def __init__(self) -> None:
@@ -30,14 +30,14 @@ class Pool:
 
     def take(self, numbers: Numbers) -> Rows:
         """Return a copy of these postings, in this order."""
-        return Rows(*self._gather(numbers, ("documents", "spans", "vectors", "names")))
+        return Rows(*self._gather_columns(numbers, ("documents", "spans", "vectors", "names")))
 
     def take_vectors(self, numbers: Numbers) -> Vectors:
         """Return a copy of the vectors of these postings."""
-        vectors: Vectors = self._gather(numbers, ("vectors",))[0]
+        vectors: Vectors = self._gather_columns(numbers, ("vectors",))[0]
         return vectors
 
-    def scan(self, numbers: Numbers, width: int = 0) -> Iterator[Vectors]:
+    def scan_vectors(self, numbers: Numbers, width: int = 0) -> Iterator[Vectors]:
         """Yield the vectors of these postings in batches of about 1 MiB.
 
         If the caller computes `width` values from each vector, the batches are small enough for those results too.
@@ -46,7 +46,7 @@ class Pool:
         for start in range(0, len(numbers), step):
             yield self.take_vectors(numbers[start : start + step])
 
-    def _gather(self, numbers: Numbers, columns: tuple[str, ...]) -> list[Any]:
+    def _gather_columns(self, numbers: Numbers, columns: tuple[str, ...]) -> list[Any]:
         owners = np.searchsorted(self._starts, numbers, side="right") - 1
         used = np.flatnonzero(np.bincount(owners)).tolist() or [0]
         if len(used) == 1:

@@ -76,18 +76,18 @@ class Rows:
         return len(self.documents)
 
     @classmethod
-    def none(cls, size: int) -> Self:
+    def empty(cls, size: int) -> Self:
         """Return an empty table for vectors with `size` elements."""
-        return cls.room(0, size)
+        return cls.allocate(0, size)
 
     @classmethod
-    def room(cls, count: int, size: int) -> Self:
+    def allocate(cls, count: int, size: int) -> Self:
         """Return a zero-filled table for `count` postings."""
         names = np.full(count, "", object)
         return cls(np.zeros((count, 2), np.uint64), np.zeros((count, 2), np.uint32), np.zeros((count, size), np.float32), names)
 
     @classmethod
-    def of(cls, postings: Iterable[Posting], size: int) -> Self:
+    def from_postings(cls, postings: Iterable[Posting], size: int) -> Self:
         """Validate postings and convert them to a table.
 
         Raises:
@@ -95,10 +95,10 @@ class Rows:
         """
         remaining, step = iter(postings), rows_per_portion(size)
         portions = iter(lambda: [Posting(*posting) for posting in islice(remaining, step)], [])
-        return cls.collect((cls._check(listed, size, number * step) for number, listed in enumerate(portions)), size)
+        return cls.collect((cls._convert_portion(listed, size, number * step) for number, listed in enumerate(portions)), size)
 
     @classmethod
-    def _check(cls, listed: Sequence[Posting], size: int, first: int) -> Self:
+    def _convert_portion(cls, listed: Sequence[Posting], size: int, first: int) -> Self:
         """Convert one portion.  Errors count the postings from `first`."""
         for number, posting in enumerate(listed, first):
             for what, value in (("start", posting.start), ("length", posting.length)):
@@ -117,7 +117,7 @@ class Rows:
     def collect(cls, portions: Iterable[Rows], size: int = 0) -> Self:
         """Join postings that arrive in portions.  `size` is the vector size of an empty result.
 
-        Unlike `joined`, this needs the memory of the result only once, because a `bytearray` grows in place.
+        Unlike `concatenate`, this needs the memory of the result only once, because a `bytearray` grows in place.
         """
         documents, spans, vectors = bytearray(), bytearray(), bytearray()
         names: list[str] = []
@@ -128,7 +128,7 @@ class Rows:
             names += rows.names.tolist()
             size = rows.vectors.shape[1]
         if not names:
-            return cls.none(size)
+            return cls.empty(size)
         return cls(
             np.frombuffer(documents, np.uint64).reshape(-1, 2),
             np.frombuffer(spans, np.uint32).reshape(-1, 2),
@@ -137,7 +137,7 @@ class Rows:
         )
 
     @classmethod
-    def joined(cls, parts: Sequence[Rows]) -> Self:
+    def concatenate(cls, parts: Sequence[Rows]) -> Self:
         """Concatenate tables, in order."""
         return cls(
             np.concatenate([part.documents for part in parts]),
@@ -214,11 +214,11 @@ def as_vectors(vectors: Any, size: int, *, first: int = 0) -> Vectors:
     given = given.reshape(len(given), size)
     units, step = np.empty(given.shape, np.float32), rows_per_portion(size)
     for start in range(0, len(given), step):
-        units[start : start + step] = _normalize(given[start : start + step].astype(np.float64, order="C"), first + start)
+        units[start : start + step] = _normalize_rows(given[start : start + step].astype(np.float64, order="C"), first + start)
     return units
 
 
-def _normalize(numbers: NDArray[np.float64], first: int) -> NDArray[np.float64]:
+def _normalize_rows(numbers: NDArray[np.float64], first: int) -> NDArray[np.float64]:
     """Scale each row to length 1, in place.  Errors count the rows from `first`."""
     for wrong, what in ((np.isnan(numbers), "is not a number"), (np.isinf(numbers), "is infinite")):
         if wrong.any():
@@ -268,7 +268,7 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True):
     names: tuple[str, ...]
 
     @classmethod
-    def of(cls, number: int, removed: NDArray[np.uint64], added: Rows) -> Self:
+    def from_changes(cls, number: int, removed: NDArray[np.uint64], added: Rows) -> Self:
         """Build transaction `number`, which removes the documents `removed` and adds the postings `added`."""
         names = tuple(added.names) if added.names.any() else ()
         documents, spans, vectors = added.documents.astype("<u8"), added.spans.astype("<u4"), added.vectors.astype("<f4")
@@ -290,11 +290,11 @@ class Transaction(msgspec.Struct, frozen=True, array_like=True):
             raise ValueError(f"the transaction is written in version {found.version} of the format: use a newer Killpoint")
         return found
 
-    def erased(self) -> NDArray[np.uint64]:
+    def removed_documents(self) -> NDArray[np.uint64]:
         """Return the ids of the documents that the transaction removes."""
         return np.frombuffer(self.removed, "<u8").astype(np.uint64).reshape(-1, 2)
 
-    def added(self, size: int) -> Rows:
+    def added_postings(self, size: int) -> Rows:
         """Return the postings that the transaction adds.  `size` is the vector size.
 
         Raises:

@@ -152,28 +152,28 @@ class CrashRecovery:
         if self.config is not None and self._is_new():
             done.completed = done.consistent = True
             return self.index_type.create(self.directory, self.config, progress=progress)
-        with self._timed("manifest"):
+        with self._time_phase("manifest"):
             self._restore_manifest()
-        with self._timed("replay"):
+        with self._time_phase("replay"):
             index = self.index_type.recovered(self.directory, strict=self.strict, progress=progress, work="recovering")
         try:
             report = index.log_report
             done.segments, done.torn = report.segments, str(report.torn or "")
             done.unchecked += () if report.marked else (describe_missing_mark(self.directory),)
             done.replayed, done.skipped, done.lost = index.replayed, index.skipped, index.given_up
-            with self._timed("validate"):
+            with self._time_phase("validate"):
                 wrong = self._find_inconsistencies(index, progress, again=False)
             if wrong and self.strict:
                 raise DamageError(f"{self.directory} is inconsistent: {wrong[0]}")  # noqa: TRY301  # closed in one place
-            with self._timed("flush"):
-                self._flush(index)
+            with self._time_phase("flush"):
+                self._flush_replayed(index)
             done.completed, done.consistent = True, not wrong
         except BaseException:
             index.close()
             raise
         return index
 
-    def _flush(self, index: Shardex) -> None:
+    def _flush_replayed(self, index: Shardex) -> None:
         """Flush the replayed transactions.  On a full disk they stay in the log, and the index is still readable."""
         try:
             index.flush()
@@ -204,7 +204,7 @@ class CrashRecovery:
                 raise explain_os_error(self.directory, error) from error
 
     @contextmanager
-    def _timed(self, phase: str) -> Iterator[None]:
+    def _time_phase(self, phase: str) -> Iterator[None]:
         began = perf_counter()
         try:
             yield

@@ -55,9 +55,9 @@ class Replay:
         self._changes = changes
         self._strict = strict
         self._progress = progress or (lambda _phase, _done, _total: None)
-        self.view = self._first_view(directory / SHARDS)
+        self.view = self._load_manifest_view(directory / SHARDS)
 
-    def _first_view(self, folder: Path) -> View:
+    def _load_manifest_view(self, folder: Path) -> View:
         """Return the view of the manifest's shards, before any transaction is replayed."""
         size = self._manifest.config.vector_size
         parts, centroids = [], []
@@ -66,7 +66,7 @@ class Replay:
             marks = np.unpackbits(bits, count=entry.count).astype(np.bool_) if len(bits) else None
             parts.append(Part(Shard(folder / entry.file, entry.count, size), marks))
             centroids.append(np.frombuffer(entry.centroid, "<f4"))
-        return View.of(tuple(parts), np.array(centroids, np.float32).reshape(len(parts), size))
+        return View.from_shards(tuple(parts), np.array(centroids, np.float32).reshape(len(parts), size))
 
     # ---- shards
 
@@ -78,16 +78,16 @@ class Replay:
             try:
                 read = part.shard.check()
                 kept.append(number)
-                parts.append(part._replace(shard=read) if read.small else part)
+                parts.append(part._replace(shard=read) if read.is_small else part)
             except (DamageError, FileNotFoundError) as error:
                 why = "it is missing" if isinstance(error, FileNotFoundError) else error.problem
-                self.lost.append(Lost(0, 0, part.alive, str(path), why))
+                self.lost.append(Lost(0, 0, part.live_count, str(path), why))
                 self.given_up.append(self.lost[-1])
-                self._copy_damaged(path)
+                self._copy_damaged_file(path)
             self._progress("check shards", number + 1, len(self.view.parts))
-        self.view = View.of(tuple(parts), self.view.centroids[kept])
+        self.view = View.from_shards(tuple(parts), self.view.centroids[kept])
 
-    def _copy_damaged(self, path: Path) -> None:
+    def _copy_damaged_file(self, path: Path) -> None:
         """Copy a damaged file to the folder `damaged` for later inspection.  Ignore errors."""
         with suppress(OSError):
             make_directory(self._damaged)
@@ -120,7 +120,7 @@ class Replay:
         if log.next_sequence < first:
             log.truncate_before(first)
         self.take_in(log.records(), log.next_sequence - first)
-        self.number = max(self.number, self._manifest.number_of(log.next_sequence - 1))
+        self.number = max(self.number, self._manifest.transaction_number(log.next_sequence - 1))
 
     def take_in(self, records: Iterable[tuple[int, bytes]], total: int = 0) -> None:
         """Apply the transactions in these records that the shards lack."""
@@ -130,16 +130,16 @@ class Replay:
                 if not self.is_new(transaction):
                     self.skipped += 1
                     continue
-                if self._strict and not self.follows(transaction):
+                if self._strict and not self.is_next_in_sequence(transaction):
                     # Runs of planted bugs observe this text, so changing it changes their digests.
                     gap = f"it has transaction {transaction.number}, which does not follow {self.number}"
                     self._reject_record(sequence, f"has a valid checksum but is out of sequence: {gap}")
                     continue
-                added = transaction.added(self._manifest.config.vector_size)
+                added = transaction.added_postings(self._manifest.config.vector_size)
             except ValueError as error:
                 self._reject_record(sequence, f"has a valid checksum but cannot be decoded: {error}")
                 continue
-            self.view = self._changes.apply(self.view, transaction.erased(), added)
+            self.view = self._changes.apply(self.view, transaction.removed_documents(), added)
             self.number = transaction.number
             self.replayed += 1
             if self.replayed % 64 == 0 or self.replayed == total:
@@ -149,7 +149,7 @@ class Replay:
         """Return whether the shards lack this transaction."""
         return transaction.number > self._manifest.applied
 
-    def follows(self, transaction: Transaction) -> bool:
+    def is_next_in_sequence(self, transaction: Transaction) -> bool:
         """Return whether this transaction is the next in sequence."""
         return transaction.number == self.number + 1
 
@@ -159,7 +159,7 @@ class Replay:
             why = f"record {sequence} {problem}"
             if self._strict:
                 raise DamageError(f"{self._log}: {why}; `shardex recover` saves the rest")
-            number = self._manifest.number_of(sequence)
+            number = self._manifest.transaction_number(sequence)
             self._record_loss(Lost(number, number, 0, str(self._log), why))
 
     def _record_loss(self, lost: Lost) -> None:
@@ -167,6 +167,6 @@ class Replay:
         known = next((other for other in self.lost if other.first == lost.first), None)
         if known is None:
             self.lost.append(lost)
-            self._copy_damaged(Path(lost.file))
+            self._copy_damaged_file(Path(lost.file))
         if (known or lost) not in self.given_up:
             self.given_up.append(known or lost)

@@ -47,7 +47,7 @@ class Part(NamedTuple):
     removed: Mask | None = None
 
     @property
-    def alive(self) -> int:
+    def live_count(self) -> int:
         """The number of postings that were not removed."""
         return len(self.shard) - (0 if self.removed is None else int(np.count_nonzero(self.removed)))
 
@@ -72,21 +72,21 @@ class View(NamedTuple):
     """A mask of the removed postings in `pending`."""
 
     @classmethod
-    def of(cls, parts: tuple[Part, ...], centroids: Vectors) -> View:
+    def from_shards(cls, parts: tuple[Part, ...], centroids: Vectors) -> View:
         """Return a view of these shards, without pending postings."""
-        return cls(parts, centroids, CellTable([part.shard for part in parts]), Rows.none(centroids.shape[1]))
+        return cls(parts, centroids, CellTable([part.shard for part in parts]), Rows.empty(centroids.shape[1]))
 
     @property
-    def waiting(self) -> int:
+    def pending_count(self) -> int:
         """The number of live postings that are only in the log."""
         return len(self.pending) - (0 if self.removed is None else int(np.count_nonzero(self.removed)))
 
     @property
     def size(self) -> int:
         """The total number of live postings."""
-        return self.waiting + sum(part.alive for part in self.parts)
+        return self.pending_count + sum(part.live_count for part in self.parts)
 
-    def fresh(self) -> Rows:
+    def pending_rows(self) -> Rows:
         """Return the live postings that are only in the log."""
         return self.pending if self.removed is None else self.pending.take(~self.removed)
 
@@ -103,7 +103,7 @@ def cosines(vectors: Vectors, vector: Vectors) -> NDArray[np.float32]:
     return scores
 
 
-class _Best:
+class _TopPostings:
     """The best `k` postings so far, plus any that tie with the last of them."""
 
     def __init__(self, k: int) -> None:
@@ -113,19 +113,19 @@ class _Best:
         self._owners = np.empty(0, np.int64)
         self._numbers = np.empty(0, np.int64)
 
-    def look(self, owner: int, rows: Shard | Rows, removed: Mask | None, vector: Vectors) -> None:
+    def score_shard(self, owner: int, rows: Shard | Rows, removed: Mask | None, vector: Vectors) -> None:
         """Score all postings of shard number `owner`, and keep the best.  The pending postings have the owner -1."""
         scores = cosines(rows.vectors, vector)
         if removed is not None:
             scores[removed] = REMOVED
-        good = self.worth(scores)
-        self.keep(scores[good], np.full(len(good), owner), good)
+        good = self.indices_reaching_threshold(scores)
+        self.merge_candidates(scores[good], np.full(len(good), owner), good)
 
-    def worth(self, scores: NDArray[np.float32]) -> NDArray[np.intp]:
+    def indices_reaching_threshold(self, scores: NDArray[np.float32]) -> NDArray[np.intp]:
         """Return the indexes of the scores that reach the current threshold."""
         return np.flatnonzero(scores >= self._least)
 
-    def keep(self, scores: NDArray[np.float32], owners: NDArray[np.int64], numbers: NDArray[np.int64]) -> bool:
+    def merge_candidates(self, scores: NDArray[np.float32], owners: NDArray[np.int64], numbers: NDArray[np.int64]) -> bool:
         """Merge candidates into the best postings, and return whether any candidate was kept."""
         before = len(self._scores)
         scores = np.concatenate([self._scores, scores])
@@ -138,11 +138,11 @@ class _Best:
         return bool(kept[before:].any())
 
     @property
-    def full(self) -> bool:
+    def is_full(self) -> bool:
         """Whether at least `k` postings were found."""
         return len(self._scores) >= self._k
 
-    def named(self, view: View) -> list[Found]:
+    def to_results(self, view: View) -> list[Found]:
         """Return the best `k` postings as results, best first."""
         found = []
         for owner, number, score in zip(self._owners.tolist(), self._numbers.tolist(), self._scores.tolist(), strict=True):
@@ -160,17 +160,17 @@ def search_view(view: View, vector: Vectors, k: int, slop: int | None) -> list[F
     about as near as the nearest one.  In that case the search covers at least as many postings as `slop` average shards hold.  If `slop` is
     None, it scans everything.  Pending postings are always scanned.
     """
-    best = _Best(k)
-    best.look(-1, view.pending, view.removed, vector)
+    best = _TopPostings(k)
+    best.score_shard(-1, view.pending, view.removed, vector)
     if slop is None:
         for owner, part in enumerate(view.parts):
-            best.look(owner, part.shard, part.removed, vector)
+            best.score_shard(owner, part.shard, part.removed, vector)
     elif view.parts:
         _scan_nearest_cells(view, vector, slop, best)
-    return best.named(view)
+    return best.to_results(view)
 
 
-def _scan_nearest_cells(view: View, vector: Vectors, slop: int, best: _Best) -> None:
+def _scan_nearest_cells(view: View, vector: Vectors, slop: int, best: _TopPostings) -> None:
     """Scan cells from the nearest on, until the stopping rule of `search_view` is met."""
     cells = view.cells.columns
     near = cosines(cells.centers, vector)
@@ -181,14 +181,14 @@ def _scan_nearest_cells(view: View, vector: Vectors, slop: int, best: _Best) -> 
     while done < len(order):
         until = max(int(np.searchsorted(seen, usual * portion / PORTIONS)), done) + 1
         better = _scan_cells(view, vector, cells, order[done:until], best)
-        if best.full and portion > 1 and not better:
+        if best.is_full and portion > 1 and not better:
             alike = until < len(order) and near[order[until]] > ALIKE * near[order[0]]
             if portion >= PORTIONS or not alike:
                 return
         done, portion = until, portion * 2
 
 
-def _scan_cells(view: View, vector: Vectors, cells: Cells, chosen: NDArray[np.intp], best: _Best) -> bool:
+def _scan_cells(view: View, vector: Vectors, cells: Cells, chosen: NDArray[np.intp], best: _TopPostings) -> bool:
     """Scan the `chosen` cells, and return whether any of their postings is among the best."""
     owners, firsts, sizes = cells.owners[chosen], cells.firsts[chosen], cells.sizes[chosen]
     ends = np.cumsum(sizes)
@@ -198,11 +198,11 @@ def _scan_cells(view: View, vector: Vectors, cells: Cells, chosen: NDArray[np.in
         shard, removed = view.parts[owner]
         start, end = end, end + size
         if size <= AT_ONCE:
-            np.dot(shard.cell(number), vector, out=scores[start:end])
+            np.dot(shard.read_cell_vectors(number), vector, out=scores[start:end])
         else:
-            scores[start:end] = cosines(shard.cell(number), vector)
+            scores[start:end] = cosines(shard.read_cell_vectors(number), vector)
         if removed is not None:
             scores[start:end][removed[first : first + size]] = REMOVED
-    good = best.worth(scores)
+    good = best.indices_reaching_threshold(scores)
     at = np.searchsorted(ends, good, side="right")
-    return best.keep(scores[good], owners[at], firsts[at] + good - (ends - sizes)[at])
+    return best.merge_candidates(scores[good], owners[at], firsts[at] + good - (ends - sizes)[at])

@@ -92,51 +92,51 @@ class Shard:
         return self.count
 
     @property
-    def small(self) -> bool:
+    def is_small(self) -> bool:
         """Whether the file is small enough to be read whole."""
         return 4 * self._size * self.count <= SMALL
 
     @property
-    def known(self) -> bool:
+    def is_fully_loaded(self) -> bool:
         """Whether all sections are in memory."""
         return self._columns.keys() >= set(SECTIONS)
 
     @property
     def filter(self) -> NDArray[np.uint8]:
         """The Bloom filter of the shard's documents."""
-        return self._column("filter", "u1", 0).view(np.uint8)
+        return self._load_column("filter", "u1", 0).view(np.uint8)
 
     @property
     def documents(self) -> NDArray[np.uint64]:
         """The document id of each posting, as two 64-bit halves."""
-        return self._column("documents", "<u8", 2).view(np.uint64)
+        return self._load_column("documents", "<u8", 2).view(np.uint64)
 
     @property
     def spans(self) -> NDArray[np.uint32]:
         """Start and length of each posting."""
-        return self._column("spans", "<u4", 2).view(np.uint32)
+        return self._load_column("spans", "<u4", 2).view(np.uint32)
 
     @property
     def starts(self) -> NDArray[np.uint32]:
         """The index of each cell's first posting, followed by the total count."""
-        return self._column("starts", "<u4", 0).view(np.uint32)
+        return self._load_column("starts", "<u4", 0).view(np.uint32)
 
     @property
     def centers(self) -> Vectors:
         """The center of each cell, as a unit vector."""
-        return self._column("centers", "<f4", self._size).view(np.float32)
+        return self._load_column("centers", "<f4", self._size).view(np.float32)
 
     @property
     def vectors(self) -> Vectors:
         """The vector of each posting, one per row."""
-        return self._column("vectors", "<f4", self._size).view(np.float32)
+        return self._load_column("vectors", "<f4", self._size).view(np.float32)
 
     @property
     def checksums(self) -> NDArray[np.uint32]:
         """The CRC-32 of each cell's vectors."""
-        return self._column("checksums", "<u4", 0).view(np.uint32)
+        return self._load_column("checksums", "<u4", 0).view(np.uint32)
 
-    def cell(self, number: int) -> Vectors:
+    def read_cell_vectors(self, number: int) -> Vectors:
         """Return the vectors of one cell, without loading other cells."""
         found = self._cells.get(number)
         if found is None:
@@ -145,7 +145,7 @@ class Shard:
                 found = self._cells[number] = self.vectors[first:last]
                 return found
             width = 4 * self._size
-            data = self._section("vectors", first * width, (last - first) * width, int(self.checksums[number]))
+            data = self._read_checked_section("vectors", first * width, (last - first) * width, int(self.checksums[number]))
             found = self._cells[number] = data.view("<f4").reshape(-1, self._size).view(np.float32)
         return found
 
@@ -154,7 +154,7 @@ class Shard:
         """The document name of each posting, or an empty string."""
         found = self._columns.get("names")
         if found is None:
-            data = self._section("names").tobytes()
+            data = self._read_checked_section("names").tobytes()
             found = np.full(self.count, "", object)
             if data:
                 found[:] = msgspec.msgpack.decode(data, type=list[str])
@@ -183,7 +183,7 @@ class Shard:
         try:
             descriptor = os.open(self.path, os.O_RDONLY)
             try:
-                again._whole = _read(descriptor, 0, os.fstat(descriptor).st_size)
+                again._whole = _read_at_offset(descriptor, 0, os.fstat(descriptor).st_size)
             finally:
                 os.close(descriptor)
         except FileNotFoundError:  # a later flush may have removed the file
@@ -196,25 +196,27 @@ class Shard:
         return again
 
     @property
-    def memory(self) -> int:
+    def cached_bytes(self) -> int:
         """The number of bytes cached in memory."""
         cells = () if "vectors" in self._columns else list(self._cells.values())
         whole = () if self._whole is None else (self._whole,)
         return sum(column.nbytes for column in (*list(self._columns.values()), *cells, *whole))
 
-    def _column(self, name: str, kind: str, width: int) -> NDArray[np.generic]:
+    def _load_column(self, name: str, kind: str, width: int) -> NDArray[np.generic]:
         found = self._columns.get(name)
         if found is None:
-            data = self._section(name).view(kind)
+            data = self._read_checked_section(name).view(kind)
             found = self._columns[name] = data.reshape(-1, width) if width else data
             if name == "vectors":
                 self._cells = {}
         return found
 
-    def _section(self, name: str, offset: int = 0, length: int | None = None, checksum: int | None = None) -> NDArray[np.uint8]:
+    def _read_checked_section(
+        self, name: str, offset: int = 0, length: int | None = None, checksum: int | None = None
+    ) -> NDArray[np.uint8]:
         """Read and check a section, or a part of it that has its own `checksum`."""
         try:
-            start, length, known, data = self._read(name, offset, length)
+            start, length, known, data = self._read_section_part(name, offset, length)
         except FileNotFoundError:  # a later flush may have removed the file
             raise
         except OSError as error:  # a read error does not prove damage
@@ -225,26 +227,28 @@ class Shard:
             raise self._build_damage_error(f"its {name} section has a wrong checksum at offset {start}")
         return data
 
-    def _read(self, name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
+    def _read_section_part(self, name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
         """Read part of a section.  Return (file offset, expected length, the section's checksum, the bytes read)."""
         data = self._whole
         if data is not None:
-            return self._slice(data, name, offset, length)
+            return self._slice_section_part(data, name, offset, length)
         descriptor = os.open(self.path, os.O_RDONLY)
         try:
-            if self.small:
-                self._whole = data = _read(descriptor, 0, os.fstat(descriptor).st_size)
-                return self._slice(data, name, offset, length)
+            if self.is_small:
+                self._whole = data = _read_at_offset(descriptor, 0, os.fstat(descriptor).st_size)
+                return self._slice_section_part(data, name, offset, length)
             if not self._places:
-                self._places = self._parse_head(_read(descriptor, 0, HEAD).tobytes())
+                self._places = self._parse_head(_read_at_offset(descriptor, 0, HEAD).tobytes())
             start, whole, checksum = self._places[name]
             wanted = whole if length is None else length
-            return start + offset, wanted, checksum, _read(descriptor, start + offset, wanted)
+            return start + offset, wanted, checksum, _read_at_offset(descriptor, start + offset, wanted)
         finally:
             os.close(descriptor)
 
-    def _slice(self, data: NDArray[np.uint8], name: str, offset: int, length: int | None) -> tuple[int, int, int, NDArray[np.uint8]]:
-        """Return the same tuple as `_read`, taking the bytes from the whole file's content `data`."""
+    def _slice_section_part(
+        self, data: NDArray[np.uint8], name: str, offset: int, length: int | None
+    ) -> tuple[int, int, int, NDArray[np.uint8]]:
+        """Return the same tuple as `_read_at_offset`, taking the bytes from the whole file's content `data`."""
         if not self._places:
             self._places = self._parse_head(data[:HEAD].tobytes())
         start, whole, checksum = self._places[name]
@@ -277,7 +281,7 @@ class Shard:
         return DamageError(f"{self.path} is damaged: {why}; {advice}", why)
 
 
-def _read(descriptor: int, start: int, length: int) -> NDArray[np.uint8]:
+def _read_at_offset(descriptor: int, start: int, length: int) -> NDArray[np.uint8]:
     """Read `length` bytes at `start`, or fewer at the end of the file.  Avoid a second copy, because vectors are large."""
     rest = max(min(length, os.fstat(descriptor).st_size - start), 0)
     first = os.pread(descriptor, rest, start)

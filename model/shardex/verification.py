@@ -78,7 +78,7 @@ class Verifier:
                     raise
                 return Verification(tuple(f"{self.directory / name} is missing" for name in FILES), _WITHOUT_MANIFEST)
             try:
-                found = self._verify(manifest, damaged, progress)
+                found = self._verify_manifest(manifest, damaged, progress)
             except OSError as error:
                 raise explain_os_error(self.directory, error) from error
             except LogDamageError as error:  # a newer version wrote it
@@ -93,7 +93,7 @@ class Verifier:
         wrong = [str(damage) for damage in find_damage(self.directory, manifest, report)]
         return wrong, [] if report.marked else [describe_missing_mark(self.directory)], list(records)
 
-    def _verify(self, manifest: Manifest, damaged: tuple[str, ...], progress: Progress | None) -> Verification:
+    def _verify_manifest(self, manifest: Manifest, damaged: tuple[str, ...], progress: Progress | None) -> Verification:
         wrong, unchecked, records = self.check_log(manifest)
         if not wrong and not find_segments(self.directory / LOG):  # creating the index stopped, perhaps between the two manifests
             damaged = ()
@@ -111,10 +111,10 @@ class Verifier:
 def check_shards(view: View, config: Config, progress: Progress | None, *, again: bool) -> list[str]:
     """Return the problems in the shards of a view.  Unless `again` is set, do not reread shards that are fully in memory."""
     found: list[str] = []
-    keys = [view.fresh().keys()]
+    keys = [view.pending_rows().keys()]
     for number, (part, center) in enumerate(zip(view.parts, view.centroids, strict=True), 1):
         try:
-            read = part if part.shard.known and not again else Part(part.shard.check(), part.removed)
+            read = part if part.shard.is_fully_loaded and not again else Part(part.shard.check(), part.removed)
             found += _check_shard(read, center, config)
             keys.append(read.rows().keys())
         except FileNotFoundError:

@@ -121,7 +121,7 @@ class Statehouse:
         self._timeout = timeout
         self._patience = patience
         self._idle: list[Channel] = []
-        self._watch = _Watchdog()
+        self._watch = _DeadlineWatchdog()
         self._blocks: dict[str, bytes] = {}
         self._prefix = ""
         self._numbers = count(1)
@@ -130,11 +130,11 @@ class Statehouse:
 
     async def health(self) -> str:
         """Return the daemon's status, which is `ok` whenever it answers."""
-        return (await self._call("Health", m.Empty(), m.HealthResponse)).status
+        return (await self._call_method("Health", m.Empty(), m.HealthResponse)).status
 
     async def version(self) -> tuple[str, str]:
         """Return the daemon's version and Git commit."""
-        answer = await self._call("Version", m.Empty(), m.VersionResponse)
+        answer = await self._call_method("Version", m.Empty(), m.VersionResponse)
         return answer.version, answer.git_sha
 
     def begin_transaction(self, timeout_ms: int | None = None, namespace: str | None = None, *, staged: bool = True) -> Transaction:
@@ -147,31 +147,31 @@ class Statehouse:
         """
         return Transaction(self, timeout_ms, namespace or self._namespace, staged=staged)
 
-    async def _new_id(self) -> str:
+    async def _new_transaction_id(self) -> str:
         """Return a unique id for an unstaged transaction: a prefix that the daemon issued once, plus a counter."""
         if not self._prefix:
-            self._prefix = (await self._call("BeginTransaction", m.BeginRequest(1), m.BeginResponse, TransactionError)).txn_id
+            self._prefix = (await self._call_method("BeginTransaction", m.BeginRequest(1), m.BeginResponse, TransactionError)).txn_id
         return f"{self._prefix}.{next(self._numbers)}"
 
     async def get_state(self, agent_id: str, key: str, namespace: str | None = None) -> StateResult:
         """Return the current state of a record.  A record that was never written has version 0."""
-        return await self._read("GetState", m.ReadRequest(namespace or self._namespace, agent_id, key))
+        return await self._read_state("GetState", m.ReadRequest(namespace or self._namespace, agent_id, key))
 
     async def get_state_at_version(self, agent_id: str, key: str, version: int, namespace: str | None = None) -> StateResult:
         """Return the state of a record at `version`.  A version that does not exist reads like a record that was never written."""
-        return await self._read("GetStateAtVersion", m.ReadRequest(namespace or self._namespace, agent_id, key, version))
+        return await self._read_state("GetStateAtVersion", m.ReadRequest(namespace or self._namespace, agent_id, key, version))
 
-    async def _read(self, method: str, request: m.ReadRequest) -> StateResult:
-        answer = await self._call(method, request, m.StateResponse)
+    async def _read_state(self, method: str, request: m.ReadRequest) -> StateResult:
+        answer = await self._call_method(method, request, m.StateResponse)
         return StateResult(answer.value, answer.version, answer.commit_ts, answer.exists)
 
     async def list_keys(self, agent_id: str, namespace: str | None = None) -> list[str]:
         """Return the sorted keys of an agent's existing records."""
-        return (await self._call("ListKeys", m.ScanRequest(namespace or self._namespace, agent_id), m.KeysResponse)).keys
+        return (await self._call_method("ListKeys", m.ScanRequest(namespace or self._namespace, agent_id), m.KeysResponse)).keys
 
     async def scan_prefix(self, agent_id: str, prefix: str, namespace: str | None = None) -> list[StateResult]:
         """Return an agent's existing records whose keys start with `prefix`, sorted by key."""
-        answer = await self._call("ScanPrefix", m.ScanRequest(namespace or self._namespace, agent_id, prefix), m.ScanResponse)
+        answer = await self._call_method("ScanPrefix", m.ScanRequest(namespace or self._namespace, agent_id, prefix), m.ScanResponse)
         return [StateResult(found.value or {}, found.version, found.commit_ts, exists=True, key=found.key) for found in answer.entries]
 
     async def replay(
@@ -182,13 +182,13 @@ class Statehouse:
         If the connection breaks, the replay resumes on a new one.  Each commit is one event, even if the daemon sends it in several
         messages.
         """
-        attempts = _Attempts(self)
+        attempts = _RetryState(self)
         while True:
             request = m.ReplayRequest(namespace or self._namespace, agent_id, start_ts, end_ts)
             operations: list[Operation] = []
             try:
                 channel = self._idle.pop() if self._idle else await self._connect(attempts)
-                async with channel, aclosing(channel.stream(self._block("Replay"), _encode(request))) as answers:
+                async with channel, aclosing(channel.stream(self._request_headers("Replay"), _encode_request(request))) as answers:
                     while True:
                         with trio.fail_after(self._patience):
                             data = await anext(answers, None)
@@ -198,40 +198,42 @@ class Statehouse:
                         operations += [Operation(one.key, one.value, one.version) for one in event.operations]
                         if not continued:
                             start_ts = event.commit_ts + 1
-                            attempts = _Attempts(self)
+                            attempts = _RetryState(self)
                             yield ReplayEvent(event.txn_id, event.commit_ts, operations)
                             operations = []
             except RpcError as error:
                 raise StatehouseError(error.message) from error
             except (LostError, OSError, trio.TooSlowError) as error:
-                await attempts.pause("nothing came" if isinstance(error, trio.TooSlowError) else str(error))
+                await attempts.back_off("nothing came" if isinstance(error, trio.TooSlowError) else str(error))
 
     # -- calls ----------------------------------------------------------------------------------------
 
-    async def _call(
+    async def _call_method(
         self, method: str, request: object, answer: type[A], error_type: type[StatehouseError] = StatehouseError, *, repeat: bool = True
     ) -> A:
-        """Encode `request`, send it with `_ask`, and decode the response as the type `answer`."""
-        return m.decode(answer, await self._ask(self._block(method), _encode(request), error_type, repeat=repeat))
+        """Encode `request`, send it with `_send_with_retries`, and decode the response as the type `answer`."""
+        return m.decode(
+            answer, await self._send_with_retries(self._request_headers(method), _encode_request(request), error_type, repeat=repeat)
+        )
 
-    async def _ask(self, block: bytes, data: bytes, error_type: type[StatehouseError], *, repeat: bool = True) -> bytes:
+    async def _send_with_retries(self, block: bytes, data: bytes, error_type: type[StatehouseError], *, repeat: bool = True) -> bytes:
         """Send a request and return the response, retrying after connection failures.  If `repeat` is False, send it at most once.
 
         Raises:
             error_type: The daemon rejected the request.
             ConnectionError: No response arrived in time.
         """
-        attempts = _Attempts(self)
+        attempts = _RetryState(self)
         while True:
             sent = False
             try:
                 channel = self._idle.pop() if self._idle else await self._connect(attempts)
                 sent = True
-                self._watch.begin(channel, attempts.deadline)
+                self._watch.watch_call(channel, attempts.deadline)
                 try:
                     return await channel.call(block, data)
                 finally:
-                    self._watch.end(channel)
+                    self._watch.unwatch_call(channel)
                     if channel.good:
                         self._idle.append(channel)
                     else:
@@ -242,16 +244,16 @@ class Statehouse:
                 why = str(error)
             if sent and not repeat:
                 raise ConnectionError(f"{self._url} did not answer: {why}")
-            await attempts.pause(why)
+            await attempts.back_off(why)
 
-    def _block(self, method: str) -> bytes:
+    def _request_headers(self, method: str) -> bytes:
         block = self._blocks.get(method)
         if block is None:
             path = method if method.startswith("/") else f"/{m.SERVICE}/{method}"
             block = self._blocks[method] = encode_request_headers(path, self._url)
         return block
 
-    async def _connect(self, attempts: _Attempts) -> Channel:
+    async def _connect(self, attempts: _RetryState) -> Channel:
         """Open a new connection.
 
         Raises:
@@ -281,7 +283,7 @@ class Statehouse:
         await self.close()
 
 
-class _Watchdog:
+class _DeadlineWatchdog:
     """A watchdog that aborts calls at their deadlines.
 
     A cancel scope per call would double the cost of a call.  Instead, one task watches all deadlines, and exits when none is left.
@@ -291,20 +293,20 @@ class _Watchdog:
         self._deadlines: dict[Channel, float] = {}
         self._sleep: trio.CancelScope | None = None
 
-    def begin(self, channel: Channel, deadline: float) -> None:
+    def watch_call(self, channel: Channel, deadline: float) -> None:
         """Start watching the call on `channel`, which must end by `deadline`."""
         self._deadlines[channel] = deadline
         if self._sleep is None:
             self._sleep = trio.CancelScope(deadline=deadline)
-            trio.lowlevel.spawn_system_task(self._look_after)
+            trio.lowlevel.spawn_system_task(self._abort_overdue_calls)
         elif deadline < self._sleep.deadline:
             self._sleep.deadline = deadline
 
-    def end(self, channel: Channel) -> None:
+    def unwatch_call(self, channel: Channel) -> None:
         """Stop watching the call on `channel`."""
         del self._deadlines[channel]
 
-    async def _look_after(self) -> None:
+    async def _abort_overdue_calls(self) -> None:
         try:
             while self._sleep is not None:
                 with self._sleep:
@@ -312,14 +314,14 @@ class _Watchdog:
                 now = trio.current_time()
                 for channel, deadline in self._deadlines.items():
                     if deadline <= now:
-                        channel.break_off()
+                        channel.abort_after_timeout()
                 left = [deadline for deadline in self._deadlines.values() if deadline > now]
                 self._sleep = trio.CancelScope(deadline=min(left)) if left else None
         finally:
             self._sleep = None
 
 
-class _Attempts:
+class _RetryState:
     """The retry state of one call: its deadlines and its backoff."""
 
     __slots__ = ("_client", "_pause", "_until", "deadline", "fresh")
@@ -334,7 +336,7 @@ class _Attempts:
         self.deadline = min(now + client._patience, self._until)
         """The deadline of the next attempt."""
 
-    async def pause(self, why: str) -> None:
+    async def back_off(self, why: str) -> None:
         """Close idle connections, and back off before the next attempt.
 
         Do not wait if the failed attempt reused an idle connection, which may have been closed long ago.
@@ -353,7 +355,7 @@ class _Attempts:
         self.deadline = min(trio.current_time() + client._patience, self._until)
 
 
-def _encode(request: object) -> bytes:
+def _encode_request(request: object) -> bytes:
     try:
         return m.encode(request)
     except m.MalformedError as error:
@@ -385,10 +387,10 @@ class Transaction:
         if self._over:
             raise TransactionError(f"the transaction is already over: {self._over}")
         if not self.txn_id and self._staged:
-            begun = await self._client._call("BeginTransaction", m.BeginRequest(self._timeout_ms), m.BeginResponse, TransactionError)
+            begun = await self._client._call_method("BeginTransaction", m.BeginRequest(self._timeout_ms), m.BeginResponse, TransactionError)
             self.txn_id = begun.txn_id
         elif not self.txn_id:
-            self.txn_id = await self._client._new_id()
+            self.txn_id = await self._client._new_transaction_id()
         return self.txn_id
 
     async def write(self, agent_id: str, key: str, value: Mapping[str, Any]) -> None:
@@ -398,13 +400,13 @@ class Transaction:
             TransactionError: The transaction is unknown, expired or finished.
             ConnectionError: The write may not have arrived.  The transaction is finished, and nothing is applied.
         """
-        await self._change("Write", agent_id, key, value if type(value) is dict else dict(value))
+        await self._stage_change("Write", agent_id, key, value if type(value) is dict else dict(value))
 
     async def delete(self, agent_id: str, key: str) -> None:
         """Stage the deletion of a record.  Raises the same errors as `write`."""
-        await self._change("Delete", agent_id, key, None)
+        await self._stage_change("Delete", agent_id, key, None)
 
-    async def _change(self, method: str, agent_id: str, key: str, value: dict[str, Any] | None) -> None:
+    async def _stage_change(self, method: str, agent_id: str, key: str, value: dict[str, Any] | None) -> None:
         if self._unknown:
             raise TransactionError("the transaction may have been committed, so it takes no writes: commit it again")
         txn_id = self.txn_id if self.txn_id and not self._over else await self.begin()
@@ -417,7 +419,7 @@ class Transaction:
         place = (txn_id, self._namespace, agent_id, key)
         request = m.DeleteRequest(*place) if value is None else m.WriteRequest(*place, value)
         try:
-            await self._client._call(method, request, m.Empty, TransactionError, repeat=False)
+            await self._client._call_method(method, request, m.Empty, TransactionError, repeat=False)
         except ConnectionError as error:
             self._over = f"a write was lost: {error}"
             raise
@@ -444,10 +446,10 @@ class Transaction:
         txn_id = self.txn_id if self.txn_id and not self._over else await self.begin()
         try:
             if self._staged:
-                request = _encode(m.CommitRequest(txn_id))
-                answer = await self._client._ask(self._client._block("Commit"), request, TransactionError)
+                request = _encode_request(m.CommitRequest(txn_id))
+                answer = await self._client._send_with_retries(self._client._request_headers("Commit"), request, TransactionError)
             else:
-                answer = await self._client._ask(self._client._block(PATH), self._encode_apply(), TransactionError)
+                answer = await self._client._send_with_retries(self._client._request_headers(PATH), self._encode_apply(), TransactionError)
             self.commit_ts = m.decode(m.CommitResponse, answer).commit_ts
         except ConnectionError as error:
             raise UnknownOutcomeError(f"nobody can say whether transaction {txn_id} was committed: {error}") from None
@@ -468,7 +470,7 @@ class Transaction:
         if kind == "STORAGE_ERROR" and self._staged:
             # The transaction is still open, and an earlier copy of the request may be in flight.  Abort it before reporting a failure.
             try:
-                await self._client._call("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
+                await self._client._call_method("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
             except ConnectionError as lost:
                 raise UnknownOutcomeError(f"nobody can say whether transaction {self.txn_id} was committed: {lost}") from None
             except TransactionError as late:
@@ -499,7 +501,7 @@ class Transaction:
             self._over = "it was aborted"
         if self.txn_id and self._staged:
             try:
-                await self._client._call("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
+                await self._client._call_method("Abort", m.AbortRequest(self.txn_id), m.Empty, TransactionError)
             except TransactionError as error:
                 if _read_error_kind(error)[0] == "OUTCOME_UNKNOWN":
                     raise UnknownOutcomeError(str(error)) from None

@@ -90,8 +90,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     )
     parser.add_argument("--version", action="version", version=__version__)
     parser.add_argument("--supervise", action="store_true", help="restart the daemon whenever it exits")
-    parser.add_argument("--restart-sec", type=_seconds, default=1.0, metavar="S", help="seconds to wait before a restart (default: 1)")
-    parser.add_argument("--memory-max", type=_size, metavar="SIZE", help="with --supervise, restart above this memory use, such as 2G")
+    parser.add_argument(
+        "--restart-sec", type=_parse_seconds, default=1.0, metavar="S", help="seconds to wait before a restart (default: 1)"
+    )
+    parser.add_argument(
+        "--memory-max", type=_parse_size, metavar="SIZE", help="with --supervise, restart above this memory use, such as 2G"
+    )
     parser.add_argument("--until-stdin-ends", action="store_true", help=argparse.SUPPRESS)
     try:
         options = parser.parse_args(arguments)
@@ -112,7 +116,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
         command = [sys.executable, "-m", __spec__.name, "--until-stdin-ends"]
         return trio.run(supervise_command, command, options.restart_sec, options.memory_max, _log)
-    return trio.run(_run, settings, options.until_stdin_ends)
+    return trio.run(_run_daemon, settings, options.until_stdin_ends)
 
 
 def _find_obstacle(*, limits_memory: bool) -> str:
@@ -128,7 +132,7 @@ def _find_obstacle(*, limits_memory: bool) -> str:
     return ""
 
 
-async def _run(settings: Settings, until_stdin_ends: bool) -> int:  # trio.run passes no keywords
+async def _run_daemon(settings: Settings, until_stdin_ends: bool) -> int:  # trio.run passes no keywords
     stop = trio.Event()
     code = 0
     async with trio.open_nursery() as nursery:
@@ -136,7 +140,7 @@ async def _run(settings: Settings, until_stdin_ends: bool) -> int:  # trio.run p
         if until_stdin_ends:
             nursery.start_soon(_stop_when_alone, stop)
         try:
-            await live(settings, log=_log, stop=stop, ready=_notify, build=__version__)
+            await live(settings, log=_log, stop=stop, ready=_notify_systemd, build=__version__)
         except (DirectoryError, AddressError, DamageError) as error:
             _log(str(error))
             code = BAD_INPUT
@@ -164,7 +168,7 @@ async def _stop_when_alone(stop: trio.Event) -> None:
     stop.set()
 
 
-def _notify(_: str) -> None:
+def _notify_systemd(_: str) -> None:
     """Notify systemd that clients can connect (`Type=notify`)."""
     path = os.environ.get("NOTIFY_SOCKET", "")
     if path.startswith(("/", "@")):
@@ -176,14 +180,14 @@ def _log(line: str) -> None:
     print(f"statehoused: {line}", file=sys.stderr, flush=True)  # noqa: T201  # the daemon's log, to which systemd adds timestamps
 
 
-def _seconds(text: str) -> float:
+def _parse_seconds(text: str) -> float:
     value = float(text)
     if not 0 <= value < 1e6:
         raise ValueError(text)
     return value
 
 
-def _size(text: str) -> int:
+def _parse_size(text: str) -> int:
     units = {"K": 1 << 10, "M": 1 << 20, "G": 1 << 30}
     unit = units.get(text[-1:].upper(), 1)
     return int(text[:-1] if unit > 1 else text) * unit

@@ -29,7 +29,7 @@ _ENUMS = (".grpc.health.v1.HealthCheckResponse.ServingStatus",)
 _OBJECT = ".google.protobuf.Struct"
 
 
-def _qualify(package: str, name: str) -> str:
+def _qualify_name(package: str, name: str) -> str:
     return name if name.startswith(".") else f".{package}.{name}"
 
 
@@ -41,7 +41,7 @@ def _add_fields(message: DescriptorProto, package: str, fields: Sequence[Field])
         if kind in _SCALARS:
             field.type = FieldDescriptorProto.Type.Value(f"TYPE_{kind.upper()}")
         else:
-            field.type_name = _qualify(package, kind)
+            field.type_name = _qualify_name(package, kind)
             field.type = FieldDescriptorProto.TYPE_ENUM if field.type_name in _ENUMS else FieldDescriptorProto.TYPE_MESSAGE
         if labels == ["repeated"]:
             field.label = FieldDescriptorProto.LABEL_REPEATED
@@ -65,7 +65,7 @@ def _build_file(
     described = file.service.add(name=short)
     for method_name, (request, response) in methods.items():
         method = described.method.add(name=method_name)
-        method.input_type, method.output_type = (_qualify(package, kind.removeprefix("stream ")) for kind in (request, response))
+        method.input_type, method.output_type = (_qualify_name(package, kind.removeprefix("stream ")) for kind in (request, response))
         if request.startswith("stream "):
             method.client_streaming = True
         if response.startswith("stream "):

@@ -100,7 +100,7 @@ CommitCallback = Callable[[int | Exception], None]
 """A callback that receives the result of a commit: its `commit_ts` or an exception."""
 
 
-class _Waiting:
+class _PendingCommit:
     """A commit that awaits its result."""
 
     __slots__ = ("staged", "told", "whole")
@@ -125,8 +125,8 @@ class Engine:
         self._log = log
         self._transactions = self.transactions_type()
         self._records = Records()
-        self._queue: list[_Waiting] = []
-        self._batch: list[_Waiting] = []
+        self._queue: list[_PendingCommit] = []
+        self._batch: list[_PendingCommit] = []
         """The commits that are being written."""
         self._expected = 1
         self._duration = 0.0 if settings.use_memory else 1.0
@@ -177,12 +177,12 @@ class Engine:
         began = time.monotonic()
         lines: list[str] = []  # buffered, because `log` must not be called from a thread
         try:
-            await engine.blocking(engine._recover, lines.append)
+            await engine.run_blocking(engine._recover, lines.append)
         except OSError as error:
-            engine._release()
+            engine._release_resources()
             raise explain(engine._directory, error) from error
         except (DamageError, DirectoryError):
-            engine._release()
+            engine._release_resources()
             raise
         finally:
             for line in lines:
@@ -192,17 +192,17 @@ class Engine:
 
     def _recover(self, log: Callable[[str], None]) -> None:
         if self._lock is not None:
-            self._lock.take()
+            self._lock.acquire()
         recovery = self.recovery_type(self._storage, self._mark, self._snapshots, log, time.monotonic)
         self._records = recovery.run()
         self._snapshot_ts = self._records.commit_ts - recovery.replayed
-        self._transactions.remember(self._storage.recent(REMEMBERED))
-        recovery.tell_repairs()
+        self._transactions.remember_committed(self._storage.recent(REMEMBERED))
+        recovery.log_repairs()
 
     def make_storage(self) -> Storage:
         """Create the storage that the settings select."""
         if self.settings.storage == "sqlite":
-            return _sqlite_storage()(self._directory, synced=self.settings.fsync_on_commit)
+            return _import_sqlite_storage()(self._directory, synced=self.settings.fsync_on_commit)
         return self.log_type(self._directory, synced=self.settings.fsync_on_commit)
 
     async def close(self) -> None:
@@ -220,9 +220,9 @@ class Engine:
             self._ended = True
             if self._turn is not None:
                 self._turn.set()
-            await self.blocking(self._release)
+            await self.run_blocking(self._release_resources)
 
-    def _release(self) -> None:
+    def _release_resources(self) -> None:
         self._closed = True
         self._storage.close()
         if self._mark is not None:
@@ -292,11 +292,11 @@ class Engine:
         decided = trio.Event()
         results: list[int | Exception] = []
 
-        def told(result: int | Exception) -> None:
+        def on_result(result: int | Exception) -> None:
             results.append(result)
             decided.set()
 
-        waiting = self.submit(txn, told)
+        waiting = self.submit(txn, on_result)
         try:
             await decided.wait()
         except trio.Cancelled:
@@ -308,14 +308,14 @@ class Engine:
             raise results[0]
         return results[0]
 
-    def submit(self, txn: str, told: CommitCallback) -> _Waiting:
+    def submit(self, txn: str, told: CommitCallback) -> _PendingCommit:
         """Start a commit, and pass its result to the callback `told`, possibly before returning.
 
         Raises:
             TransactionError, StorageError: The commit was not started.
         """
-        staged = self._transactions.open(txn, trio.current_time())
-        return self._submit(_Waiting(staged, told, whole=False))
+        staged = self._transactions.get_open(txn, trio.current_time())
+        return self._enqueue_commit(_PendingCommit(staged, told, whole=False))
 
     def apply(self, txn: str, writes: dict[RecordKey, bytes | None], told: CommitCallback) -> None:
         """Commit a whole transaction under a client-chosen id, and pass the result to the callback `told`.
@@ -327,19 +327,19 @@ class Engine:
             TransactionError, StorageError: The commit was not started.
         """
         try:
-            staged = self._transactions.whole(txn, writes)
+            staged = self._transactions.register_complete(txn, writes)
         except TooLarge:
-            self._transactions.expire(trio.current_time())
+            self._transactions.discard_expired(trio.current_time())
             try:
-                staged = self._transactions.whole(txn, writes)
+                staged = self._transactions.register_complete(txn, writes)
             except TooLarge as error:
                 if self._transactions.is_undecided(txn):  # an earlier copy of the request may have been committed
                     raise undecided(txn, str(error)) from None
-                self._transactions.refuse(txn)
+                self._transactions.mark_rejected(txn)
                 raise
-        self._submit(_Waiting(staged, told, whole=True))
+        self._enqueue_commit(_PendingCommit(staged, told, whole=True))
 
-    def _submit(self, waiting: _Waiting) -> _Waiting:
+    def _enqueue_commit(self, waiting: _PendingCommit) -> _PendingCommit:
         if self._closed or self._refusal:
             txn_id, why = waiting.staged.txn_id, self._refusal or "the daemon is stopping"
             if waiting.whole:
@@ -361,20 +361,20 @@ class Engine:
     def _write_at_once(self) -> None:
         """Write the queued commits in the calling task."""
         try:
-            batch = self._next_batch()
+            batch = self._take_next_batch()
             try:
-                transactions = self._append(batch)
+                transactions = self._append_batch(batch)
             except Exception as error:  # noqa: BLE001  # the committing clients receive every error, including defects
-                self.fail(batch, error)
+                self.fail_batch(batch, error)
             else:
                 self.succeed(batch, transactions, None)
             self._batch = []
-            self._hand_over()
+            self._release_storage_access()
             self._start_snapshot_if_due()
         except Exception as error:  # noqa: BLE001  # logged here, and raised by the engine's owner
             self._stop_after_defect(error)
 
-    def _next_batch(self) -> list[_Waiting]:
+    def _take_next_batch(self) -> list[_PendingCommit]:
         """Move all queued commits into a batch and return it."""
         self._batch, self._queue = self._queue, []
         self.begin_write(len(self._batch))
@@ -384,15 +384,15 @@ class Engine:
         """Wake the writer task, starting it if necessary."""
         if self._turn is None:
             self._turn = trio.Event()
-            spawn_system_task(self._write)
+            spawn_system_task(self._supervise_writer)
         self._turn.set()
 
-    async def _write(self) -> None:
+    async def _supervise_writer(self) -> None:
         """Run the writer loop.  If it fails or is cancelled, fail all waiting commits."""
         try:
             await self._run_writer()
         except trio.Cancelled:  # the program is exiting because another task failed
-            self._fail_waiting("the daemon is stopping")
+            self._fail_pending_commits("the daemon is stopping")
             raise
         except Exception as error:  # noqa: BLE001  # raised by the engine's owner
             self._stop_after_defect(error)
@@ -405,24 +405,24 @@ class Engine:
                 return
             self._turn = trio.Event()
             if len(self._queue) < self._expected:
-                await self.gather(min(self._duration / 10, 0.002))
+                await self.wait_for_more_commits(min(self._duration / 10, 0.002))
             if self._queue:  # empty if the waiting commits were cancelled
                 await self._write_batch()
-            self._hand_over()
+            self._release_storage_access()
             self._start_snapshot_if_due()
 
     async def _write_batch(self) -> None:
-        batch = self._next_batch()
+        batch = self._take_next_batch()
         try:
             transactions, changes = await self.persist(batch)
         except Exception as error:  # noqa: BLE001  # the committing clients receive every error
-            self.fail(batch, error)
+            self.fail_batch(batch, error)
         else:
             self.succeed(batch, transactions, changes)
         self._batch = []
         self._expected = len(batch) + len(self._queue)
 
-    async def gather(self, seconds: float) -> None:
+    async def wait_for_more_commits(self, seconds: float) -> None:
         """Wait up to `seconds` for more commits to join the next batch.  Stop early once the expected number has arrived."""
         if seconds > IN_PLACE / 10:
             self._gathered = trio.Event()
@@ -431,30 +431,30 @@ class Engine:
             self._gathered = None
 
     async def _take_turn(self) -> None:
-        """Wait for exclusive access to the storage, which lasts until `_hand_over`."""
+        """Wait for exclusive access to the storage, which lasts until `_release_storage_access`."""
         if self._flushing:
             self._other = current_task()
 
-            def cancelled(_: object) -> Abort:
+            def abort_wait(_: object) -> Abort:
                 self._other = None
                 return Abort.SUCCEEDED
 
-            await wait_task_rescheduled(cancelled)
+            await wait_task_rescheduled(abort_wait)
         self._flushing = True
 
     def begin_write(self, number: int) -> None:
         """Do nothing.  Subclasses override this hook, which runs before `number` transactions are written."""
 
-    async def persist(self, batch: list[_Waiting]) -> tuple[list[Transaction], Changes | None]:
+    async def persist(self, batch: list[_PendingCommit]) -> tuple[list[Transaction], Changes | None]:
         """Make a batch durable and return its transactions.  For a large batch, also return the precomputed changes to the records."""
         large = sum(len(item.staged.writes) for item in batch) >= LARGE
         if self._duration < IN_PLACE and not large:
-            return self._append(batch), None
-        transactions = await self.blocking(self._append, batch)
-        return transactions, await self.blocking(self._records.prepare, transactions) if large else None
+            return self._append_batch(batch), None
+        transactions = await self.run_blocking(self._append_batch, batch)
+        return transactions, await self.run_blocking(self._records.compute_changes, transactions) if large else None
 
-    def _append(self, batch: list[_Waiting]) -> list[Transaction]:
-        transactions = self._records.number([(item.staged.txn_id, item.staged.writes) for item in batch])
+    def _append_batch(self, batch: list[_PendingCommit]) -> list[Transaction]:
+        transactions = self._records.number_transactions([(item.staged.txn_id, item.staged.writes) for item in batch])
         began = time.monotonic()
         self._storage.append(transactions)
         if self._mark is not None:
@@ -462,32 +462,32 @@ class Engine:
         self._duration = time.monotonic() - began
         return transactions
 
-    async def blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
+    async def run_blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Run a blocking function in a thread, or directly if the state is only in memory."""
         if self.settings.use_memory:
             return function(*arguments)
         return await trio.to_thread.run_sync(function, *arguments)
 
-    def succeed(self, batch: list[_Waiting], transactions: list[Transaction], changes: Changes | None) -> None:
+    def succeed(self, batch: list[_PendingCommit], transactions: list[Transaction], changes: Changes | None) -> None:
         """Make durable transactions visible, then acknowledge them."""
-        self._transactions.decided()
+        self._transactions.clear_undecided()
         if changes is not None:
-            self._records.install(changes, transactions[-1].commit_ts)
+            self._records.install_changes(changes, transactions[-1].commit_ts)
         for transaction in transactions:
             if changes is None:
                 self._records.apply(transaction)
-            self._transactions.committed(transaction)
+            self._transactions.mark_committed(transaction)
         for item, transaction in zip(batch, transactions, strict=True):
             item.told(transaction.commit_ts)
 
-    def fail(self, batch: list[_Waiting], error: Exception) -> None:
+    def fail_batch(self, batch: list[_PendingCommit], error: Exception) -> None:
         """Report `error` to each commit of the batch.  Report an unknown outcome if this or an earlier attempt may have reached the disk."""
         reason = (error.strerror or str(error)) if isinstance(error, OSError) else str(error)
         if isinstance(error, OSError):
             error = StorageError(f"the commit could not be written: {reason}; nothing of it was applied")
         unknown = isinstance(error, UnknownOutcomeError)
         if unknown or not self._storage.in_doubt:
-            self._transactions.decided()
+            self._transactions.clear_undecided()
         for item in batch:
             txn_id, told = item.staged.txn_id, error
             item.staged.committing = False
@@ -498,7 +498,7 @@ class Engine:
                 self.abort(txn_id)
             item.told(type(told)(*told.args) if isinstance(told, StorageError) else told)  # a copy, so that each gets its own traceback
 
-    def _hand_over(self) -> None:
+    def _release_storage_access(self) -> None:
         """Give up access to the storage and wake the next user.  A waiting task goes before queued commits, except during `close`."""
         self._flushing = bool(self._queue) or self._other is not None
         if self._other is not None and not (self._queue and self._closed):
@@ -515,13 +515,13 @@ class Engine:
         if self.defect is None:
             self.defect = error
             self._log(f"defect: the engine failed, and commits nothing any more: {what}")
-        self._fail_waiting(f"the daemon has a defect, and ends ({what})")
+        self._fail_pending_commits(f"the daemon has a defect, and ends ({what})")
         if self.on_defect is not None:
             self.on_defect()
         else:
             spawn_system_task(_raise, error)
 
-    def _fail_waiting(self, why: str) -> None:
+    def _fail_pending_commits(self, why: str) -> None:
         """Reject future commits, fail all waiting ones, and wake any task that waits for the storage."""
         self._refusal = self._refusal or why
         batch, self._batch = self._batch, []
@@ -551,9 +551,9 @@ class Engine:
         due = interval and self.commit_ts - self._snapshot_ts >= interval
         if due and self._snapshots is not None and self._keeping is None and not self._closed:
             self._keeping = trio.Event()
-            spawn_system_task(self._snapshot)
+            spawn_system_task(self._snapshot_or_log_failure)
 
-    async def _snapshot(self) -> None:
+    async def _snapshot_or_log_failure(self) -> None:
         """Write a snapshot and compact the storage.  Only log a storage failure, because the events are still intact."""
         assert self._keeping is not None
         try:
@@ -583,17 +583,17 @@ class Engine:
             assert self._snapshots is not None
             self._storage.archive(commit_ts)  # a snapshot must not be ahead of the events
             self._snapshots.write(commit_ts, encode_snapshot(records, created_at, commit_ts))
-            self._snapshots.clean()
+            self._snapshots.remove_old()
 
-        await self.blocking(write)
+        await self.run_blocking(write)
         self._snapshot_ts = commit_ts
         await self._take_turn()
         try:
             if self._refusal:
                 raise StorageError(self._refusal)
-            await self.blocking(self._storage.compact, commit_ts)
+            await self.run_blocking(self._storage.compact, commit_ts)
         finally:
-            self._hand_over()
+            self._release_storage_access()
         self._log(f"snapshot written, commit_ts {commit_ts}, {len(records)} records")
         return commit_ts
 
@@ -621,7 +621,7 @@ class Engine:
         if not 0 < version < now.version:
             return decode_cell(Cell(None, 0, 0))
         try:
-            found = self._storage.written(record, version)
+            found = self._storage.find_write(record, version)
         except OSError as error:
             raise _build_read_error(error) from error
         if found is None:
@@ -634,9 +634,9 @@ class Engine:
 
     def scan(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, State]]:
         """Return (key, state) for an agent's records whose keys start with `prefix`, sorted by key and without deleted ones."""
-        return [(key, decode_cell(cell)) for key, cell in self.cells(namespace, agent_id, prefix)]
+        return [(key, decode_cell(cell)) for key, cell in self.scan_cells(namespace, agent_id, prefix)]
 
-    def cells(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, Cell]]:
+    def scan_cells(self, namespace: str, agent_id: str, prefix: str) -> list[tuple[str, Cell]]:
         """Return the same records as `scan`, but leave the values as JSON text, which is faster."""
         return self._records.scan((namespace or DEFAULT_NAMESPACE, agent_id), prefix)
 
@@ -653,9 +653,9 @@ class Engine:
         start = start_ts or 0
         end = self.commit_ts if end_ts is None else min(end_ts, self.commit_ts)
         latest = self._records.versions(agent, start, end)
-        portions = self._storage.of_agent(agent, start, end)
+        portions = self._storage.agent_transactions(agent, start, end)
         try:
-            while (portion := await self.blocking(next, portions, None)) is not None:
+            while (portion := await self.run_blocking(next, portions, None)) is not None:
                 for transaction in portion:
                     event = build_replay_event(transaction, agent)
                     for key, _, version in event.operations:
@@ -681,7 +681,7 @@ def _build_read_error(error: OSError) -> StorageError:
     return StorageError(f"the history cannot be read: {error}")
 
 
-def _sqlite_storage() -> type[SqliteStorage]:
+def _import_sqlite_storage() -> type[SqliteStorage]:
     """Import the SQLite storage on first use, because it needs an optional dependency."""
     try:
         from .storage_sqlite import SqliteStorage  # noqa: PLC0415

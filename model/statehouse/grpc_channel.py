@@ -71,7 +71,7 @@ class Channel:
             RpcError: The server returned an error status.
             LostError: The connection ended.
         """
-        self._begin(block, request)
+        self._start_request(block, request)
         answers: list[bytes] = []
         while not self._ended:
             answers += await self._receive_messages()
@@ -86,22 +86,22 @@ class Channel:
             RpcError: The server returned an error status.
             LostError: The connection ended.
         """
-        self._begin(block, request)
+        self._start_request(block, request)
         while not self._ended:
             for message in await self._receive_messages():
                 yield message
 
-    def _begin(self, block: bytes, request: bytes) -> None:
+    def _start_request(self, block: bytes, request: bytes) -> None:
         self.good = False  # until the call completes, because it may be cancelled at any moment
         self._ended = False
         self._body = bytearray()
-        self._number = self._http.request(block, frame(request))
+        self._number = self._http.send_request(block, frame(request))
 
     async def _receive_messages(self) -> list[bytes]:
         """Exchange bytes with the server once, and return the messages that are now complete."""
         number = self._number
         messages: list[bytes] = []
-        for event in await self._exchange():
+        for event in await self._send_and_receive():
             if type(event) is GoAway:
                 self._leaving = True
                 if event.last < number:
@@ -138,7 +138,7 @@ class Channel:
         else:
             self._body += data[start:]
 
-    async def _exchange(self) -> list[Event]:
+    async def _send_and_receive(self) -> list[Event]:
         """Send all pending bytes, receive once, and return the resulting HTTP/2 events."""
         http, sock = self._http, self._socket
         try:
@@ -158,7 +158,7 @@ class Channel:
             raise LostError("the server closed the connection")
         return http.receive(received)
 
-    def break_off(self) -> None:
+    def abort_after_timeout(self) -> None:
         """Close the connection after a timeout.  The waiting call raises `LostError`."""
         self._late = True
         self.close()
@@ -167,7 +167,7 @@ class Channel:
         """Close the connection immediately."""
         self.good = False
         if self._socket.fileno() >= 0:
-            _close(self._socket)
+            _close_socket(self._socket)
 
     async def __aenter__(self) -> Self:
         """Return the channel, which is closed at the end of the block."""
@@ -202,12 +202,12 @@ async def _connect(host: str, port: int) -> socket.socket:
         except OSError as error:
             problem = error
         except BaseException:
-            _close(sock)
+            _close_socket(sock)
             raise
-        _close(sock)
+        _close_socket(sock)
     raise problem
 
 
-def _close(sock: socket.socket) -> None:
+def _close_socket(sock: socket.socket) -> None:
     trio.lowlevel.notify_closing(sock)
     sock.close()

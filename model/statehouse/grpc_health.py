@@ -27,9 +27,9 @@ class Health:
     def methods(self) -> dict[str, Method]:
         """Return each method by its path."""
         methods: dict[str, Method] = {
-            "Check": Prompt(self._check),
-            "List": Prompt(self._list),
-            "Watch": Streaming(self._watch, eager=True),
+            "Check": Prompt(self._answer_check),
+            "List": Prompt(self._answer_list),
+            "Watch": Streaming(self._stream_status, eager=True),
         }
         return {f"/grpc.health.v1.Health/{name}": method for name, method in methods.items()}
 
@@ -37,17 +37,17 @@ class Health:
     def _status(self) -> str:
         return "NOT_SERVING" if self._stop.is_set() else "SERVING"
 
-    def _check(self, data: bytes) -> bytes:
+    def _answer_check(self, data: bytes) -> bytes:
         service = _read_service(data)
         if service not in self._services:
             raise RpcError(Status.NOT_FOUND, f"there is no service {service!r:.100}")
         return _encode_status(self._status)
 
-    def _list(self, _: bytes) -> bytes:
+    def _answer_list(self, _: bytes) -> bytes:
         response = _ListResponse(statuses={service: _Response(status=self._status) for service in self._services})
         return bytes(response.SerializeToString(deterministic=True))
 
-    async def _watch(self, data: bytes) -> AsyncGenerator[bytes, None]:
+    async def _stream_status(self, data: bytes) -> AsyncGenerator[bytes, None]:
         """Stream the current status, then NOT_SERVING at shutdown.  End the stream there, so that it does not delay the shutdown."""
         known = _read_service(data) in self._services
         if not self._stop.is_set():

@@ -137,11 +137,11 @@ def encode_header_block(fields: Iterable[tuple[bytes, bytes]]) -> bytes:
     """Encode header fields as HPACK literals, which leave the compression table unchanged."""
     out = bytearray()
     for name, value in fields:
-        out += b"\0" + _length(len(name)) + name + _length(len(value)) + value
+        out += b"\0" + _encode_length(len(name)) + name + _encode_length(len(value)) + value
     return bytes(out)
 
 
-def _length(size: int) -> bytes:
+def _encode_length(size: int) -> bytes:
     if size < 127:
         return bytes([size])
     out = bytearray(b"\x7f")
@@ -153,7 +153,7 @@ def _length(size: int) -> bytes:
     return bytes(out)
 
 
-def _frame(kind: int, flags: int, stream: int, payload: bytes | bytearray = b"") -> bytes:
+def _encode_frame(kind: int, flags: int, stream: int, payload: bytes | bytearray = b"") -> bytes:
     size = len(payload)
     return _pack(size >> 8, size & 255, kind, flags, stream) + payload
 
@@ -186,12 +186,12 @@ class Http2:
         self._known: dict[bytes, Mapping[bytes, bytes]] = {}
         settings = [(INITIAL_WINDOW_SIZE, window), (MAX_HEADER_LIST_SIZE, HEADER_LIMIT)]
         settings.append((ENABLE_PUSH, 0) if client else (MAX_CONCURRENT_STREAMS, STREAMS))
-        self.out += (PREFACE if client else b"") + _frame(SETTINGS, 0, 0, b"".join(_setting.pack(*one) for one in settings))
-        self._grant(0, CONNECTION_WINDOW - 65535)
+        self.out += (PREFACE if client else b"") + _encode_frame(SETTINGS, 0, 0, b"".join(_setting.pack(*one) for one in settings))
+        self._send_window_update(0, CONNECTION_WINDOW - 65535)
 
     # -- sending --------------------------------------------------------------------------------------
 
-    def request(self, block: bytes, body: bytes) -> int:
+    def send_request(self, block: bytes, body: bytes) -> int:
         """Open a stream, send the headers `block` (see `encode_header_block`) and the whole body, and return the stream id."""
         stream = self._next
         self._next += 2
@@ -212,7 +212,7 @@ class Http2:
             self.send(stream, body, last=True)
         return stream
 
-    def answer(self, stream: int, block: bytes, body: bytes, trailers: bytes) -> None:
+    def send_response(self, stream: int, block: bytes, body: bytes, trailers: bytes) -> None:
         """Send a complete response: headers, body and trailers."""
         state = self._streams.get(stream)
         if state is None:
@@ -228,7 +228,7 @@ class Http2:
                     *(_pack(last >> 8, last & 255, HEADERS, END_HEADERS | END_STREAM, stream), trailers),
                 )
             )
-            self._end(stream, state)
+            self._end_local_side(stream, state)
         else:
             self.send_fields(stream, block)
             self.send(stream, body)
@@ -248,16 +248,16 @@ class Http2:
         if state.waiting is None and size <= self._frame and size <= state.room and size <= self._room:
             state.room -= size
             self._room -= size
-            self.out += _frame(DATA, END_STREAM if last else 0, stream, data)
+            self.out += _encode_frame(DATA, END_STREAM if last else 0, stream, data)
             if last:
-                self._end(stream, state)
+                self._end_local_side(stream, state)
             return
         if state.waiting is None:
             state.waiting = bytearray()
         state.waiting += data
         if last:
             state.tail = b""
-        self._push(stream, state)
+        self._flush_stream(stream, state)
 
     def finish(self, stream: int, block: bytes) -> None:
         """End a stream with trailers, after any buffered data."""
@@ -266,26 +266,26 @@ class Http2:
             return
         if state.waiting is None:
             self._send_block(END_STREAM, stream, block)
-            self._end(stream, state)
+            self._end_local_side(stream, state)
         else:
             state.tail = block
 
     def reset(self, stream: int, code: int) -> None:
         """Reset a stream if it is still open."""
         if self._streams.pop(stream, None) is not None:
-            self.out += _frame(RST_STREAM, 0, stream, code.to_bytes(4, "big"))
+            self.out += _encode_frame(RST_STREAM, 0, stream, code.to_bytes(4, "big"))
 
     def ping(self) -> None:
         """Send a PING frame."""
-        self.out += _frame(PING, 0, 0, b"killpnt?")
+        self.out += _encode_frame(PING, 0, 0, b"killpnt?")
 
-    def leave(self) -> None:
+    def send_goaway(self) -> None:
         """Send GOAWAY and accept no new streams.  Open streams continue."""
         if not self._leaving and not self.over:
             self._leaving = True
-            self._goaway(NO_ERROR, "the daemon ends")
+            self._write_goaway_frame(NO_ERROR, "the daemon ends")
 
-    def waiting(self, stream: int) -> int:
+    def blocked_bytes(self, stream: int) -> int:
         """Return how many bytes of a stream are blocked by flow control."""
         state = self._streams.get(stream)
         return len(state.waiting) if state is not None and state.waiting is not None else 0
@@ -296,7 +296,7 @@ class Http2:
         return state is not None and not state.local_ended
 
     @property
-    def open(self) -> int:
+    def open_stream_count(self) -> int:
         """The number of open streams."""
         return len(self._streams)
 
@@ -309,9 +309,9 @@ class Http2:
         if self._forget_table:
             self._forget_table = False
             block = b"\x20" + block
-        self.out += _frame(HEADERS, flags | END_HEADERS, stream, block)
+        self.out += _encode_frame(HEADERS, flags | END_HEADERS, stream, block)
 
-    def _push(self, stream: int, state: _Stream) -> None:
+    def _flush_stream(self, stream: int, state: _Stream) -> None:
         """Send as much of a stream's buffered data as the windows allow."""
         waiting = state.waiting
         assert waiting is not None
@@ -320,7 +320,7 @@ class Http2:
             if size <= 0:
                 return
             ends = state.tail == b"" and size == len(waiting)
-            self.out += _frame(DATA, END_STREAM if ends else 0, stream, waiting[:size])
+            self.out += _encode_frame(DATA, END_STREAM if ends else 0, stream, waiting[:size])
             del waiting[:size]
             state.room -= size
             self._room -= size
@@ -328,14 +328,14 @@ class Http2:
         if state.tail is not None:
             if state.tail:
                 self._send_block(END_STREAM, stream, state.tail)
-            self._end(stream, state)
+            self._end_local_side(stream, state)
 
-    def _push_all(self) -> None:
+    def _flush_all_streams(self) -> None:
         for stream, state in list(self._streams.items()):
             if state.waiting is not None:
-                self._push(stream, state)
+                self._flush_stream(stream, state)
 
-    def _end(self, stream: int, state: _Stream) -> None:
+    def _end_local_side(self, stream: int, state: _Stream) -> None:
         state.local_ended = True
         if state.remote_ended:
             del self._streams[stream]
@@ -343,11 +343,11 @@ class Http2:
             # The response is complete, so the rest of the request is not needed.
             self.reset(stream, NO_ERROR)
 
-    def _grant(self, stream: int, size: int) -> None:
-        self.out += _frame(WINDOW_UPDATE, 0, stream, size.to_bytes(4, "big"))
+    def _send_window_update(self, stream: int, size: int) -> None:
+        self.out += _encode_frame(WINDOW_UPDATE, 0, stream, size.to_bytes(4, "big"))
 
-    def _goaway(self, code: int, text: str) -> None:
-        self.out += _frame(GOAWAY, 0, 0, _pair.pack(self._last, code) + text.encode())
+    def _write_goaway_frame(self, code: int, text: str) -> None:
+        self.out += _encode_frame(GOAWAY, 0, 0, _pair.pack(self._last, code) + text.encode())
 
     # -- receiving ------------------------------------------------------------------------------------
 
@@ -361,7 +361,7 @@ class Http2:
         at = 0
         try:
             if not self.begun:
-                at = self._begin(data)
+                at = self._check_preface(data)
                 if not self.begun:
                     self._buffer = data
                     return events
@@ -377,20 +377,20 @@ class Http2:
                 payload = data[start:stop]
                 if kind <= HEADERS and self._block is None and not flags & _UNUSUAL and stop - start <= FRAME:
                     if kind == DATA:
-                        self._take_data(flags, stream, payload, stop - start, events)
+                        self._handle_data(flags, stream, payload, stop - start, events)
                         continue
                     fields = self._known.get(payload)
                     if fields is not None and flags & END_HEADERS:
-                        self._take_fields(stream, fields, flags & END_STREAM != 0, events)
+                        self._handle_fields(stream, fields, flags & END_STREAM != 0, events)
                         continue
-                self._take(kind, flags, stream, payload, events)
+                self._handle_frame(kind, flags, stream, payload, events)
         except _ProtocolViolation as broken:
-            self._goaway(broken.code, str(broken))
+            self._write_goaway_frame(broken.code, str(broken))
             self.over = str(broken)
         self._buffer = data[at:]
         return events
 
-    def _begin(self, buffer: bytes) -> int:
+    def _check_preface(self, buffer: bytes) -> int:
         """Check the peer's preface and that its first frame is SETTINGS.  Return the offset of that frame, or 0 if more bytes are needed."""
         start = 0 if self._client else len(PREFACE)
         if not self._client and buffer[:start] != PREFACE[: len(buffer)]:
@@ -402,32 +402,32 @@ class Http2:
         self.begun = True
         return start
 
-    def _take(self, kind: int, flags: int, stream: int, payload: bytes, events: list[Event]) -> None:
+    def _handle_frame(self, kind: int, flags: int, stream: int, payload: bytes, events: list[Event]) -> None:
         if len(payload) > FRAME:
             raise _ProtocolViolation(FRAME_SIZE_ERROR, f"a frame has more than {FRAME} bytes")
         if self._block is not None and (kind != CONTINUATION or stream != self._block[0]):
             raise _ProtocolViolation(PROTOCOL_ERROR, "another frame interrupted a header block")
         if kind == HEADERS:
-            payload = self._without_padding(flags, payload)
+            payload = self._strip_padding(flags, payload)
             if flags & WITH_PRIORITY:
                 payload = payload[5:]
-            self._take_block(flags, stream, flags, payload, events)
+            self._handle_block(flags, stream, flags, payload, events)
         elif kind == DATA:
-            self._take_data(flags, stream, self._without_padding(flags, payload), len(payload), events)
+            self._handle_data(flags, stream, self._strip_padding(flags, payload), len(payload), events)
         elif kind == CONTINUATION:
             if self._block is None:
                 raise _ProtocolViolation(PROTOCOL_ERROR, "a CONTINUATION frame has no preceding HEADERS frame")
             _, first, block = self._block
-            self._take_block(flags, stream, first, block + payload, events)
+            self._handle_block(flags, stream, first, block + payload, events)
         elif kind == WINDOW_UPDATE:
-            self._take_window(stream, payload)
+            self._handle_window_update(stream, payload)
         elif kind == SETTINGS:
-            self._take_settings(flags, stream, payload)
+            self._handle_settings(flags, stream, payload)
         elif kind == PING:
             if len(payload) != 8 or stream:
                 raise _ProtocolViolation(FRAME_SIZE_ERROR, "a PING frame must have 8 bytes and stream id 0")
             if not flags & ACK:
-                self.out += _frame(PING, ACK, 0, payload)
+                self.out += _encode_frame(PING, ACK, 0, payload)
         elif kind == RST_STREAM:
             if len(payload) != 4:
                 raise _ProtocolViolation(FRAME_SIZE_ERROR, "an RST_STREAM frame must have 4 bytes")
@@ -449,14 +449,14 @@ class Http2:
             raise _ProtocolViolation(PROTOCOL_ERROR, f"stream {stream} was never opened")
 
     @staticmethod
-    def _without_padding(flags: int, payload: bytes) -> bytes:
+    def _strip_padding(flags: int, payload: bytes) -> bytes:
         if not flags & PADDED:
             return payload
         if not payload or payload[0] >= len(payload):
             raise _ProtocolViolation(PROTOCOL_ERROR, "a frame has more padding than bytes")
         return payload[1 : len(payload) - payload[0]]
 
-    def _take_data(self, flags: int, stream: int, data: bytes, size: int, events: list[Event]) -> None:
+    def _handle_data(self, flags: int, stream: int, data: bytes, size: int, events: list[Event]) -> None:
         """Handle a DATA frame.  `size` includes the padding, which counts for flow control."""
         state = self._streams.get(stream)
         if state is None:
@@ -465,7 +465,7 @@ class Http2:
         if self._granted < 0:
             raise _ProtocolViolation(FLOW_CONTROL_ERROR, "more data than the connection's window allows")
         if self._granted < CONNECTION_WINDOW // 2:
-            self._grant(0, CONNECTION_WINDOW - self._granted)
+            self._send_window_update(0, CONNECTION_WINDOW - self._granted)
             self._granted = CONNECTION_WINDOW
         if state is None:
             return  # the stream was reset while this frame was in flight
@@ -480,27 +480,27 @@ class Http2:
             events.append(Reset(stream, FLOW_CONTROL_ERROR))
             return
         if state.granted < self._window // 2 and not ended:
-            self._grant(stream, self._window - state.granted)
+            self._send_window_update(stream, self._window - state.granted)
             state.granted = self._window
         if ended:
-            self._remote_end(stream, state)
+            self._end_remote_side(stream, state)
         events.append(Data(stream, data, ended))
 
-    def _remote_end(self, stream: int, state: _Stream) -> None:
+    def _end_remote_side(self, stream: int, state: _Stream) -> None:
         state.remote_ended = True
         if state.local_ended:
             del self._streams[stream]
 
-    def _take_block(self, flags: int, stream: int, first: int, block: bytes, events: list[Event]) -> None:
+    def _handle_block(self, flags: int, stream: int, first: int, block: bytes, events: list[Event]) -> None:
         if len(block) > BLOCK_LIMIT:
             raise _ProtocolViolation(ENHANCE_YOUR_CALM, f"a header block has more than {BLOCK_LIMIT} bytes")
         if not flags & END_HEADERS:
             self._block = stream, first, block
             return
         self._block = None
-        self._take_fields(stream, self._decode(block), first & END_STREAM != 0, events)
+        self._handle_fields(stream, self._decode_header_block(block), first & END_STREAM != 0, events)
 
-    def _take_fields(self, stream: int, fields: Mapping[bytes, bytes], ended: bool, events: list[Event]) -> None:
+    def _handle_fields(self, stream: int, fields: Mapping[bytes, bytes], ended: bool, events: list[Event]) -> None:
         state = self._streams.get(stream)
         if state is None and not self._client and stream & 1 and stream > self._last:
             if self._leaving:
@@ -518,10 +518,10 @@ class Http2:
             events.append(Reset(stream, STREAM_CLOSED))
             return
         if ended:
-            self._remote_end(stream, state)
+            self._end_remote_side(stream, state)
         events.append(Fields(stream, fields, ended))
 
-    def _decode(self, block: bytes) -> Mapping[bytes, bytes]:
+    def _decode_header_block(self, block: bytes) -> Mapping[bytes, bytes]:
         """Decode a header block, and cache the result.
 
         Clients repeat the same headers, mostly as references into the shared compression table.  While that table is unchanged, the same
@@ -543,7 +543,7 @@ class Http2:
             self._known[block] = fields  # not cached: table size updates, which must always be applied, and large blocks
         return fields
 
-    def _take_window(self, stream: int, payload: bytes) -> None:
+    def _handle_window_update(self, stream: int, payload: bytes) -> None:
         if len(payload) != 4:
             raise _ProtocolViolation(FRAME_SIZE_ERROR, "a WINDOW_UPDATE frame must have 4 bytes")
         size = int.from_bytes(payload, "big") & LARGEST
@@ -551,7 +551,7 @@ class Http2:
             self._room += size
             if not size or self._room > LARGEST:
                 raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"invalid connection window increment {size}")
-            self._push_all()
+            self._flush_all_streams()
             return
         self._check_stream_id(stream)
         state = self._streams.get(stream)
@@ -561,9 +561,9 @@ class Http2:
         if not size or state.room > LARGEST:
             raise _ProtocolViolation(FLOW_CONTROL_ERROR if size else PROTOCOL_ERROR, f"invalid stream window increment {size}")
         if state.waiting is not None:
-            self._push(stream, state)
+            self._flush_stream(stream, state)
 
-    def _take_settings(self, flags: int, stream: int, payload: bytes) -> None:
+    def _handle_settings(self, flags: int, stream: int, payload: bytes) -> None:
         if stream or len(payload) % 6 or (flags & ACK and payload):
             raise _ProtocolViolation(FRAME_SIZE_ERROR, "a SETTINGS frame has an invalid length or a non-zero stream id")
         if flags & ACK:
@@ -581,5 +581,5 @@ class Http2:
                 if not FRAME <= value < 1 << 24:
                     raise _ProtocolViolation(PROTOCOL_ERROR, f"the maximum frame size {value} is out of range")
                 self._frame = min(value, 1 << 18)
-        self.out += _frame(SETTINGS, ACK, 0)
-        self._push_all()
+        self.out += _encode_frame(SETTINGS, ACK, 0)
+        self._flush_all_streams()

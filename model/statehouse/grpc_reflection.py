@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 from .descriptors import FILES, POOL, REFLECTION, DecodeError, find_class
-from .grpc_server import Duplex, Method
+from .grpc_server import DuplexMethod, Method
 from .grpc_status import RpcError, Status
 
 __all__ = ["build_reflection_methods"]
@@ -17,11 +17,11 @@ def build_reflection_methods() -> dict[str, Method]:
     methods: dict[str, Method] = {}
     for file in REFLECTION:
         types = (find_class(POOL, f"{file.package}.ServerReflection{name}") for name in ("Request", "Response"))
-        methods[f"/{file.package}.ServerReflection/ServerReflectionInfo"] = Duplex(partial(_answer, *types))
+        methods[f"/{file.package}.ServerReflection/ServerReflectionInfo"] = DuplexMethod(partial(_answer_reflection_request, *types))
     return methods
 
 
-def _answer(request_type: Any, response_type: Any, data: bytes) -> bytes:
+def _answer_reflection_request(request_type: Any, response_type: Any, data: bytes) -> bytes:
     try:
         request = request_type.FromString(data)
     except (DecodeError, UnicodeDecodeError):
@@ -31,14 +31,14 @@ def _answer(request_type: Any, response_type: Any, data: bytes) -> bytes:
         raise RpcError(Status.INVALID_ARGUMENT, "the reflection request asks for nothing")
     response = response_type(valid_host=request.host, original_request=request)
     try:
-        _look_up(kind, getattr(request, kind), response)
+        _fill_response(kind, getattr(request, kind), response)
     except KeyError:  # the stream stays open for further requests
         response.error_response.error_code = int(Status.NOT_FOUND)
         response.error_response.error_message = f"{kind}: {str(getattr(request, kind))!r:.200} was not found"
     return bytes(response.SerializeToString())
 
 
-def _look_up(kind: str, name: Any, response: Any) -> None:
+def _fill_response(kind: str, name: Any, response: Any) -> None:
     """Fill in the response to one kind of request.  Raise KeyError if `name` is unknown."""
     if kind == "list_services":
         for file in FILES.values():

@@ -6,7 +6,7 @@ A method maps request bytes to response bytes.  There are four kinds:
 - `Lasting` methods start work that finishes even if the caller disconnects or times out.  They respond through a callback, and need no
   task.
 - `Streaming` methods produce messages as fast as the caller reads them, and stop when the call ends.
-- `Duplex` methods respond to each message in a stream of requests.
+- `DuplexMethod` methods respond to each message in a stream of requests.
 
 Each connection has one task that reads, dispatches and writes.  If a client stops reading responses, the server stops reading its requests,
 and other clients are unaffected.  A silent client is pinged.
@@ -30,7 +30,7 @@ import trio
 from .grpc_http2 import HEADER_LIMIT, Data, Fields, Http2, Reset, encode_header_block
 from .grpc_status import MESSAGE_LIMIT, RpcError, Status, build_trailers, frame, read_message, read_timeout
 
-__all__ = ["Duplex", "Lasting", "Method", "Prompt", "Reply", "Server", "Streaming", "Wakeup"]
+__all__ = ["ClientInputSignal", "DuplexMethod", "Lasting", "Method", "Prompt", "Reply", "Server", "Streaming"]
 
 
 Reply: TypeAlias = Callable[[bytes | Exception], None]
@@ -60,13 +60,13 @@ class Streaming:
 
 
 @dataclass(frozen=True, slots=True)
-class Duplex:
+class DuplexMethod:
     """Answers each message of a request stream with one message, until the client ends the stream."""
 
     answer: Callable[[bytes], bytes]
 
 
-Method: TypeAlias = Prompt | Lasting | Streaming | Duplex
+Method: TypeAlias = Prompt | Lasting | Streaming | DuplexMethod
 
 SILENCE = 60.0
 """Seconds of silence after which a client is pinged."""
@@ -91,7 +91,7 @@ _DONE = encode_header_block([(b"grpc-status", b"0")])
 
 
 @dataclass(slots=True, eq=False)
-class _Call:
+class _CallState:
     """The state of one call."""
 
     stream: int
@@ -105,7 +105,7 @@ class _Call:
     """Set when a streamed response has started."""
 
 
-class Wakeup:
+class ClientInputSignal:
     """Lets the streams of one connection wait for input from their client, which may have opened a flow-control window."""
 
     def __init__(self) -> None:
@@ -134,7 +134,7 @@ class Server:
     portion = CHUNK
     """Bytes of a streamed response to write at once, and to buffer for a slow reader."""
 
-    wakeup_type = Wakeup
+    wakeup_type = ClientInputSignal
 
     def __init__(self, methods: Mapping[str, Method], explain: Callable[[Exception], RpcError | None], log: Callable[[str], None]) -> None:
         self.methods = {path.encode("ascii"): method for path, method in methods.items()}
@@ -149,23 +149,23 @@ class Server:
         """Serve until `stop` is set, then close the listeners and give open calls up to `grace` seconds to finish."""
         stop = trio.Event() if stop is None else stop
         async with trio.open_nursery() as nursery:
-            nursery.start_soon(self._watch)
-            nursery.start_soon(self._expire)
+            nursery.start_soon(self._ping_silent_clients)
+            nursery.start_soon(self._expire_calls_forever)
             async with trio.open_nursery() as accepting:
                 for listener in listeners:
-                    accepting.start_soon(self._accept, listener, nursery)
+                    accepting.start_soon(self._accept_connections, listener, nursery)
                 await stop.wait()
                 accepting.cancel_scope.cancel()
             self.ending = True
             for connection in tuple(self.connections):
-                connection.leave()
+                connection.send_goaway()
             with trio.move_on_after(grace):
                 while self.connections:
                     self._quiet = trio.Event()
                     await self._quiet.wait()
             nursery.cancel_scope.cancel()
 
-    async def _accept(self, listener: socket.socket, nursery: trio.Nursery) -> None:
+    async def _accept_connections(self, listener: socket.socket, nursery: trio.Nursery) -> None:
         try:
             while True:
                 await trio.lowlevel.wait_readable(listener)
@@ -176,11 +176,11 @@ class Server:
                         self.log(f"a connection cannot be accepted: {error.strerror}")
                         await trio.sleep(0.1)
                     continue  # other errors mean that the connection ended in the backlog
-                nursery.start_soon(self._handle, client)
+                nursery.start_soon(self._serve_connection, client)
         finally:
-            _close(listener)
+            _close_socket(listener)
 
-    async def _handle(self, client: socket.socket) -> None:
+    async def _serve_connection(self, client: socket.socket) -> None:
         connection = _Connection(self, client)
         self.connections[connection] = None
         try:
@@ -193,13 +193,13 @@ class Server:
             del self.connections[connection]
             if not self.connections:
                 self._quiet.set()
-            _close(client)
+            _close_socket(client)
 
     def has_one_call(self) -> bool:
         """Return whether there is exactly one connection, with exactly one open call."""
-        return len(self.connections) == 1 and next(iter(self.connections)).http.open == 1
+        return len(self.connections) == 1 and next(iter(self.connections)).http.open_stream_count == 1
 
-    async def _watch(self) -> None:
+    async def _ping_silent_clients(self) -> None:
         """Ping silent clients, and drop those that do not respond."""
         while True:
             await trio.sleep(PATIENCE / 2)
@@ -213,24 +213,24 @@ class Server:
                 elif silent > SILENCE and not connection.asked:
                     connection.asked = True
                     connection.http.ping()
-                    connection.push()
+                    connection.flush_output()
 
-    def expire_at(self, deadline: float) -> None:
+    def register_deadline(self, deadline: float) -> None:
         """Register the deadline of a running call."""
         self._expiry.deadline = min(self._expiry.deadline, deadline)
 
-    async def _expire(self) -> None:
+    async def _expire_calls_forever(self) -> None:
         """Fail calls as their deadlines pass."""
         while True:
             with self._expiry:
                 await trio.sleep_forever()
             now, soonest = trio.current_time(), inf
             for connection in tuple(self.connections):
-                soonest = min(soonest, connection.expire(now))
+                soonest = min(soonest, connection.fail_expired_calls(now))
             self._expiry = trio.CancelScope(deadline=soonest)
 
 
-def _close(sock: socket.socket) -> None:
+def _close_socket(sock: socket.socket) -> None:
     trio.lowlevel.notify_closing(sock)
     sock.close()
 
@@ -248,7 +248,7 @@ class _Connection:
         self._nursery: trio.Nursery
         self._server = server
         self._socket = client
-        self._calls: dict[int, _Call] = {}
+        self._calls: dict[int, _CallState] = {}
         self._checked_headers: Mapping[bytes, bytes] | None = None
         self._unfinished = 0
         self._writing: trio.Event | None = None
@@ -264,7 +264,7 @@ class _Connection:
         wait = trio.lowlevel.wait_readable
         with self.scope:
             async with trio.open_nursery() as self._nursery:
-                self.push()
+                self.flush_output()
                 while not http.over and not (self._server.ending and http.idle):
                     if http.out:
                         await self.flush()
@@ -281,36 +281,36 @@ class _Connection:
                     self.spoke = self._busy = True
                     for event in http.receive(data):
                         if type(event) is Data:
-                            self._data(event)
+                            self._handle_data(event)
                         elif type(event) is Fields:
-                            self._fields(event)
+                            self._handle_headers(event)
                         elif type(event) is Reset:
-                            self._forget(event.stream)
+                            self._drop_call(event.stream)
                     self._busy = False
                     self._input.notify_all()
-                    self.push()
+                    self.flush_output()
                 self._nursery.cancel_scope.cancel()
         self._ended = True
         if not self._gone:
             with trio.move_on_after(1.0):
                 await self.flush()
 
-    def leave(self) -> None:
+    def send_goaway(self) -> None:
         """Send GOAWAY.  The connection closes when its last open call ends."""
-        self.http.leave()
-        self.push()
+        self.http.send_goaway()
+        self.flush_output()
 
-    def push(self) -> None:
+    def flush_output(self) -> None:
         """Send as much pending output as the socket accepts, and start a task for the rest."""
         if self._busy or self._writing is not None or self._ended:
             return
-        self._send()
+        self._send_pending_output()
         if self.http.out:
             self._nursery.start_soon(self.flush)
         elif self._server.ending and self.http.idle:
             self.scope.cancel()  # the server is stopping, and the last call has ended
 
-    def _send(self) -> None:
+    def _send_pending_output(self) -> None:
         out = self.http.out
         try:
             if out:
@@ -329,53 +329,53 @@ class _Connection:
             return
         written = self._writing = trio.Event()
         try:
-            self._send()
+            self._send_pending_output()
             while self.http.out:
                 await trio.lowlevel.wait_writable(self._socket)
-                self._send()
+                self._send_pending_output()
         finally:
             self._writing = None
             written.set()
-        self.push()
+        self.flush_output()
 
     # -- calls ----------------------------------------------------------------------------------------
 
-    def _fields(self, event: Fields) -> None:
+    def _handle_headers(self, event: Fields) -> None:
         if event.stream in self._calls:  # trailers
-            self._data(Data(event.stream, b"", event.ended))
+            self._handle_data(Data(event.stream, b"", event.ended))
             return
         fields = event.fields
         if fields is self._checked_headers and not event.ended:  # the same header block as before, which already passed the checks
-            self._calls[event.stream] = _Call(event.stream, fields[b":path"], inf)
+            self._calls[event.stream] = _CallState(event.stream, fields[b":path"], inf)
             return
         if not fields.get(b"content-type", b"").startswith(b"application/grpc") or fields.get(b":method") != b"POST":
             self.http.finish(event.stream, encode_header_block([(b":status", b"415")]))
             return
-        call = self._calls[event.stream] = _Call(event.stream, fields.get(b":path", b""), inf)
+        call = self._calls[event.stream] = _CallState(event.stream, fields.get(b":path", b""), inf)
         if event.oversized:
-            self._fail(call, RpcError(Status.RESOURCE_EXHAUSTED, f"the call has more than {HEADER_LIMIT} bytes of metadata"))
+            self._fail_call(call, RpcError(Status.RESOURCE_EXHAUSTED, f"the call has more than {HEADER_LIMIT} bytes of metadata"))
             return
         method = self._server.methods.get(call.path)
         if method is None:
-            self._fail(call, RpcError(Status.UNIMPLEMENTED, f"there is no method {call.path.decode('latin-1')}"))
+            self._fail_call(call, RpcError(Status.UNIMPLEMENTED, f"there is no method {call.path.decode('latin-1')}"))
             return
         try:
             timeout = read_timeout(fields.get(b"grpc-timeout", b""))
         except RpcError as error:
-            self._fail(call, error)
+            self._fail_call(call, error)
             return
         if timeout is not None:
             call.deadline = trio.current_time() + timeout
-        if type(method) is Duplex:
-            self._nursery.start_soon(self._stream_answer, call, partial(self._answer_each, call, method), True)
+        if type(method) is DuplexMethod:
+            self._nursery.start_soon(self._stream_answer, call, partial(self._answer_duplex_requests, call, method), True)
             call.duplex = True
-            self._server.expire_at(call.deadline)
+            self._server.register_deadline(call.deadline)
         if event.ended:
-            self._data(Data(event.stream, b"", ended=True))
+            self._handle_data(Data(event.stream, b"", ended=True))
         elif timeout is None and not call.duplex:
             self._checked_headers = fields
 
-    def _data(self, event: Data) -> None:
+    def _handle_data(self, event: Data) -> None:
         call = self._calls.get(event.stream)
         if call is None or call.began:
             return
@@ -388,18 +388,18 @@ class _Connection:
             self._unfinished += len(body)
             body = call.body
         try:
-            request = self._request(body, ended=event.ended)
+            request = self._extract_request(body, ended=event.ended)
         except RpcError as error:
-            self._fail(call, error)
+            self._fail_call(call, error)
             return
         if request is not None:
             if call.body:
                 self._unfinished -= len(call.body)
                 call.body = bytearray()
             call.began = True
-            self._begin(call, self._server.methods[call.path], request)
+            self._start_call(call, self._server.methods[call.path], request)
 
-    def _request(self, body: bytes | bytearray, *, ended: bool) -> bytes | None:
+    def _extract_request(self, body: bytes | bytearray, *, ended: bool) -> bytes | None:
         """Return the request message once the stream has ended, or None until then.  Reject an invalid request as early as possible."""
         found = read_message(body, MESSAGE_LIMIT)
         if not ended:
@@ -410,15 +410,15 @@ class _Connection:
             raise RpcError(Status.INTERNAL, "the request is not exactly one message")
         return found[0]
 
-    def _buffer_requests(self, call: _Call, event: Data) -> None:
+    def _buffer_requests(self, call: _CallState, event: Data) -> None:
         """Keep the data of a duplex call for its task, which answers only as fast as the client reads."""
         call.body += event.data
         call.began = event.ended
         self._unfinished += len(event.data)
         if self._unfinished > UNFINISHED:
-            self._fail(call, RpcError(Status.RESOURCE_EXHAUSTED, _TOO_MUCH))
+            self._fail_call(call, RpcError(Status.RESOURCE_EXHAUSTED, _TOO_MUCH))
 
-    async def _answer_each(self, call: _Call, method: Duplex) -> AsyncGenerator[bytes, None]:
+    async def _answer_duplex_requests(self, call: _CallState, method: DuplexMethod) -> AsyncGenerator[bytes, None]:
         while call.body or not call.began:
             found = read_message(call.body, MESSAGE_LIMIT)
             if found is not None:
@@ -431,44 +431,44 @@ class _Connection:
             else:
                 await self._input.wait()
 
-    def _begin(self, call: _Call, method: Method, request: bytes) -> None:
+    def _start_call(self, call: _CallState, method: Method, request: bytes) -> None:
         if type(method) is Prompt:
             try:
                 answer = method.answer(request)
             except Exception as error:  # noqa: BLE001  # a bug in one method must not end other calls
-                self._fail(call, self._told(call, error))
+                self._fail_call(call, self._to_rpc_error(call, error))
             else:
                 if isinstance(answer, bytes):
-                    self._answer(call, answer)
+                    self._send_response(call, answer)
                 else:
-                    self._nursery.start_soon(self._make, call, answer)
+                    self._nursery.start_soon(self._compute_answer, call, answer)
             return
         if call.deadline < inf:
-            self._server.expire_at(call.deadline)
+            self._server.register_deadline(call.deadline)
         if type(method) is Lasting:
             try:
-                method.answer(request, lambda answer: self._reply(call, answer))
+                method.answer(request, lambda answer: self._reply_and_flush(call, answer))
             except Exception as error:  # noqa: BLE001
-                self._fail(call, self._told(call, error))
+                self._fail_call(call, self._to_rpc_error(call, error))
         elif type(method) is Streaming:
             self._nursery.start_soon(self._stream_answer, call, partial(method.answer, request), method.eager)
 
-    async def _make(self, call: _Call, answer: Callable[[], bytes]) -> None:
+    async def _compute_answer(self, call: _CallState, answer: Callable[[], bytes]) -> None:
         try:
             made = await trio.to_thread.run_sync(answer)
         except Exception as error:  # noqa: BLE001
-            self._reply(call, error)
+            self._reply_and_flush(call, error)
         else:
-            self._reply(call, made)
+            self._reply_and_flush(call, made)
 
-    def _reply(self, call: _Call, answer: bytes | Exception) -> None:
+    def _reply_and_flush(self, call: _CallState, answer: bytes | Exception) -> None:
         if isinstance(answer, Exception):
-            self._fail(call, self._told(call, answer))
+            self._fail_call(call, self._to_rpc_error(call, answer))
         else:
-            self._answer(call, answer)
-        self.push()
+            self._send_response(call, answer)
+        self.flush_output()
 
-    async def _stream_answer(self, call: _Call, start: Callable[[], AsyncGenerator[bytes, None]], eager: bool) -> None:
+    async def _stream_answer(self, call: _CallState, start: Callable[[], AsyncGenerator[bytes, None]], eager: bool) -> None:
         """Send the messages of a generator.  With `eager`, send each one immediately.  Otherwise batch them up to `Server.portion` bytes."""
         http, stream, portion = self.http, call.stream, self._server.portion
         if stream not in self._calls:  # it was reset, or has failed, before this task started
@@ -480,15 +480,15 @@ class _Connection:
                     async for message in messages:
                         http.send(stream, frame(message))
                         if eager:
-                            self.push()
-                        while len(http.out) > portion or http.waiting(stream) > portion:
+                            self.flush_output()
+                        while len(http.out) > portion or http.blocked_bytes(stream) > portion:
                             await self._wait_for_progress()
             except Exception as error:  # noqa: BLE001
-                self._fail(call, self._told(call, error))
+                self._fail_call(call, self._to_rpc_error(call, error))
             else:
-                self._forget(stream)
+                self._drop_call(stream)
                 http.finish(stream, _DONE)
-        self.push()
+        self.flush_output()
 
     async def _wait_for_progress(self) -> None:
         """Flush pending output.  If there is none, wait for input from the client, which may open its window."""
@@ -497,23 +497,23 @@ class _Connection:
         else:
             await self._input.wait()
 
-    def _told(self, call: _Call, error: Exception) -> RpcError:
+    def _to_rpc_error(self, call: _CallState, error: Exception) -> RpcError:
         told = error if isinstance(error, RpcError) else self._server.explain(error)
         if told is not None:
             return told
         self._server.log(f"defect: {call.path.decode('latin-1')} failed: {type(error).__name__}: {error}")
         return RpcError(Status.INTERNAL, f"the daemon has a defect: {type(error).__name__}: {error}")
 
-    def _answer(self, call: _Call, answer: bytes) -> None:
+    def _send_response(self, call: _CallState, answer: bytes) -> None:
         if self._calls.pop(call.stream, None) is not None:
-            self.http.answer(call.stream, _HEADERS, frame(answer), _DONE)
+            self.http.send_response(call.stream, _HEADERS, frame(answer), _DONE)
 
-    def _fail(self, call: _Call, error: RpcError) -> None:
+    def _fail_call(self, call: _CallState, error: RpcError) -> None:
         if call.stream in self._calls:
-            self._forget(call.stream)
+            self._drop_call(call.stream)
             self.http.finish(call.stream, (_HEADERS if call.scope is None else b"") + encode_header_block(build_trailers(error)))
 
-    def _forget(self, stream: int) -> None:
+    def _drop_call(self, stream: int) -> None:
         """Drop a call's state, and cancel its streaming task if it has one."""
         call = self._calls.pop(stream, None)
         if call is not None:
@@ -522,13 +522,13 @@ class _Connection:
             if call.scope is not None:
                 call.scope.cancel()
 
-    def expire(self, now: float) -> float:
+    def fail_expired_calls(self, now: float) -> float:
         """Fail the calls whose deadline has passed, and return the next deadline."""
         soonest = inf
         for call in tuple(self._calls.values()):
             if call.deadline <= now:
-                self._fail(call, RpcError(Status.DEADLINE_EXCEEDED, "the time that the caller gave is over"))
+                self._fail_call(call, RpcError(Status.DEADLINE_EXCEEDED, "the time that the caller gave is over"))
             elif call.began or call.duplex:
                 soonest = min(soonest, call.deadline)
-        self.push()
+        self.flush_output()
         return soonest

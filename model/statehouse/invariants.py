@@ -33,7 +33,7 @@ from ...properties.invariants.selectors import Pairing, exemption_reason
 from ...properties.isolation import Isolation
 from ...properties.judged import Judged
 from ...properties.linearizability.checker import Linearizable
-from ...properties.models.revealing import Revealing
+from ...properties.models.revealing import RevealingOperations
 from ...properties.models.versioned_register import VersionedRegister
 from ...properties.verdict import Evidence, Monitor, Status, Verdict
 
@@ -86,7 +86,7 @@ class Entry(NamedTuple):
         """The transaction's unique number, or None if the entry has only deletes."""
         return next((number for _, _, number in self.operations if number is not None), None)
 
-    def seen(self) -> Iterator[Seen]:
+    def written_versions(self) -> Iterator[Seen]:
         """Iterate over the record versions that the transaction wrote."""
         return (Seen(record, version, number, self.commit_ts) for record, version, number in self.operations)
 
@@ -125,7 +125,7 @@ def iterate_seen_versions(operation: Operation) -> Iterator[Seen]:
     yield from (state for state in states(operation) if state.version)
     for _, history in histories(operation):
         for entry in history:
-            yield from entry.seen()
+            yield from entry.written_versions()
 
 
 def get_write_argument(operation: Operation | Invoke) -> tuple[int, tuple[str, ...]]:
@@ -145,10 +145,10 @@ def survived(operation: Operation) -> tuple[Value, ...] | None:
     return tuple(entry.number for _, history in histories(operation) for entry in history)
 
 
-_READING = Revealing(("read", "scan", "replay", "audit"))
+_READING = RevealingOperations(("read", "scan", "replay", "audit"))
 
 
-class _Monitor:
+class _OperationMonitor:
     """A monitor that checks each operation when it ends.  `held` is the reason of a valid verdict, and `unit` is what `judged` counts."""
 
     held: ClassVar[str]
@@ -165,13 +165,13 @@ class _Monitor:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") in DAMAGING:
             self.damaged = self.damaged or str(event.detail["fault"])
         operation = self._pairing.feed(event)
-        return self.look(operation) if operation is not None else None
+        return self.check_operation(operation) if operation is not None else None
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         """Return an invalid verdict if the operation violates the property, and None otherwise."""
         raise NotImplementedError
 
-    def invalid(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
+    def invalid_verdict(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
         told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
         return Verdict(self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events))
@@ -183,7 +183,7 @@ class _Monitor:
         return Judged(self.judged, self.unit)
 
 
-class _UndamagedDiskMonitor(_Monitor):
+class _UndamagedDiskMonitor(_OperationMonitor):
     """A monitor whose property no longer applies once a fault has damaged files."""
 
     def finish(self) -> Verdict:
@@ -221,7 +221,7 @@ class _StartsAgainMonitor(_UndamagedDiskMonitor):
                 return Verdict(self.name, Status.INVALID, f"{event.host} refuses to start, though no fault has damaged its files", evidence)
         return super().feed(event)
 
-    def look(self, operation: Operation) -> None:
+    def check_operation(self, operation: Operation) -> None:
         """Ignore operations.  This property depends only on host observations."""
 
 
@@ -266,7 +266,7 @@ class _IdleMonitor(_UndamagedDiskMonitor):
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Observe):
             if "recovered" in event.values:
-                return self.recovered(event, cast("int", event.values["recovered"]))
+                return self.check_recovery(event, cast("int", event.values["recovered"]))
             if "committed" in event.values:
                 committed = cast("int", event.values["committed"])
                 self.had[event.host] = _LastCommit(committed, cast("int", event.values["pending"]), event.index, committed)
@@ -274,7 +274,7 @@ class _IdleMonitor(_UndamagedDiskMonitor):
             self.had[event.host] = self.had[event.host]._replace(sure=0)
         return super().feed(event)
 
-    def recovered(self, event: Observe, now: int) -> Verdict | None:
+    def check_recovery(self, event: Observe, now: int) -> Verdict | None:
         had, self.had[event.host] = self.had.get(event.host), _LastCommit(now, 0, event.index, now)
         least, most = (had.sure, had.committed + had.pending) if had is not None else (0, 0)
         self.judged += not self.damaged
@@ -290,7 +290,7 @@ class _IdleMonitor(_UndamagedDiskMonitor):
         evidence = Evidence(kind, (line,), (), (event.index,) if had is None else (had.event, event.index), (event.host,))
         return Verdict(self.name, Status.INVALID, reason, evidence)
 
-    def look(self, operation: Operation) -> None:
+    def check_operation(self, operation: Operation) -> None:
         """Ignore operations.  This property depends only on host observations."""
 
 
@@ -319,7 +319,7 @@ _DETECTABLE = {
 """Kinds of fault that the daemon must notice, each described in the present and in the past tense."""
 
 
-class _DamageMonitor(_Monitor):
+class _DamageMonitor(_OperationMonitor):
     held = "no daemon silently lost transactions after one file was damaged"
     unit = "damaged start"
 
@@ -354,7 +354,7 @@ class _DamageMonitor(_Monitor):
                 self.had[event.host] = had, now, event.index
         return None
 
-    def look(self, operation: Operation) -> None:
+    def check_operation(self, operation: Operation) -> None:
         """Ignore operations.  This property depends only on host observations."""
 
 
@@ -374,7 +374,7 @@ class ReplaysFinish:
         return _ReplaysFinishMonitor(self.name, self.limit)
 
 
-class _ReplaysFinishMonitor(_Monitor):
+class _ReplaysFinishMonitor(_OperationMonitor):
     held = "no replay on a shared connection stalled, or had a message that is too large"
     unit = "replay"
 
@@ -387,15 +387,17 @@ class _ReplaysFinishMonitor(_Monitor):
         self.slow = self.slow or (isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") == "slow-disk")
         return super().feed(event)
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         if not operation.ok or operation.function != "replay_twice":
             return None
         self.judged += 2
         stalled, largest = cast("tuple[int, int]", operation.result)
         if stalled and not self.slow:
-            return self.invalid("stalled", f"{stalled} of 2 replays stalled on a connection that answered other calls", operation)
+            return self.invalid_verdict("stalled", f"{stalled} of 2 replays stalled on a connection that answered other calls", operation)
         if largest > self.limit:
-            return self.invalid("too-large", f"a replay sent a message of {largest} bytes, and clients accept {self.limit}", operation)
+            return self.invalid_verdict(
+                "too-large", f"a replay sent a message of {largest} bytes, and clients accept {self.limit}", operation
+            )
         return None
 
 
@@ -417,7 +419,7 @@ class GoneWhole:
         return _GoneWholeMonitor(self.name)
 
 
-class _GoneWholeMonitor(_Monitor):
+class _GoneWholeMonitor(_OperationMonitor):
     held = "no client saw any part of an abandoned or failed transaction"
     unit = "uncommitted transaction"
 
@@ -426,24 +428,24 @@ class _GoneWholeMonitor(_Monitor):
         self.gone: dict[int, Operation] = {}
         self.seen: dict[int, Operation] = {}
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         if operation.function == "abandon" or (operation.function in WRITES and operation.outcome is Outcome.FAIL):
             number = get_write_argument(operation)[0]
             self.gone[number] = operation
             self.judged += 1
             if number in self.seen:
-                return self.uncommitted(number)
+                return self.uncommitted_verdict(number)
         for record in iterate_seen_versions(operation):
             if record.number is not None and record.number not in self.seen:
                 self.seen[record.number] = operation
                 if record.number in self.gone:
-                    return self.uncommitted(record.number)
+                    return self.uncommitted_verdict(record.number)
         return None
 
-    def uncommitted(self, number: int) -> Verdict:
+    def uncommitted_verdict(self, number: int) -> Verdict:
         gone, seen = self.gone[number], self.seen[number]
         ended = f"abandoned transaction {number}" if gone.function == "abandon" else f"was told that transaction {number} had failed"
-        return self.invalid("uncommitted", f"{gone.who} {ended}, and {seen.who}'s {seen.function} shows it", gone, seen)
+        return self.invalid_verdict("uncommitted", f"{gone.who} {ended}, and {seen.who}'s {seen.function} shows it", gone, seen)
 
 
 @dataclass(frozen=True)
@@ -466,7 +468,7 @@ class AllOrNothing:
         return _AllOrNothingMonitor(self.name)
 
 
-class _AllOrNothingMonitor(_Monitor):
+class _AllOrNothingMonitor(_OperationMonitor):
     held = "no client saw a partial or duplicated transaction"
     unit = "transaction"
 
@@ -480,7 +482,7 @@ class _AllOrNothingMonitor(_Monitor):
             self.changes[number] = changes
         return super().feed(event)
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         found: dict[str, dict[int, int]] = {}
         for agent, history in histories(operation):
             places = found[agent] = {}
@@ -490,16 +492,16 @@ class _AllOrNothingMonitor(_Monitor):
                 changes = sorted(name for name in self.changes.get(number, ()) if name.removeprefix("-").startswith(agent))
                 shown = sorted(record if value == number else f"-{record}" for record, _, value in entry.operations)
                 if changes != shown:
-                    return self.invalid("part", self.differs(agent, entry, changes), operation)
+                    return self.invalid_verdict("part", self.describe_difference(agent, entry, changes), operation)
                 if places.setdefault(number, entry.commit_ts) != entry.commit_ts:
                     both = f"{places[number]} and {entry.commit_ts}"
                     reason = f"transaction {number} appears twice in the history of {agent}, with commit_ts {both}"
-                    return self.invalid("twice", reason, operation)
+                    return self.invalid_verdict("twice", reason, operation)
         if operation.function == "audit":
-            return self.across(operation, found)
-        return self.listed(operation) if operation.function == "scan" else None
+            return self.check_across_agents(operation, found)
+        return self.check_scan(operation) if operation.function == "scan" else None
 
-    def differs(self, agent: str, entry: Entry, changes: Sequence[str]) -> str:
+    def describe_difference(self, agent: str, entry: Entry, changes: Sequence[str]) -> str:
         """Describe how a history entry differs from the changes that the client requested."""
         found = ", ".join(
             f"{record} deleted" if value is None else record if value == entry.number else f"{record} = {value}"
@@ -510,7 +512,7 @@ class _AllOrNothingMonitor(_Monitor):
         should = f"was to have {asked} there" if entry.number in self.changes else "no client asked to commit"
         return f"the history of {agent} has {found or 'nothing'} in {which}, which {should}"
 
-    def across(self, operation: Operation, found: dict[str, dict[int, int]]) -> Verdict | None:
+    def check_across_agents(self, operation: Operation, found: dict[str, dict[int, int]]) -> Verdict | None:
         """Check that each transaction has the same `commit_ts` in the history of every agent that it changed."""
         for where, places in found.items():
             for number, commit_ts in places.items():
@@ -522,10 +524,10 @@ class _AllOrNothingMonitor(_Monitor):
                         if other is None:
                             changed = f"though it changed {name.removeprefix('-')}"
                             reason = f"transaction {number} is in the history of {where}, and not in that of {agent}, {changed}"
-                        return self.invalid("part", reason, operation)
+                        return self.invalid_verdict("part", reason, operation)
         return None
 
-    def listed(self, operation: Operation) -> Verdict | None:
+    def check_scan(self, operation: Operation) -> Verdict | None:
         """Check that a scan shows no transaction partially applied."""
         shown = {state.record: state for state in states(operation)}
         for state in shown.values():
@@ -533,7 +535,7 @@ class _AllOrNothingMonitor(_Monitor):
                 other = shown.get(name.removeprefix("-"))
                 if other is not None and other.commit_ts < state.commit_ts:
                     reason = f"{state.record} is shown as transaction {state.number} wrote it, and {other.record} as it was before that"
-                    return self.invalid("part", reason, operation)
+                    return self.invalid_verdict("part", reason, operation)
         return None
 
 
@@ -551,23 +553,23 @@ class NoGaps:
         return _NoGapsMonitor(self.name)
 
 
-class _NoGapsMonitor(_Monitor):
+class _NoGapsMonitor(_OperationMonitor):
     held = "no history has a gap or is out of order"
     unit = "replay"
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         for agent, history in histories(operation):
             self.judged += bool(history)
             for before, after in pairwise(history):
                 if after.commit_ts <= before.commit_ts:
                     reason = f"in the history of {agent} commit_ts {after.commit_ts} follows commit_ts {before.commit_ts}"
-                    return self.invalid("order", reason, operation)
+                    return self.invalid_verdict("order", reason, operation)
             versions: dict[str, int] = {}
-            for record, version, _, _ in (seen for entry in history for seen in entry.seen()):
+            for record, version, _, _ in (seen for entry in history for seen in entry.written_versions()):
                 if version != versions.get(record, 0) + 1:
                     follows = f"follows version {versions[record]}" if record in versions else "is the first"
                     reason = f"in the history of {agent} version {version} of {record} {follows}"
-                    return self.invalid("gap", reason, operation)
+                    return self.invalid_verdict("gap", reason, operation)
                 versions[record] = version
         return None
 
@@ -588,7 +590,7 @@ class ReplayIsState:
         return _ReplayIsStateMonitor(self.name)
 
 
-class _ReplayIsStateMonitor(_Monitor):
+class _ReplayIsStateMonitor(_OperationMonitor):
     held = "all clients saw the same history, and the state matches it"
     unit = "record version"
 
@@ -596,35 +598,37 @@ class _ReplayIsStateMonitor(_Monitor):
         super().__init__(name)
         self.known: dict[tuple[str, int], tuple[Seen, Operation]] = {}
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         for seen in iterate_seen_versions(operation):
             self.judged += 1
             before, by = self.known.setdefault((seen.record, seen.version), (seen, operation))
             if before != seen:
-                shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_describe(before)}"
+                shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_describe_version(before)}"
                 if by is operation:
-                    return self.invalid("rewritten", f"{shows}, and as {_describe(seen)}", operation)
-                return self.invalid("rewritten", f"{shows}, and {operation.who}'s {operation.function} as {_describe(seen)}", by, operation)
-        return self.agree(operation) if operation.function == "audit" and operation.ok else None
+                    return self.invalid_verdict("rewritten", f"{shows}, and as {_describe_version(seen)}", operation)
+                return self.invalid_verdict(
+                    "rewritten", f"{shows}, and {operation.who}'s {operation.function} as {_describe_version(seen)}", by, operation
+                )
+        return self.check_replay_matches_state(operation) if operation.function == "audit" and operation.ok else None
 
-    def agree(self, operation: Operation) -> Verdict | None:
-        replayed = {seen.record: seen for _, history in histories(operation) for entry in history for seen in entry.seen()}
+    def check_replay_matches_state(self, operation: Operation) -> Verdict | None:
+        replayed = {seen.record: seen for _, history in histories(operation) for entry in history for seen in entry.written_versions()}
         for state in states(operation):
             expected = replayed.get(state.record, Seen(state.record, 0, None, 0))
             if state != expected:
-                now = f"is at version {state.version}, {_describe(state)}" if state.version else "was never written"
-                ended = f"ends with version {expected.version}, {_describe(expected)}" if expected.version else "is empty"
+                now = f"is at version {state.version}, {_describe_version(state)}" if state.version else "was never written"
+                ended = f"ends with version {expected.version}, {_describe_version(expected)}" if expected.version else "is empty"
                 reason = f"{state.record} {now}, and its history {ended}"
-                return self.invalid("state", reason, operation)
+                return self.invalid_verdict("state", reason, operation)
         exist = [state.record for state in states(operation) if state.number is not None]
         listed = [record for _, _, _, keys in get_audit_result(operation) for record in keys]
         if exist != listed:
             reason = f"{', '.join(exist) or 'nothing'} exists, and {', '.join(listed) or 'nothing'} is listed"
-            return self.invalid("state", reason, operation)
+            return self.invalid_verdict("state", reason, operation)
         return None
 
 
-def _describe(seen: Seen) -> str:
+def _describe_version(seen: Seen) -> str:
     """Describe the value and `commit_ts` of a record version."""
     return f"{'without a value' if seen.number is None else f'number {seen.number}'} (commit_ts {seen.commit_ts})"
 
@@ -670,18 +674,20 @@ class _ReadsMonitor(_UndamagedDiskMonitor):
             self.troubled = float("inf")
         return super().feed(event)
 
-    def look(self, operation: Operation) -> Verdict | None:
+    def check_operation(self, operation: Operation) -> Verdict | None:
         if operation.function not in _READING.functions or self.damaged:
             return None
         self.judged += 1
         if operation.ok:
             return None
         if operation.outcome is Outcome.FAIL:
-            return self.invalid("refused", f"the daemon refused {operation.who}'s {operation.function}: {operation.error}", operation)
+            return self.invalid_verdict(
+                "refused", f"the daemon refused {operation.who}'s {operation.function}: {operation.error}", operation
+            )
         if self.full and not self.delayed and self.troubled + 1.0 < operation.invoked_at:
             trouble = "though nothing but a full disk had troubled it for 1 s"
             reason = f"the daemon did not answer {operation.who}'s {operation.function}, {trouble}"
-            return self.invalid("unanswered", reason, operation)
+            return self.invalid_verdict("unanswered", reason, operation)
         return None
 
 

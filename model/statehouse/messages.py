@@ -228,7 +228,7 @@ class _Field(NamedTuple):
     optional: bool
 
 
-class _Layout(NamedTuple):
+class _MessageLayout(NamedTuple):
     """The protobuf class that a dataclass is converted to, and the fields to convert."""
 
     wire_type: Any
@@ -259,7 +259,7 @@ _WIRE_NAMES: dict[type[Any], str] = {
 }
 
 
-def _find_layout(kind: type[Any]) -> _Layout:
+def _find_layout(kind: type[Any]) -> _MessageLayout:
     wire_type = find_class(ORDERED_POOL, f"statehouse.v1.{_WIRE_NAMES[kind]}")
     by_name = {name: other for other, name in _WIRE_NAMES.items()} | {"Struct": dict}
     found = []
@@ -268,7 +268,7 @@ def _find_layout(kind: type[Any]) -> _Layout:
         scalars = {wire.TYPE_STRING: str, wire.TYPE_UINT64: int, wire.TYPE_BOOL: bool}
         of = by_name[wire.message_type.name] if wire.message_type else scalars[wire.type]
         found.append(_Field(own.name, of, repeated=own.default_factory is list, optional=wire.has_presence))
-    return _Layout(wire_type, tuple(found))
+    return _MessageLayout(wire_type, tuple(found))
 
 
 _LAYOUTS = {kind: _find_layout(kind) for kind in _WIRE_NAMES}
@@ -290,7 +290,7 @@ def decode(kind: type[M], data: bytes) -> M:
     Raises:
         MalformedError: the bytes are not such a message, or a JSON object in it exceeds a limit.
     """
-    return _from_wire(kind, _parse(kind, data))
+    return _from_wire(kind, _parse_protobuf(kind, data))
 
 
 def encode_event_parts(event: ReplayEvent, limit: int) -> list[bytes]:
@@ -328,23 +328,23 @@ def decode_event_part(data: bytes) -> tuple[ReplayEvent, bool]:
     Raises:
         MalformedError: as `decode`.
     """
-    wire = _parse(ReplayEvent, data)
+    wire = _parse_protobuf(ReplayEvent, data)
     return _from_wire(ReplayEvent, wire), wire.continued
 
 
 def _to_wire(message: object) -> Any:
     wire = _LAYOUTS[type(message)].wire_type()
-    _fill(wire, message)
+    _fill_protobuf(wire, message)
     return wire
 
 
-def _fill(wire: Any, message: object) -> None:
+def _fill_protobuf(wire: Any, message: object) -> None:
     for name, kind, repeated, _ in _LAYOUTS[type(message)].fields:
         value = getattr(message, name)
         if value is None:
             continue
         if repeated:
-            _extend(getattr(wire, name), kind, value)
+            _extend_repeated_field(getattr(wire, name), kind, value)
         elif kind is dict:
             write_object(getattr(wire, name), value)
         elif kind is str:
@@ -356,15 +356,15 @@ def _fill(wire: Any, message: object) -> None:
                 raise MalformedError(f"{value!r:.60} is not an unsigned 64-bit integer") from None
 
 
-def _extend(container: Any, kind: type[Any], items: Iterable[Any]) -> None:
+def _extend_repeated_field(container: Any, kind: type[Any], items: Iterable[Any]) -> None:
     if kind is str:
         container.extend([check_text(item) for item in items])
     else:
         for item in items:
-            _fill(container.add(), item)
+            _fill_protobuf(container.add(), item)
 
 
-def _parse(kind: type[Any], data: bytes) -> Any:
+def _parse_protobuf(kind: type[Any], data: bytes) -> Any:
     try:
         return _LAYOUTS[kind].wire_type.FromString(data)
     except (DecodeError, UnicodeDecodeError):  # the library's own wording differs between its versions

@@ -15,13 +15,13 @@ import trio
 from msgspec.structs import replace
 
 from ..wal import SegmentedLog
-from ..wal.end_mark import End, EndMark
+from ..wal.end_mark import EndMark, LogEnd
 from ..wal.ordinary import replace_file_atomically
 from ..wal.planted import EndsEarly, IgnoresFsyncErrors, IgnoresMark
 from ..wal.reading import Segment
 from ..wal.segment import FRAME_SIZE, Survey, encode_frames
 from .events import encode_archive, pack
-from .grpc_server import Server, Wakeup
+from .grpc_server import ClientInputSignal, Server
 from .records import Cell, Changes, RecordKey, Records, Transaction
 from .recovery import Recovery
 from .scenario import EVENT_LIMIT, LostFiles, RottingDisk, SharedConnection, SimulatedEngine, SimulatedLog, StatehouseScenario
@@ -142,10 +142,10 @@ class LogCutBeforeArchive(StatehouseScenario):
 
             def compact(self, commit_ts: int) -> None:
                 """Truncate the log, then archive the transactions from memory."""
-                covered = self._covered(commit_ts)
+                covered = self._tail_up_to(commit_ts)
                 if covered:
                     self.cut(commit_ts)
-                    replace_file_atomically(self._path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
+                    replace_file_atomically(self._archive_path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
 
 
 class LeftoverTrusted(StatehouseScenario):
@@ -190,7 +190,7 @@ class ReplayRepeatsLast(StatehouseScenario):
             def replay(self, records: Records) -> int:
                 """Replay all events, then apply the last one again."""
                 replayed = super().replay(records)
-                for last in self._storage.since(records.commit_ts - 1) if replayed else ():
+                for last in self._storage.transactions_since(records.commit_ts - 1) if replayed else ():
                     for change in last.operations:
                         record = RecordKey(change.namespace, change.agent_id, change.key)
                         records.put(record, Cell(change.value, change.version + 1, last.commit_ts))
@@ -272,11 +272,11 @@ class RecoveryNotIdempotent(StatehouseScenario):
             def open(self, committed: int) -> None:
                 """Open the log, delete its segments, and write them again."""
                 super().open(committed)
-                EndMark(self._end).save(End())
+                EndMark(self._end).save(LogEnd())
                 for path in self._directory.iterdir():
                     path.unlink()
                 self._log = SegmentedLog.open(self._directory, segment_size=self.segment_size, mark=EndMark(self._end))
-                self._mend()
+                self._repair_log()
                 self._log.sync()
 
 
@@ -418,11 +418,11 @@ class DeadlineAfterCommit(StatehouseScenario):
             """Apply the transactions, but report the late ones as expired."""
             for item in batch:
                 if trio.current_time() > item.staged.deadline:
-                    item.told = partial(_expired, item.told, item.staged.txn_id)
+                    item.told = partial(_report_expired, item.told, item.staged.txn_id)
             super().succeed(batch, transactions, changes)
 
 
-def _expired(told: Callable[[object], None], txn_id: str, _commit_ts: int) -> None:
+def _report_expired(told: Callable[[object], None], txn_id: str, _commit_ts: int) -> None:
     told(Expired(f"transaction {txn_id} has expired"))
 
 
@@ -445,7 +445,7 @@ class NewestSegmentNotMissed(LostFiles):
             wal_type = IgnoresMark
 
 
-class _LastWaiterOnly(Wakeup):
+class _LastWaiterOnlySignal(ClientInputSignal):
     async def wait(self) -> None:
         self._event = None
         await super().wait()
@@ -470,7 +470,7 @@ class OneStreamWoken(SharedConnection):
         class server_type(Server):  # noqa: N801
             """A server that wakes only the last waiting stream."""
 
-            wakeup_type = _LastWaiterOnly
+            wakeup_type = _LastWaiterOnlySignal
 
 
 class CommitNeverSplit(SharedConnection):

@@ -125,7 +125,7 @@ def encode_value(value: dict[str, Any]) -> bytes:
         text = _encode(value)
         # Non-finite numbers (encoded as null) and deep nesting are rare, so walk the value only if the text suggests one.
         if b"null" in text or text.count(b"{") + text.count(b"[") > MAX_DEPTH:
-            _check(value)
+            _check_json_value(value)
     except RecursionError:
         raise InvalidValueError(f"the value is nested more than {MAX_DEPTH} deep") from None
     except (TypeError, ValueError, OverflowError) as error:
@@ -133,7 +133,7 @@ def encode_value(value: dict[str, Any]) -> bytes:
     return text
 
 
-def _check(value: Any) -> None:
+def _check_json_value(value: Any) -> None:
     """Raise ValueError for a non-finite number, and RecursionError for nesting beyond `MAX_DEPTH`."""
     level: list[Any] = [value]
     for _ in range(MAX_DEPTH):
@@ -210,7 +210,7 @@ class Records:
         cells = self._agents.get(agent, {})
         return {key: cell.version for key, cell in cells.items() if start <= cell.commit_ts <= end}
 
-    def number(self, batch: Iterable[tuple[str, dict[RecordKey, bytes | None]]]) -> list[Transaction]:
+    def number_transactions(self, batch: Iterable[tuple[str, dict[RecordKey, bytes | None]]]) -> list[Transaction]:
         """Turn a batch of (id, writes) into transactions by assigning each its `commit_ts` and versions.  The state does not change."""
         transactions = []
         versions: dict[RecordKey, int] = {}
@@ -229,8 +229,8 @@ class Records:
             transactions.append(Transaction(commit_ts, txn_id, tuple(operations)))
         return transactions
 
-    def prepare(self, transactions: Sequence[Transaction]) -> Changes:
-        """Compute the cells that `transactions` produce, for `install`.  The state does not change, so this can run in a thread."""
+    def compute_changes(self, transactions: Sequence[Transaction]) -> Changes:
+        """Compute the cells that `transactions` produce, for `install_changes`.  The state does not change, so this can run in a thread."""
         changes: Changes = {}
         for transaction in transactions:
             for item in transaction.operations:
@@ -238,8 +238,8 @@ class Records:
                 cells[item.key] = Cell(item.value, item.version, transaction.commit_ts)
         return changes
 
-    def install(self, changes: Changes, commit_ts: int) -> None:
-        """Apply the result of `prepare` in one quick step, and advance to `commit_ts`."""
+    def install_changes(self, changes: Changes, commit_ts: int) -> None:
+        """Apply the result of `compute_changes` in one quick step, and advance to `commit_ts`."""
         for agent, cells in changes.items():
             self._agents.setdefault(agent, {}).update(cells)
         self.commit_ts = commit_ts

@@ -70,7 +70,7 @@ class DirectoryLock:
         self._kind = kind
         self._descriptor = -1
 
-    def take(self) -> None:
+    def acquire(self) -> None:
         """Create the directory if necessary, and lock it.
 
         Raises:
@@ -78,7 +78,7 @@ class DirectoryLock:
             DirectoryError: Another daemon has locked it, or it belongs to another program or kind of storage.
         """
         make_directory(self._directory)
-        self._check()
+        self._check_directory_kind()
         self._descriptor = os.open(self._directory / "lock", os.O_RDWR | os.O_CREAT, 0o600)
         if not try_lock(self._descriptor):
             self.release()
@@ -92,7 +92,7 @@ class DirectoryLock:
             os.close(self._descriptor)
             self._descriptor = -1
 
-    def _check(self) -> None:
+    def _check_directory_kind(self) -> None:
         """Refuse a directory of another program, or of another kind of storage."""
         names = sorted(path.name for path in self._directory.iterdir())
         if any(name in names for name in STORES[self._kind]):
@@ -175,21 +175,21 @@ class Recovery:
         """
         storage = self._storage
         storage.open(self._mark.read() if self._mark else 0)
-        self.tell_repairs()
-        self.phase(f"storage opened, commit_ts {storage.last}")
-        name, records = self.latest_snapshot()
-        self.phase(f"snapshot loaded: {name}, commit_ts {records.commit_ts}, {len(records)} records" if name else "no snapshot")
+        self.log_repairs()
+        self.log_phase(f"storage opened, commit_ts {storage.last}")
+        name, records = self.load_latest_snapshot()
+        self.log_phase(f"snapshot loaded: {name}, commit_ts {records.commit_ts}, {len(records)} records" if name else "no snapshot")
         self.replayed = self.replay(records)
-        self.phase(f"events replayed: {self.replayed}")
+        self.log_phase(f"events replayed: {self.replayed}")
         return records
 
-    def latest_snapshot(self) -> tuple[Path | None, Records]:
+    def load_latest_snapshot(self) -> tuple[Path | None, Records]:
         """Return the path and the state of the latest readable snapshot, or None and an empty state."""
         if self._snapshots is None:
             return None, Records()
         self._snapshots.open()
         problems: list[str] = []
-        name, records = next(self._snapshots.readable(problems), (None, Records()))
+        name, records = next(self._snapshots.load_newest_first(problems), (None, Records()))
         for problem in problems:
             self._log(f"repair: {problem}")
         if records.commit_ts > self._storage.last:
@@ -204,7 +204,7 @@ class Recovery:
         before = records.commit_ts
         apply = records.apply
         try:
-            for transaction in self._storage.since(before):
+            for transaction in self._storage.transactions_since(before):
                 apply(transaction)
         except ValueError as error:
             raise DamageError(
@@ -217,13 +217,13 @@ class Recovery:
             )
         return records.commit_ts - before
 
-    def tell_repairs(self) -> None:
+    def log_repairs(self) -> None:
         """Log the storage's repairs, and clear the list."""
         for repair in self._storage.repairs:
             self._log(f"repair: {repair}")
         self._storage.repairs.clear()
 
-    def phase(self, what: str) -> None:
+    def log_phase(self, what: str) -> None:
         """Log the end of a phase with its duration."""
         now = self._clock()
         self._log(f"{what} ({(now - self._began) * 1000:.1f} ms)")

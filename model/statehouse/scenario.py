@@ -94,7 +94,7 @@ class SimulatedEngine(Engine):
     """The number of commits that hit a disk error but may reappear after a crash."""
 
     @classmethod
-    def told(cls, host: Host) -> type[Self]:
+    def reporting_to(cls, host: Host) -> type[Self]:
         """Return a subclass that reports its observations to `host`."""
         return type(cls.__name__, (cls,), {"tell": staticmethod(host.observe), "threads": host.settings["threads"]})
 
@@ -112,9 +112,9 @@ class SimulatedEngine(Engine):
             self.tell(phase="transaction")
         return txn_id
 
-    async def blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
+    async def run_blocking(self, function: Callable[..., Any], *arguments: Any) -> Any:
         """Run a blocking function, in a thread only if `threads` is set."""
-        return await super().blocking(function, *arguments) if self.threads else function(*arguments)
+        return await super().run_blocking(function, *arguments) if self.threads else function(*arguments)
 
     def begin_write(self, number: int) -> None:
         """Observe the phase `commit`."""
@@ -126,12 +126,12 @@ class SimulatedEngine(Engine):
         self.tell(phase="idle", committed=transactions[-1].commit_ts, pending=0)
         super().succeed(batch, transactions, changes)
 
-    def fail(self, batch: list[Any], error: Exception) -> None:
+    def fail_batch(self, batch: list[Any], error: Exception) -> None:
         """Observe a failed write.  Its commits stay `pending` if their outcome is unknown."""
         if isinstance(error, InDoubtError):
             self.in_doubt = max(len(batch), self.in_doubt)
         self.tell(phase="idle", committed=self.commit_ts, pending=self.in_doubt)
-        super().fail(batch, error)
+        super().fail_batch(batch, error)
 
     async def _take_turn(self) -> None:
         """Wait for access to the storage, then observe the phase `compaction`."""
@@ -158,23 +158,23 @@ def daemon(engine_type: type[SimulatedEngine], service_type: type[Service] = Ser
             snapshot_interval=int(str(host.settings["snapshot_interval"])),
             fsync_on_commit=bool(host.settings.get("fsync_on_commit", True)),
         )
-        told = engine_type.told(host)
+        told = engine_type.reporting_to(host)
 
         def log(line: str) -> None:
             host.observe(log=line)
 
-        def ready(_: str) -> None:
+        def observe_idle(_: str) -> None:
             host.observe(phase="idle")
 
-        async def service() -> None:
+        async def run_service_once() -> None:
             host.observe(phase="recovery")
             try:
-                await live(settings, log=log, engine_type=told, ready=ready, portion=PORTION, service_type=service_type)
+                await live(settings, log=log, engine_type=told, ready=observe_idle, portion=PORTION, service_type=service_type)
             except (DamageError, DirectoryError) as error:
                 host.observe(refused=(type(error).__name__, str(error)))
                 raise
 
-        await Supervisor(service, log=log, restart_sec=0.1).run()
+        await Supervisor(run_service_once, log=log, restart_sec=0.1).run()
 
     return program
 

@@ -77,7 +77,7 @@ def explain(error: Exception) -> RpcError | None:
     return None
 
 
-def _prompt(request_type: type[R], answer: Callable[[R], object]) -> Prompt:
+def _make_prompt_method(request_type: type[R], answer: Callable[[R], object]) -> Prompt:
     return Prompt(lambda data: m.encode(answer(m.decode(request_type, data))))
 
 
@@ -97,38 +97,42 @@ class Service:
     def methods(self) -> dict[str, Method]:
         """Return each method by its path."""
         methods: dict[str, Method] = {
-            "Health": _prompt(m.Empty, lambda _: m.HealthResponse("ok")),
-            "Version": _prompt(m.Empty, lambda _: self._version),
-            "BeginTransaction": _prompt(m.BeginRequest, lambda request: m.BeginResponse(self.engine.begin(request.timeout_ms))),
-            "Write": Prompt(self._write),
-            "Delete": _prompt(m.DeleteRequest, self._delete),
-            "Commit": Lasting(self._commit),
-            "Abort": _prompt(m.AbortRequest, self._abort),
-            "GetState": _prompt(m.ReadRequest, lambda request: _state(self.engine.get(_record(request)))),
-            "GetStateAtVersion": _prompt(m.ReadRequest, lambda read: _state(self.engine.get_at_version(_record(read), read.version))),
-            "ListKeys": _prompt(m.ScanRequest, lambda request: m.KeysResponse(self.engine.list_keys(request.namespace, request.agent_id))),
-            "ScanPrefix": Prompt(self._scan),
-            "Replay": Streaming(self._replay),
+            "Health": _make_prompt_method(m.Empty, lambda _: m.HealthResponse("ok")),
+            "Version": _make_prompt_method(m.Empty, lambda _: self._version),
+            "BeginTransaction": _make_prompt_method(m.BeginRequest, lambda request: m.BeginResponse(self.engine.begin(request.timeout_ms))),
+            "Write": Prompt(self._handle_write),
+            "Delete": _make_prompt_method(m.DeleteRequest, self._handle_delete),
+            "Commit": Lasting(self._handle_commit),
+            "Abort": _make_prompt_method(m.AbortRequest, self._handle_abort),
+            "GetState": _make_prompt_method(m.ReadRequest, lambda request: _to_state_response(self.engine.get(_to_record_key(request)))),
+            "GetStateAtVersion": _make_prompt_method(
+                m.ReadRequest, lambda read: _to_state_response(self.engine.get_at_version(_to_record_key(read), read.version))
+            ),
+            "ListKeys": _make_prompt_method(
+                m.ScanRequest, lambda request: m.KeysResponse(self.engine.list_keys(request.namespace, request.agent_id))
+            ),
+            "ScanPrefix": Prompt(self._handle_scan),
+            "Replay": Streaming(self._handle_replay),
         }
         paths = {f"/{SERVICE}/{name}": method for name, method in methods.items()}
-        return {**paths, PATH: Lasting(self._apply)}
+        return {**paths, PATH: Lasting(self._handle_apply)}
 
-    def _write(self, data: bytes) -> bytes:
+    def _handle_write(self, data: bytes) -> bytes:
         request = m.decode(m.WriteRequest, data)
         value = {} if request.value is None else request.value
         check_readable(request.txn_id, request.key, value, len(data))
-        self.engine.write(request.txn_id, _record(request), value)
+        self.engine.write(request.txn_id, _to_record_key(request), value)
         return m.encode(m.Empty())
 
-    def _delete(self, request: m.DeleteRequest) -> m.Empty:
-        self.engine.delete(request.txn_id, _record(request))
+    def _handle_delete(self, request: m.DeleteRequest) -> m.Empty:
+        self.engine.delete(request.txn_id, _to_record_key(request))
         return m.Empty()
 
-    def _commit(self, data: bytes, reply: Reply) -> None:
+    def _handle_commit(self, data: bytes, reply: Reply) -> None:
         txn_id = m.decode(m.CommitRequest, data).txn_id
         self._start_commit(txn_id, lambda told: self.engine.submit(txn_id, told), reply)
 
-    def _apply(self, data: bytes, reply: Reply) -> None:
+    def _handle_apply(self, data: bytes, reply: Reply) -> None:
         txn_id, changes = decode_apply(data)
         writes = {RecordKey(namespace or DEFAULT_NAMESPACE, agent, key): value for namespace, agent, key, value in changes}
         self._start_commit(txn_id, lambda told: self.engine.apply(txn_id, writes, told), reply)
@@ -141,12 +145,12 @@ class Service:
             return
         self._commits[txn_id] = []
 
-        def told(result: int | Exception) -> None:
+        def on_result(result: int | Exception) -> None:
             reply(result if isinstance(result, Exception) else m.encode(m.CommitResponse(result)))
             self._resume_duplicates(txn_id)
 
         try:
-            commit(told)
+            commit(on_result)
         except Exception:
             self._resume_duplicates(txn_id)
             raise
@@ -161,21 +165,21 @@ class Service:
         for other in self._commits.pop(txn_id, ()):
             other()
 
-    def _abort(self, request: m.AbortRequest) -> m.Empty:
+    def _handle_abort(self, request: m.AbortRequest) -> m.Empty:
         self.engine.abort(request.txn_id)
         return m.Empty()
 
-    def _scan(self, data: bytes) -> bytes | Callable[[], bytes]:
+    def _handle_scan(self, data: bytes) -> bytes | Callable[[], bytes]:
         request = m.decode(m.ScanRequest, data)
-        cells = self.engine.cells(request.namespace, request.agent_id, request.prefix)
+        cells = self.engine.scan_cells(request.namespace, request.agent_id, request.prefix)
 
-        def answer() -> bytes:
+        def encode_response() -> bytes:
             found = ((key, decode_cell(cell)) for key, cell in cells)
             return m.encode(m.ScanResponse([m.Entry(key, state.value, state.version, state.commit_ts) for key, state in found]))
 
-        return answer if sum(len(cell.value or b"") for _, cell in cells) > LARGE else answer()
+        return encode_response if sum(len(cell.value or b"") for _, cell in cells) > LARGE else encode_response()
 
-    async def _replay(self, data: bytes) -> AsyncGenerator[bytes, None]:
+    async def _handle_replay(self, data: bytes) -> AsyncGenerator[bytes, None]:
         request = m.decode(m.ReplayRequest, data)
         async with aclosing(self.engine.replay(request.namespace, request.agent_id, request.start_ts, request.end_ts)) as events:
             async for event in events:
@@ -185,11 +189,11 @@ class Service:
                     yield part
 
 
-def _record(request: Any) -> RecordKey:
+def _to_record_key(request: Any) -> RecordKey:
     return RecordKey(request.namespace, request.agent_id, request.key)
 
 
-def _state(state: State) -> m.StateResponse:
+def _to_state_response(state: State) -> m.StateResponse:
     return m.StateResponse(state.value, state.version, state.commit_ts, state.exists)
 
 

@@ -12,7 +12,7 @@ from .grpc_channel import ANSWER_LIMIT, LostError, encode_request_headers
 from .grpc_http2 import Data, Fields, Http2
 from .grpc_status import frame, read_message, read_status
 
-__all__ = ["SharedReplays", "replay_twice"]
+__all__ = ["SharedReplayResult", "replay_twice"]
 
 WINDOW = 512
 """Bytes of each stream's flow-control window.  It is so small that even a short replay waits for it."""
@@ -24,14 +24,14 @@ PROBES = 2
 """Answered health calls in a row, without data for a replay, after which the open replays count as stalled."""
 
 
-class SharedReplays(NamedTuple):
+class SharedReplayResult(NamedTuple):
     """How many replays stalled although the daemon answered other calls, and the bytes of the largest message."""
 
     stalled: int
     largest: int
 
 
-async def replay_twice(address: str, agent: str) -> SharedReplays:
+async def replay_twice(address: str, agent: str) -> SharedReplayResult:
     """Replay an agent's history in two streams of one new connection.
 
     Raises:
@@ -45,17 +45,17 @@ async def replay_twice(address: str, agent: str) -> SharedReplays:
         raise LostError(f"the connection broke: {error}") from None
 
 
-async def _read_replays(connection: trio.SocketStream, address: str, agent: str) -> SharedReplays:
+async def _read_replays(connection: trio.SocketStream, address: str, agent: str) -> SharedReplayResult:
     http = Http2(client=True, window=WINDOW)
     request = encode_request_headers(f"/{m.SERVICE}/Replay", address), frame(m.encode(m.ReplayRequest("", agent)))
-    bodies = {http.request(*request): bytearray() for _ in range(2)}
+    bodies = {http.send_request(*request): bytearray() for _ in range(2)}
     largest = answered = probe = 0
     while bodies and answered < PROBES:
-        data = await _exchange(connection, http)
+        data = await _send_and_receive(connection, http)
         if data is None:
             if probe:
                 raise LostError("nothing came")
-            probe = http.request(encode_request_headers(f"/{m.SERVICE}/Health", address), frame(b""))
+            probe = http.send_request(encode_request_headers(f"/{m.SERVICE}/Health", address), frame(b""))
         for event in http.receive(data or b""):
             if type(event) is Data and event.stream in bodies:
                 answered, body = 0, bodies[event.stream]
@@ -70,10 +70,10 @@ async def _read_replays(connection: trio.SocketStream, address: str, agent: str)
                     answered, probe = answered + 1, 0
                 else:
                     del bodies[event.stream]
-    return SharedReplays(len(bodies), largest)
+    return SharedReplayResult(len(bodies), largest)
 
 
-async def _exchange(connection: trio.SocketStream, http: Http2) -> bytes | None:
+async def _send_and_receive(connection: trio.SocketStream, http: Http2) -> bytes | None:
     """Send the pending bytes and return the next bytes received, or None after `SILENCE` seconds."""
     pending, http.out = bytes(http.out), bytearray()
     if pending:

@@ -64,7 +64,7 @@ def encode_snapshot(records: Records, created_at: int, commit_ts: int) -> bytes:
             parts.append(_text(entries)[1:-1])
             entries = {}
         if owner != agent:
-            agent, name = owner, ":".join(map(_escape, owner))
+            agent, name = owner, ":".join(map(_escape_name, owner))
         entries[f"{name}:{key}"] = _Entry(_DELETED if cell.value is None else msgspec.Raw(cell.value), cell.version, cell.commit_ts)
     if entries:
         parts.append(_text(entries)[1:-1])
@@ -93,16 +93,16 @@ def decode_snapshot(data: bytes, commit_ts: int) -> Records:
         namespace, agent_id, key = name.split(":", 2)
         value = bytes(entry.value)
         cell = Cell(None if value == b"null" else value, entry.version, entry.commit_ts)
-        records.put(RecordKey(_unescape(namespace), _unescape(agent_id), key), cell)
+        records.put(RecordKey(_unescape_name(namespace), _unescape_name(agent_id), key), cell)
     records.commit_ts = found.commit_ts
     return records
 
 
-def _escape(name: str) -> str:
+def _escape_name(name: str) -> str:
     return name.replace("%", "%25").replace(":", "%3A")
 
 
-def _unescape(name: str) -> str:
+def _unescape_name(name: str) -> str:
     return name.replace("%3A", ":").replace("%25", "%")
 
 
@@ -116,7 +116,7 @@ class Snapshots:
         """Create the snapshot directory if necessary."""
         make_directory(self._directory)
 
-    def found(self) -> list[int]:
+    def list_newest_first(self) -> list[int]:
         """Return the `commit_ts` of each snapshot file, latest first."""
         return sorted((int(match[1]) for path in self._directory.iterdir() if (match := _NAME.fullmatch(path.name))), reverse=True)
 
@@ -124,9 +124,9 @@ class Snapshots:
         """Return the path of the snapshot for `commit_ts`."""
         return self._directory / f"snapshot-{commit_ts}.json"
 
-    def readable(self, problems: list[str]) -> Iterator[tuple[Path, Records]]:
+    def load_newest_first(self, problems: list[str]) -> Iterator[tuple[Path, Records]]:
         """Yield (path, state) for each readable snapshot, latest first.  Append a message to `problems` for each skipped one."""
-        for commit_ts in self.found():
+        for commit_ts in self.list_newest_first():
             path = self.path(commit_ts)
             try:
                 records = decode_snapshot(read_file(path), commit_ts)
@@ -143,7 +143,7 @@ class Snapshots:
         """
         replace_file_atomically(self.path(commit_ts), data)
 
-    def clean(self) -> None:
+    def remove_old(self) -> None:
         """Remove all but the latest two snapshots."""
-        for commit_ts in self.found()[KEPT:]:
+        for commit_ts in self.list_newest_first()[KEPT:]:
             self.path(commit_ts).unlink()

@@ -108,7 +108,7 @@ class Storage(Protocol):
         """
         ...
 
-    def since(self, commit_ts: int) -> Iterator[Transaction]:
+    def transactions_since(self, commit_ts: int) -> Iterator[Transaction]:
         """Iterate over all transactions after `commit_ts`, in order.
 
         Raises:
@@ -116,13 +116,13 @@ class Storage(Protocol):
         """
         ...
 
-    def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
+    def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
         """Iterate, in batches, over the transactions that changed an agent's records and have a `commit_ts` from `start` to `end`
         inclusive.
         """
         ...
 
-    def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
+    def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Return the operation that wrote this version of a record and its `commit_ts`, or None if the version does not exist."""
         ...
 
@@ -177,7 +177,7 @@ class Tail:
         """Append the next transactions."""
         self.transactions += transactions
 
-    def _of(self, agent: Agent) -> Sequence[Transaction]:
+    def _index_and_get_agent(self, agent: Agent) -> Sequence[Transaction]:
         """Update the index by agent, and return the transactions that changed `agent`'s records."""
         with self._sorting:  # replays call this from threads
             for transaction in self.transactions[self._sorted :]:
@@ -186,13 +186,13 @@ class Tail:
                 self._sorted += 1
         return self._of_agent.get(agent, ())
 
-    def of_agent(self, agent: Agent, start: int, end: int) -> Sequence[Transaction]:
+    def agent_transactions(self, agent: Agent, start: int, end: int) -> Sequence[Transaction]:
         """Return the transactions that changed `agent`'s records and have a `commit_ts` from `start` to `end` inclusive."""
-        return [transaction for transaction in self._of(agent) if start <= transaction.commit_ts <= end]
+        return [transaction for transaction in self._index_and_get_agent(agent) if start <= transaction.commit_ts <= end]
 
-    def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
+    def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Return the operation that wrote this version and its `commit_ts`, or None if it is not in the tail."""
-        return find_write(self._of((record.namespace, record.agent_id)), record, version)
+        return find_write(self._index_and_get_agent((record.namespace, record.agent_id)), record, version)
 
 
 class MemoryStorage:
@@ -212,17 +212,17 @@ class MemoryStorage:
         self._tail.add(transactions)
         self.last += len(transactions)
 
-    def since(self, commit_ts: int) -> Iterator[Transaction]:
+    def transactions_since(self, commit_ts: int) -> Iterator[Transaction]:
         """Iterate over the transactions after `commit_ts`."""
         return iter(self._tail.transactions[commit_ts:])
 
-    def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
+    def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
         """Yield an agent's transactions from `start` to `end` as one batch."""
-        yield self._tail.of_agent(agent, start, end)
+        yield self._tail.agent_transactions(agent, start, end)
 
-    def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
+    def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Return the operation that wrote this version and its `commit_ts`, or None."""
-        return self._tail.written(record, version)
+        return self._tail.find_write(record, version)
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
         """Iterate over (id, `commit_ts`) of the last `number` transactions."""

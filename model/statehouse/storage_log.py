@@ -66,28 +66,28 @@ class EventLog:
     def open(self, committed: int) -> None:
         """Open the archives and the log.  See `Storage.open`."""
         make_directory(self._history)
-        archives = _select_archives(self._found())
+        archives = _select_archives(self._list_archive_spans())
         end = archives[-1][1] if archives else 0
         old = self._directory.with_name("events.wal")
         if old.exists():
-            self._convert(old, end, committed)
+            self._convert_old_log(old, end, committed)
 
-        def accept(log: SegmentedLog) -> None:
+        def check_log(log: SegmentedLog) -> None:
             if archives and not log.report.segments:
                 raise DamageError(f"{self._directory} is missing, but there are older events in {self._history}: {ADVICE}")
             self._load_log(log, end)
             check_committed(self._directory, self.last, committed)
 
         try:
-            self._log = self.wal_type.open(self._directory, segment_size=self.segment_size, accept=accept, mark=EndMark(self._end))
+            self._log = self.wal_type.open(self._directory, segment_size=self.segment_size, accept=check_log, mark=EndMark(self._end))
         except WalCorruptionError as error:
             raise DamageError(f"{error}; {ADVICE}") from error
         self._view = (archives, self._view[1])
         if archives:
             sync_directory(self._history)  # after a process kill, the newest archive's name may be only in the page cache
-            self.fill_up()
+            self.append_missing_transactions()
 
-    def _found(self) -> list[Span]:
+    def _list_archive_spans(self) -> list[Span]:
         return sorted((int(match[1]), int(match[2])) for path in self._history.iterdir() if (match := _NAME.fullmatch(path.name)))
 
     def _load_log(self, log: SegmentedLog, archived: int) -> None:
@@ -114,7 +114,7 @@ class EventLog:
             raise DamageError(f"{self._directory} begins with event {first}, but {self._history} lacks event {archived + 1}: {ADVICE}")
         self._view = ((), Tail(archived))
         self.last = archived
-        self.take(self.unarchived(transactions, archived))
+        self.add_to_tail(self.unarchived(transactions, archived))
 
     def join(self, records: Sequence[Transaction]) -> Sequence[Transaction]:
         """Convert decoded records to transactions.  Each record is already a whole transaction."""
@@ -124,12 +124,12 @@ class EventLog:
         """Return the transactions after number `archived`."""
         return transactions[archived + 1 - transactions[0].commit_ts :] if transactions else ()
 
-    def take(self, transactions: Sequence[Transaction]) -> None:
+    def add_to_tail(self, transactions: Sequence[Transaction]) -> None:
         """Add transactions to the in-memory tail, and advance `last`."""
         self._view[1].add(transactions)
         self.last += len(transactions)
 
-    def _convert(self, path: Path, archived: int, committed: int) -> None:
+    def _convert_old_log(self, path: Path, archived: int, committed: int) -> None:
         """Convert an old single-file log to segments.  The old file stays authoritative until they are durable, and is then removed."""
         old = OldLog.read(path)
         check_committed(path, old.base + len(old.transactions), committed)
@@ -149,9 +149,9 @@ class EventLog:
 
     def append(self, transactions: Sequence[Transaction]) -> None:
         """Write transactions and make them durable.  See `Storage.append`."""
-        log = self._opened
+        log = self._open_log
         if log.failed or log.next_sequence <= self.last:
-            self._mend()
+            self._repair_log()
         try:
             for records in self.writes(transactions):
                 log.append(records)
@@ -159,7 +159,7 @@ class EventLog:
         except OSError as error:
             self.take_back(error)
             raise
-        self.take(transactions)
+        self.add_to_tail(transactions)
 
     def writes(self, transactions: Sequence[Transaction]) -> Sequence[Sequence[bytes]]:
         """Encode a group commit as a sequence of writes.  There is a single write, with one record per transaction."""
@@ -168,7 +168,7 @@ class EventLog:
     def make_durable(self) -> None:
         """Sync the log, unless fsync is off.  No commit is acknowledged before this returns."""
         if self._synced:
-            self._opened.sync()
+            self._open_log.sync()
 
     def take_back(self, error: OSError) -> None:
         """Remove the records of a failed commit from the log.
@@ -176,82 +176,82 @@ class EventLog:
         Raises:
             UnknownOutcomeError: The rollback failed too, so the commit may be complete on disk.
         """
-        if not self._opened.failed:
+        if not self._open_log.failed:
             return  # there was no space for a new segment, so nothing was written
         try:
-            self._mend()
+            self._repair_log()
         except OSError:
-            self.in_doubt = self._opened.failed
+            self.in_doubt = self._open_log.failed
             if not self.in_doubt:
                 return
             reason = f"the disk failed while a commit was made durable: {error.strerror or error}"
             raise UnknownOutcomeError(f"{reason}; whether it was applied shows after the next start") from error
 
-    def _mend(self) -> None:
+    def _repair_log(self) -> None:
         """Restore the log after an error, so that it holds exactly the committed transactions."""
-        log = self._opened
+        log = self._open_log
         if log.failed:
             log.roll_back()
             self.in_doubt = False
-        self.fill_up()
+        self.append_missing_transactions()
 
-    def fill_up(self) -> None:
+    def append_missing_transactions(self) -> None:
         """Append the transactions that the log lacks, from the archives and from memory.
 
         Without fsync, the log can lose records that are already archived.  Skipping them would leave a gap.  If power failed before the
         older segment was durably removed, the next start would treat that gap as damage.  So records are skipped only if their archive is
         damaged.
         """
-        log, tail = self._opened, self._view[1]
+        log, tail = self._open_log, self._view[1]
         if log.next_sequence <= tail.base:
             with suppress(DamageError):
-                for transactions in self._portions(log.next_sequence, tail.base, None):
+                for transactions in self._read_batches(log.next_sequence, tail.base, None):
                     log.append([pack(transaction) for transaction in transactions])
         log.truncate_before(tail.base + 1)
         log.append([pack(transaction) for transaction in tail.transactions[log.next_sequence - 1 - tail.base :]])
 
     @property
-    def _opened(self) -> SegmentedLog:
+    def _open_log(self) -> SegmentedLog:
         assert self._log is not None, "open() comes first"
         return self._log
 
     # ---- reading
 
-    def since(self, commit_ts: int) -> Iterator[Transaction]:
-        """Yield the transactions after `commit_ts`.  See `Storage.since`."""
-        for transactions in self._portions(commit_ts + 1, self.last, None):
+    def transactions_since(self, commit_ts: int) -> Iterator[Transaction]:
+        """Yield the transactions after `commit_ts`.  See `Storage.transactions_since`."""
+        for transactions in self._read_batches(commit_ts + 1, self.last, None):
             yield from transactions
 
-    def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
+    def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
         """Iterate over an agent's transactions, with one batch for each relevant archive and one for the log."""
-        return self._portions(max(start, 1), end, agent)
+        return self._read_batches(max(start, 1), end, agent)
 
-    def _portions(self, start: int, end: int, agent: Agent | None) -> Iterator[Sequence[Transaction]]:
+    def _read_batches(self, start: int, end: int, agent: Agent | None) -> Iterator[Sequence[Transaction]]:
         """Yield batches of `agent`'s transactions, or of all for None.  Locate each batch again, because a compaction may have moved it."""
         while start <= end:
             archives, tail = self._view
             if start > tail.base:
-                yield tail.of_agent(agent, start, end) if agent else tail.transactions[start - tail.base - 1 : end - tail.base]
+                yield tail.agent_transactions(agent, start, end) if agent else tail.transactions[start - tail.base - 1 : end - tail.base]
                 return
             span = next(span for span in archives if span[1] >= start)
-            archive = self._archive(span)
+            archive = self._read_archive(span)
             if archive is None:
                 continue
             if agent is None or agent in archive.head.agents:
                 inside = (item for item in archive.transactions() if start <= item.commit_ts <= end)
-                yield [item for item in inside if agent is None or _touches(item, agent)]
+                yield [item for item in inside if agent is None or _changes_agent(item, agent)]
             start = span[1] + 1
 
-    def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
+    def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Find the write of a version.  Search the log first, then the archives from newest to oldest."""
         archives, tail = self._view
-        found = tail.written(record, version)
+        found = tail.find_write(record, version)
         for span in reversed(archives):
             if found is not None:
                 break
-            archive = self._archive(span)
+            archive = self._read_archive(span)
             if archive is None:
-                return self.written(record, version)
+                return self.find_write(record, version)
             if (record.namespace, record.agent_id) in archive.head.agents:
                 found = find_write(archive.transactions(), record, version)
         return found
@@ -262,15 +262,15 @@ class EventLog:
         for span in archives:
             if span[1] > self.last - number:
                 try:
-                    archive = self._archive(span)
+                    archive = self._read_archive(span)
                     yield from zip(archive.ids() if archive else (), range(span[0], span[1] + 1), strict=True)
                 except (DamageError, ValueError) as error:
                     self.repairs.append(f"{error}; until then these events cannot be replayed")
         yield from ((item.txn_id, item.commit_ts) for item in tail.transactions)
 
-    def _archive(self, span: Span) -> Archive | None:
+    def _read_archive(self, span: Span) -> Archive | None:
         """Read an archive.  Return None if a merge has replaced it meanwhile."""
-        path = self._path(span)
+        path = self._archive_path(span)
         try:
             return Archive(read_file(path), *span)
         except (OSError, ValueError) as error:
@@ -278,25 +278,25 @@ class EventLog:
                 return None
             raise DamageError(f"{path} cannot be read: {error}; restore it from a copy") from error
 
-    def _path(self, span: Span) -> Path:
+    def _archive_path(self, span: Span) -> Path:
         return self._history / f"{span[0]:016d}-{span[1]:016d}.events"
 
     # ---- compaction
 
     def archive(self, commit_ts: int) -> None:
         """Merge small archives, then durably archive the log's transactions up to `commit_ts`."""
-        self.merge()
-        covered = self._covered(commit_ts)
+        self.merge_small_archives()
+        covered = self._tail_up_to(commit_ts)
         if covered:
-            replace_file_atomically(self._path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
+            replace_file_atomically(self._archive_path((covered[0].commit_ts, commit_ts)), encode_archive(covered))
             self._archived = commit_ts
 
     def compact(self, commit_ts: int) -> None:
         """Truncate the log up to `commit_ts`, but only if the archive is durable.  Until then the log is the only copy."""
-        if self._covered(commit_ts) and self._archived == commit_ts:
+        if self._tail_up_to(commit_ts) and self._archived == commit_ts:
             self.cut(commit_ts)
 
-    def _covered(self, commit_ts: int) -> Sequence[Transaction]:
+    def _tail_up_to(self, commit_ts: int) -> Sequence[Transaction]:
         tail = self._view[1]
         return tail.transactions[: max(commit_ts - tail.base, 0)]
 
@@ -306,9 +306,9 @@ class EventLog:
         tail = Tail(commit_ts)
         tail.add(before.transactions[commit_ts - before.base :])
         self._view = ((*archives, (before.base + 1, commit_ts)), tail)
-        self._opened.truncate_before(commit_ts + 1)
+        self._open_log.truncate_before(commit_ts + 1)
 
-    def merge(self) -> None:
+    def merge_small_archives(self) -> None:
         """Merge the newest small archives if there are at least `merge_at`, and remove unused archive files."""
         archives, tail = self._view
         place = len(archives)
@@ -319,18 +319,18 @@ class EventLog:
             with suppress(DamageError):  # leave a damaged archive alone, because reading it reports the damage
                 transactions = list(self._read_archives(small))
                 merged = (small[0][0], small[-1][1])
-                replace_file_atomically(self._path(merged), encode_archive(transactions))
+                replace_file_atomically(self._archive_path(merged), encode_archive(transactions))
                 self._view = ((*archives[:place], merged), tail)
-        for span in self._found():
+        for span in self._list_archive_spans():
             if span not in self._view[0]:
-                self._path(span).unlink()
+                self._archive_path(span).unlink()
 
     def _is_small(self, span: Span) -> bool:
-        return span[1] - span[0] < 5000 and self._path(span).stat().st_size < LARGE
+        return span[1] - span[0] < 5000 and self._archive_path(span).stat().st_size < LARGE
 
     def _read_archives(self, archives: Sequence[Span]) -> Iterator[Transaction]:
         for span in archives:
-            archive = self._archive(span)
+            archive = self._read_archive(span)
             assert archive is not None, "only merging replaces archives"
             yield from archive.transactions()
 
@@ -355,6 +355,6 @@ def _select_archives(archives: Sequence[Span]) -> tuple[Span, ...]:
     return tuple(used)
 
 
-def _touches(transaction: Transaction, agent: Agent) -> bool:
+def _changes_agent(transaction: Transaction, agent: Agent) -> bool:
     """Return whether a transaction changed any of `agent`'s records."""
     return any((item.namespace, item.agent_id) == agent for item in transaction.operations)

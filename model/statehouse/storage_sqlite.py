@@ -63,7 +63,7 @@ class SqliteStorage:
             self._writer = database = connect(str(self._path))
             # Closing normally checkpoints the WAL.  Prevent that until all checks pass, so that a rejected database stays unchanged.
             database.config(apsw.SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, 1)
-            self._check(database)
+            self._check_database(database)
             database.set_busy_timeout(5000)
             database.execute("pragma journal_mode = wal")
             database.execute(f"pragma synchronous = {'full' if self._synced else 'normal'}")
@@ -105,7 +105,7 @@ class SqliteStorage:
         with open(f"{self._path}-wal", "rb+", buffering=0) as wal:  # noqa: PTH123  # the database's path plus a suffix
             yield wal.fileno()
 
-    def _check(self, database: apsw.Connection) -> None:
+    def _check_database(self, database: apsw.Connection) -> None:
         """Raise DamageError if the database is damaged, or belongs to another program or version."""
         tables = tuple(sql for (sql,) in database.execute("select sql from sqlite_schema where sql is not null order by rowid"))
         if not tables:
@@ -127,12 +127,12 @@ class SqliteStorage:
         events, writes = [], []
         for item in transactions:
             operations = pack(item.operations)
-            events.append((item.commit_ts, item.txn_id, operations, _checksum(item.commit_ts, item.txn_id, operations)))
+            events.append((item.commit_ts, item.txn_id, operations, _compute_checksum(item.commit_ts, item.txn_id, operations)))
             writes += [(write.namespace, write.agent_id, write.key, write.version, item.commit_ts) for write in item.operations]
         began = False
         try:
             if self.in_doubt:
-                self.begin_anew(database)
+                self.reset_wal(database)
             began = True
             with database:
                 database.executemany("insert into events values (?, ?, ?, ?)", events)
@@ -151,7 +151,7 @@ class SqliteStorage:
             raise OSError(errno.EIO, str(error)) from error
         self.last = transactions[-1].commit_ts
 
-    def begin_anew(self, database: apsw.Connection) -> None:
+    def reset_wal(self, database: apsw.Connection) -> None:
         """Checkpoint and empty the WAL after a failed fsync.
 
         The pages of that fsync will never reach the disk.  They can include the previous commit's padding, which SQLite leaves to the next
@@ -175,34 +175,36 @@ class SqliteStorage:
         """
         self.in_doubt = True
         try:
-            self.begin_anew(database)
+            self.reset_wal(database)
         except (apsw.Error, OSError) as error:
             reason = f"no space is left on the disk, and the commit could not be taken back: {error}"
             raise UnknownOutcomeError(f"{reason}; whether it was applied shows after the next start") from error
 
-    def since(self, commit_ts: int) -> Iterator[Transaction]:
+    def transactions_since(self, commit_ts: int) -> Iterator[Transaction]:
         """Yield the transactions after `commit_ts`."""
-        while portion := self._rows("select * from events where commit_ts > ? order by commit_ts limit ?", commit_ts, 20 * PORTION):
+        while portion := self._query_transactions(
+            "select * from events where commit_ts > ? order by commit_ts limit ?", commit_ts, 20 * PORTION
+        ):
             yield from portion
             commit_ts = portion[-1].commit_ts
 
-    def of_agent(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
+    def agent_transactions(self, agent: Agent, start: int, end: int) -> Iterator[Sequence[Transaction]]:
         """Yield an agent's transactions from `start` to `end`, in batches of 500."""
-        writes = self._writes(agent)
+        writes = self._count_writes_by_commit(agent)
         numbers = sorted(commit_ts for commit_ts in writes if start <= commit_ts <= end)
         for place in range(0, len(numbers), PORTION):
             wanted = numbers[place : place + PORTION]
             query = "select events.* from json_each(?) as wanted join events on commit_ts = wanted.value order by commit_ts"
-            portion = self._rows(query, f"[{','.join(map(str, wanted))}]")
+            portion = self._query_transactions(query, f"[{','.join(map(str, wanted))}]")
             for commit_ts, item in zip_longest(wanted, portion):
                 if item is None or sum((write.namespace, write.agent_id) == agent for write in item.operations) != writes[commit_ts]:
                     raise self._build_missing_error(f"transaction {commit_ts}")
             yield portion
 
-    def _writes(self, agent: Agent) -> dict[int, int]:
+    def _count_writes_by_commit(self, agent: Agent) -> dict[int, int]:
         """Return, by `commit_ts`, how many of `agent`'s records each transaction wrote."""
         query = "select key, version, commit_ts from writes where namespace = ? and agent_id = ? order by key, version"
-        with self._reader() as database:
+        with self._borrow_reader() as database:
             rows: list[Any] = database.execute(query, agent).fetchall()
         found: dict[int, int] = {}
         last, versions = None, 0
@@ -217,14 +219,14 @@ class SqliteStorage:
     def _build_missing_error(self, what: str) -> DamageError:
         return DamageError(f"{self._path} is damaged: it lacks {what[:200]}; restore the directory from a copy")
 
-    def written(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
+    def find_write(self, record: RecordKey, version: int) -> tuple[Operation, int] | None:
         """Return the operation that wrote this version and its `commit_ts`, or None."""
         query = "select events.* from writes join events using (commit_ts) where namespace = ? and agent_id = ? and key = ? and version = ?"
-        return find_write(self._rows(query, *record, version), record, version)
+        return find_write(self._query_transactions(query, *record, version), record, version)
 
     def recent(self, number: int) -> Iterator[tuple[str, int]]:
         """Yield (id, `commit_ts`) of the last `number` transactions."""
-        with self._reader() as database:
+        with self._borrow_reader() as database:
             yield from database.execute(
                 "select txn_id, commit_ts from events where commit_ts > ? order by commit_ts", (self.last - number,)
             )
@@ -252,18 +254,18 @@ class SqliteStorage:
                 self._writer.close()
             self._writer = None
 
-    def _rows(self, query: str, *arguments: object) -> list[Transaction]:
-        with self._reader() as database:
+    def _query_transactions(self, query: str, *arguments: object) -> list[Transaction]:
+        with self._borrow_reader() as database:
             rows: list[Any] = database.execute(query, arguments).fetchall()
-        return [self._transaction(*row) for row in rows]
+        return [self._decode_transaction(*row) for row in rows]
 
-    def _transaction(self, commit_ts: int, txn_id: str, operations: bytes, checksum: int) -> Transaction:
-        if checksum != _checksum(commit_ts, txn_id, operations):
+    def _decode_transaction(self, commit_ts: int, txn_id: str, operations: bytes, checksum: int) -> Transaction:
+        if checksum != _compute_checksum(commit_ts, txn_id, operations):
             raise DamageError(f"{self._path}: transaction {commit_ts} is damaged; restore the directory from a copy")
         return Transaction(commit_ts, txn_id, decode_operations(operations))
 
     @contextmanager
-    def _reader(self) -> Iterator[apsw.Connection]:
+    def _borrow_reader(self) -> Iterator[apsw.Connection]:
         """Borrow a read connection for exclusive use."""
         with self._translate_errors():
             database = self._readers.pop() if self._readers else connect(str(self._path), flags=apsw.SQLITE_OPEN_READONLY)
@@ -285,5 +287,5 @@ class SqliteStorage:
             raise OSError(errno.EIO, str(error), str(self._path)) from error
 
 
-def _checksum(commit_ts: int, txn_id: str, operations: bytes) -> int:
+def _compute_checksum(commit_ts: int, txn_id: str, operations: bytes) -> int:
     return crc32(operations, crc32(f"{commit_ts} {txn_id}".encode()))

@@ -136,7 +136,7 @@ class Process:
             with trio.move_on_after(PATIENCE):
                 await self._process.wait()
 
-    def memory(self) -> int:
+    def read_resident_bytes(self) -> int:
         """Return the process's resident memory in bytes, or 0 if it is unavailable."""
         if self._process is None:
             return 0
@@ -155,7 +155,7 @@ async def supervise_command(command: Sequence[str], restart_sec: float, memory_m
     process = Process(command)
     code = 0
 
-    async def service() -> str:
+    async def run_command_once() -> str:
         nonlocal code
         how = await process.run()
         if process.code == 3 and supervisor.restarts == 0:
@@ -163,8 +163,8 @@ async def supervise_command(command: Sequence[str], restart_sec: float, memory_m
             nursery.cancel_scope.cancel()
         return how
 
-    memory = None if memory_max is None else process.memory
-    supervisor = Supervisor(service, log=log, restart_sec=restart_sec, limit=lambda: memory_max, memory=memory)
+    memory = None if memory_max is None else process.read_resident_bytes
+    supervisor = Supervisor(run_command_once, log=log, restart_sec=restart_sec, limit=lambda: memory_max, memory=memory)
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         async with trio.open_nursery() as nursery:
             nursery.start_soon(supervisor.run)

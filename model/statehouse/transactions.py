@@ -123,17 +123,17 @@ class Transactions:
             TooLarge: The open transactions have reached their total size limit.
             UnknownOutcomeError: The transaction is undecided.
         """
-        self.expire(now)
+        self.discard_expired(now)
         if txn_id in self._staged:
             return
         if txn_id in self._committed or txn_id in self._failed:
             raise self._explain_not_open(txn_id)
         staged = Staged(txn_id, now + timeout)
-        self._reserve(staged, OVERHEAD)
+        self._reserve_bytes(staged, OVERHEAD)
         self._staged[txn_id] = staged
         heappush(self._deadlines, (now + timeout, txn_id))
 
-    def open(self, txn_id: str, now: float) -> Staged:
+    def get_open(self, txn_id: str, now: float) -> Staged:
         """Return the open transaction with this id.
 
         Raises:
@@ -146,7 +146,7 @@ class Transactions:
         if staged.committing:
             raise Finished(f"transaction {txn_id} is being committed")
         if now > staged.deadline:
-            self.expire(now)
+            self.discard_expired(now)
             raise self._explain_not_open(txn_id)
         return staged
 
@@ -159,18 +159,18 @@ class Transactions:
         """
         if txn_id in self._undecided:
             raise undecided(txn_id)
-        staged = self.open(txn_id, now)
-        more = _size(record, value)
+        staged = self.get_open(txn_id, now)
+        more = _staged_write_size(record, value)
         if record in staged.writes:
-            more -= _size(record, staged.writes[record])
+            more -= _staged_write_size(record, staged.writes[record])
         else:
             check_number(txn_id, len(staged.writes) + 1)
         if self.held + more > MOST_HELD:
-            self.expire(now)
-        self._reserve(staged, more)
+            self.discard_expired(now)
+        self._reserve_bytes(staged, more)
         staged.writes[record] = value
 
-    def whole(self, txn_id: str, writes: dict[RecordKey, bytes | None]) -> Staged:
+    def register_complete(self, txn_id: str, writes: dict[RecordKey, bytes | None]) -> Staged:
         """Register and return a transaction that arrived with all its writes in one `Apply` call.  It does not expire.
 
         Raises:
@@ -184,13 +184,13 @@ class Transactions:
         staged = Staged(txn_id, inf)
         size = OVERHEAD
         for record, value in writes.items():
-            size += _size(record, value)
-        self._reserve(staged, size)
+            size += _staged_write_size(record, value)
+        self._reserve_bytes(staged, size)
         staged.writes = writes
         self._staged[txn_id] = staged
         return staged
 
-    def _reserve(self, staged: Staged, size: int) -> None:
+    def _reserve_bytes(self, staged: Staged, size: int) -> None:
         """Add `size` bytes to a transaction's size, or raise TooLarge if that exceeds a limit."""
         if staged.size + size > MOST_BYTES:
             raise TooLarge(f"transaction {staged.txn_id} would have more than {MOST_BYTES} bytes, which is the limit: split it up")
@@ -212,29 +212,29 @@ class Transactions:
             raise UnknownOutcomeError(f"transaction {txn_id} is being committed, and cannot be aborted now")
         if txn_id not in self._failed:
             try:
-                self.open(txn_id, now)
+                self.get_open(txn_id, now)
             except Expired:
                 return
             self._fail(txn_id, "aborted")
 
-    def committed(self, transaction: Transaction) -> None:
+    def mark_committed(self, transaction: Transaction) -> None:
         """Record that a transaction is durable, and release its staged writes."""
         txn_id = transaction.txn_id
         self.held -= self._staged.pop(txn_id).size
         self._committed[txn_id] = transaction.commit_ts
-        self._forget_old()
+        self._forget_old_commits()
 
-    def remember(self, ids: Iterable[tuple[str, int]]) -> None:
+    def remember_committed(self, ids: Iterable[tuple[str, int]]) -> None:
         """Remember (id, `commit_ts`) pairs of transactions that were committed earlier."""
         self._committed.update(ids)
-        self._forget_old()
+        self._forget_old_commits()
 
-    def _forget_old(self) -> None:
+    def _forget_old_commits(self) -> None:
         if len(self._committed) > 2 * REMEMBERED:
             for txn_id in tuple(islice(self._committed, len(self._committed) - REMEMBERED)):
                 del self._committed[txn_id]
 
-    def expire(self, now: float) -> None:
+    def discard_expired(self, now: float) -> None:
         """Discard the transactions whose deadline has passed, except those that are being committed."""
         while self._deadlines and self._deadlines[0][0] < now:
             deadline, txn_id = heappop(self._deadlines)
@@ -264,11 +264,11 @@ class Transactions:
         """Return whether the outcome of a transaction's commit is unknown."""
         return txn_id in self._undecided
 
-    def decided(self) -> None:
+    def clear_undecided(self) -> None:
         """Clear all undecided marks, once it is certain that none of those commits is on disk.  Their clients may retry them."""
         self._undecided.clear()
 
-    def refuse(self, txn_id: str) -> None:
+    def mark_rejected(self, txn_id: str) -> None:
         """Record a rejected `Apply` transaction as aborted, so that a late duplicate is rejected too."""
         self._record_failure(txn_id, "aborted")
 
@@ -315,7 +315,7 @@ def check_number(txn_id: str, records: int) -> None:
         raise TooLarge(f"transaction {txn_id} would write more than {MOST_RECORDS} records, which is the limit: split it up")
 
 
-def _size(record: RecordKey, value: bytes | None) -> int:
+def _staged_write_size(record: RecordKey, value: bytes | None) -> int:
     """Return the size in bytes that a staged write counts for."""
     namespace, agent_id, key = record
     return OVERHEAD + len(namespace) + len(agent_id) + len(key) + (len(value) if value else 0)

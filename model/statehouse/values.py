@@ -144,10 +144,10 @@ def read_object(struct: Any, *, limited: bool) -> dict[str, Any]:
     Raises:
         MalformedError: it is nested too deeply, has a number that is not finite, or is `limited` and has more than `MOST` values.
     """
-    return _Reader(MOST if limited else inf).read_object(struct, DEPTH)
+    return _ValueConverter(MOST if limited else inf).read_object(struct, DEPTH)
 
 
-class _Reader:
+class _ValueConverter:
     """Converts one object, and counts its values."""
 
     def __init__(self, most: float) -> None:
@@ -156,7 +156,7 @@ class _Reader:
     def read_object(self, struct: Any, room: int) -> dict[str, Any]:
         if room < _OBJECT:
             raise MalformedError(_DEEP_OBJECTS)
-        return {entry.key: self._read_value(entry.value, room - _OBJECT) for entry in self._count(struct.fields)}
+        return {entry.key: self._read_value(entry.value, room - _OBJECT) for entry in self._count_items(struct.fields)}
 
     def _read_value(self, value: Any, room: int) -> Any:
         kind = value.WhichOneof("kind")
@@ -168,12 +168,12 @@ class _Reader:
         if kind == "list_value":
             if room < _LIST:
                 raise MalformedError(_DEEP_LISTS)
-            return [self._read_value(inner, room - _LIST) for inner in self._count(found.values)]
+            return [self._read_value(inner, room - _LIST) for inner in self._count_items(found.values)]
         if kind == "number_value" and not isfinite(found):
             raise MalformedError(f"{found} is not a finite number")
         return found
 
-    def _count(self, items: Sequence[Any]) -> Sequence[Any]:
+    def _count_items(self, items: Sequence[Any]) -> Sequence[Any]:
         self._left -= len(items)
         if self._left < 0:
             raise MalformedError(f"the value holds more than {MOST} values: use several records")

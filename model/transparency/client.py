@@ -31,15 +31,15 @@ class LogClient:
 
         After False, some may have been accepted.  Submitting them again is harmless.
         """
-        for part in _batches(digests):
-            match await self._ask(("log-submit", part)):
+        for part in _split_into_batches(digests):
+            match await self._send_request(("log-submit", part)):
                 case ("log-accepted", _):
                     continue
                 case _:
                     return False
         return True
 
-    async def receipts(self, digests: Sequence[bytes], *, within: float = 0.0) -> dict[bytes, bytes]:
+    async def fetch_receipts(self, digests: Sequence[bytes], *, within: float = 0.0) -> dict[bytes, bytes]:
         """Return the available encoded receipts by digest, in the order of `digests`.
 
         Poll with backoff until all have arrived or `within` seconds have passed.  The last poll may run past that limit.
@@ -48,8 +48,8 @@ class LogClient:
         until = trio.current_time() + within
         pause = FIRST_PAUSE
         while True:
-            for part in _batches([digest for digest in digests if digest not in found]):
-                match await self._ask(("log-receipts", part)):
+            for part in _split_into_batches([digest for digest in digests if digest not in found]):
+                match await self._send_request(("log-receipts", part)):
                     case tuple(rows) if rows and rows[0] != "refused":
                         found.update((digest, receipt) for digest, receipt in rows if receipt is not None)
                     case _:
@@ -60,7 +60,7 @@ class LogClient:
             await trio.sleep(min(pause, left))
             pause = min(2 * pause, LONGEST_PAUSE)
 
-    async def _ask(self, body: Value) -> Value:
+    async def _send_request(self, body: Value) -> Value:
         """Send a request and return the reply, or None on timeout."""
         try:
             return await self._host.request(self._log, body, timeout=self._timeout)
@@ -68,5 +68,5 @@ class LogClient:
             return None
 
 
-def _batches(digests: Sequence[bytes]) -> list[tuple[bytes, ...]]:
+def _split_into_batches(digests: Sequence[bytes]) -> list[tuple[bytes, ...]]:
     return [tuple(digests[first : first + BATCH]) for first in range(0, len(digests), BATCH)]

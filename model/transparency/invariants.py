@@ -72,51 +72,51 @@ class _TreeMonitor:
             return None
         match event.values.get("leaves"):
             case (int(first), tuple(digests)):
-                verdict = self._extend(first, digests, event)
+                verdict = self._check_new_leaves(first, digests, event)
                 if verdict is not None:
                     return verdict
         match event.values.get("checkpoint"):
             case (int(size), bytes(root)):
-                return self._publish(size, root, event)
+                return self._check_publication(size, root, event)
         return None
 
-    def _extend(self, first: int, digests: tuple[bytes, ...], event: Observe) -> Verdict | None:
+    def _check_new_leaves(self, first: int, digests: tuple[bytes, ...], event: Observe) -> Verdict | None:
         for index, digest in enumerate(digests, first):
             if index < len(self.leaves):
                 known, earlier = self.leaves[index]
                 if known != digest:
                     reason = f"{event.host} published {digest.hex()[:8]} as leaf {index}, which was {known.hex()[:8]} before"
                     leaves = (f"{one.hex()[:8]} as leaf {index}" for one in (known, digest))
-                    return self._invalid("leaf-replaced", reason, earlier, event, *leaves)
+                    return self._conflict_verdict("leaf-replaced", reason, earlier, event, *leaves)
             elif index == len(self.leaves):
                 self.tree.append(digest)
                 self.leaves.append((digest, event))
         return None
 
-    def _publish(self, size: int, root: bytes, event: Observe) -> Verdict | None:
+    def _check_publication(self, size: int, root: bytes, event: Observe) -> Verdict | None:
         self.checkpoints += 1
         latest, self.latest = self.latest, (size, event)
         if latest is not None and size < latest[0]:
             reason = f"{event.host} published a tree of size {size} after one of {latest[0]}"
-            return self._invalid("tree-shrank", reason, latest[1], event, f"a tree of size {latest[0]}", f"a tree of size {size}")
+            return self._conflict_verdict("tree-shrank", reason, latest[1], event, f"a tree of size {latest[0]}", f"a tree of size {size}")
         if size > len(self.leaves):
             other, earlier = self.unseen.setdefault(size, (root, event))
             if root != other:
                 reason = f"{event.host} published a tree of size {size} with another root than {earlier.host} had published before"
                 roots = (f"a tree of size {size} with root {one.hex()[:8]}" for one in (other, root))
-                return self._invalid("root-differs", reason, earlier, event, *roots)
+                return self._conflict_verdict("root-differs", reason, earlier, event, *roots)
         elif root != self.tree.root(size):
             reason = f"{event.host} published a tree of size {size} whose root is not that of the leaves that were published"
             now = f"a tree of size {size} with root {root.hex()[:8]}; that of the published leaves is {self.tree.root(size).hex()[:8]}"
             before, earlier = latest if latest is not None else (size, event)
-            return self._invalid("root-differs", reason, earlier, event, f"a tree of size {before}", now)
+            return self._conflict_verdict("root-differs", reason, earlier, event, f"a tree of size {before}", now)
         return None
 
-    def _invalid(self, kind: str, reason: str, earlier: Observe, event: Observe, before: str, now: str) -> Verdict:
+    def _conflict_verdict(self, kind: str, reason: str, earlier: Observe, event: Observe, before: str, now: str) -> Verdict:
         """Return an invalid verdict that cites two conflicting publications.  Both may be the same event."""
         publications = [(earlier, before)] * (earlier is not event) + [(event, now)]
         lines = tuple(f"{one.time:.3f} s   {one.host} publishes {what}" for one, what in publications)
-        return _invalid(self.name, kind, reason, lines, earlier, event)
+        return _invalid_verdict(self.name, kind, reason, lines, earlier, event)
 
     def finish(self) -> Verdict:
         """Return a valid verdict, or `unknown` if some leaves were never observed."""
@@ -148,10 +148,10 @@ class _LeafMonitor:
                 for index, digest in enumerate(digests, first):
                     place, earlier = self.places.setdefault(digest, (index, event))
                     if place != index:
-                        return self._second(digest, place, earlier, index, event)
+                        return self._second_leaf_verdict(digest, place, earlier, index, event)
         return None
 
-    def _second(self, digest: bytes, place: int, earlier: Observe, index: int, event: Observe) -> Verdict:
+    def _second_leaf_verdict(self, digest: bytes, place: int, earlier: Observe, index: int, event: Observe) -> Verdict:
         what = digest.hex()[:8]
         lines = (
             f"{earlier.time:.3f} s   {earlier.host} publishes {what} as leaf {place}",
@@ -160,7 +160,7 @@ class _LeafMonitor:
         reason = f"digest {what} is leaf {place} of the log, and leaf {index} as well"
         if earlier.host != event.host:  # two hosts may have published different trees
             reason = f"{earlier.host} published digest {what} as leaf {place}, and {event.host} as leaf {index}"
-        return _invalid(self.name, "second-leaf", reason, lines, earlier, event)
+        return _invalid_verdict(self.name, "second-leaf", reason, lines, earlier, event)
 
     def finish(self) -> Verdict:
         """Return a valid verdict, since no digest had two leaves."""
@@ -171,7 +171,7 @@ class _LeafMonitor:
         return Judged(len(self.places), "digest")
 
 
-def _invalid(name: str, kind: str, reason: str, lines: tuple[str, ...], earlier: Observe, event: Observe) -> Verdict:
+def _invalid_verdict(name: str, kind: str, reason: str, lines: tuple[str, ...], earlier: Observe, event: Observe) -> Verdict:
     hosts = tuple(dict.fromkeys((earlier.host, event.host)))
     events = tuple(dict.fromkeys((earlier.index, event.index)))
     return Verdict(name, Status.INVALID, reason, Evidence(kind, lines, (), events, hosts))

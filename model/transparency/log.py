@@ -56,7 +56,7 @@ class TransparencyLog:
         self.host = host
         self.secret = secret
         self.origin = origin
-        self.state = self.state_class(self.sign(0, EMPTY_ROOT))
+        self.state = self.state_class(self.sign_checkpoint(0, EMPTY_ROOT))
         self.interval = float(host.settings.get("log_interval", INTERVAL))  # type: ignore[arg-type]  # seconds
         self._wal = WalFile(host.disk, PATH)
         self._writing = trio.Lock()
@@ -80,9 +80,9 @@ class TransparencyLog:
                 message = await self.host.receive()
                 match message.body:
                     case ("log-submit", tuple(digests)) if _are_digests(digests):
-                        nursery.start_soon(self._accept, message, digests)
+                        nursery.start_soon(self._accept_submission, message, digests)
                     case body:
-                        message.reply(self.answer(body))
+                        message.reply(self.answer_query(body))
 
     async def recover(self) -> None:
         """Rebuild the state from the log file.  Cost: reads the whole file and computes two hashes per leaf.
@@ -96,17 +96,17 @@ class TransparencyLog:
             except ValueError as error:
                 raise WalCorruptionError(f"{PATH}: record {number} has a valid checksum but invalid content: {error}") from error
         # The host may have crashed after syncing the latest checkpoint but before publishing it.
-        self.announce(self.state.previous, self.state.published)
+        self.report_checkpoint(self.state.previous_size, self.state.published_size)
 
     async def _publish_batches(self) -> None:
         while True:
-            if len(self.state) == self.state.published:
+            if len(self.state) == self.state.published_size:
                 self._submitted = trio.Event()
                 await self._submitted.wait()
             await trio.sleep(self.interval)
             await self.publish()
 
-    async def _accept(self, message: Message, digests: tuple[bytes, ...]) -> None:
+    async def _accept_submission(self, message: Message, digests: tuple[bytes, ...]) -> None:
         accepted = await self.submit(digests)
         full = "the log's disk takes no more data: make room on it, and submit the digests again"
         message.reply(("log-accepted", len(digests)) if accepted else ("refused", full))
@@ -132,14 +132,14 @@ class TransparencyLog:
     async def publish(self) -> None:
         """Sign a checkpoint over all leaves, make it durable, then publish it."""
         async with self._writing:
-            first, size = self.state.published, len(self.state)
-            note = self.sign(size, self.state.tree.root())
+            first, size = self.state.published_size, len(self.state)
+            note = self.sign_checkpoint(size, self.state.tree.root())
             if await self.keep(checkpoint_record(size, note)):
                 await self.host.killpoint("log-after-checkpoint")
                 self.state.publish(size, note)
-                self.announce(first, size)
+                self.report_checkpoint(first, size)
 
-    def sign(self, size: int, root: bytes) -> str:
+    def sign_checkpoint(self, size: int, root: bytes) -> str:
         """Return the signed checkpoint for a tree of this size and root."""
         return sign_checkpoint(Checkpoint(self.origin, size, root), self.secret)
 
@@ -161,7 +161,7 @@ class TransparencyLog:
         """Make the written records durable."""
         await self._wal.sync()
 
-    def announce(self, first: int, size: int) -> None:
+    def report_checkpoint(self, first: int, size: int) -> None:
         """Report a checkpoint and its leaves from index `first` on through `host.observe`."""
         self.host.observe(
             checkpoint=(size, self.state.tree.root(size)),
@@ -170,7 +170,7 @@ class TransparencyLog:
 
     # -- queries answered from memory ---------------------------------------------------------------
 
-    def answer(self, body: Value) -> Value:
+    def answer_query(self, body: Value) -> Value:
         """Return the reply to a read-only request."""
         try:
             match body:

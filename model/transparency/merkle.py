@@ -106,7 +106,7 @@ class MerkleTree:
         proof = []
         first, last, whole = 0, size, True
         while old != last:
-            middle = first + _split(last - first)
+            middle = first + _left_subtree_size(last - first)
             if old <= middle:
                 proof.append(self._subtree_hash(middle, last))
                 last = middle
@@ -138,7 +138,7 @@ class MerkleTree:
         return node
 
 
-def _split(size: int) -> int:
+def _left_subtree_size(size: int) -> int:
     """Return the number of leaves in the left subtree: the greatest power of two below `size`."""
     return 1 << (size - 1).bit_length() - 1
 

@@ -136,7 +136,7 @@ def open_note(note: str, keys: Sequence[VerifierKey]) -> str:
     for line in parsed.signatures:
         for key in keys:
             if line.name == key.name and line.key_id == key.key_id:
-                if not _verify(key.public, parsed.text.encode(), line.signature):
+                if not _is_valid_signature(key.public, parsed.text.encode(), line.signature):
                     raise NoteError(f"the signature by {key.name} does not belong to this text: the note or its signature was changed")
                 signed = True
     if not signed:
@@ -173,7 +173,7 @@ def _parse_signature(line: str) -> NoteSignature:
 
 
 def _check_name(name: str) -> None:
-    if not name or "+" in name or any(map(str.isspace, name)) or _CONTROL.search(name) or not _encodable(name):
+    if not name or "+" in name or any(map(str.isspace, name)) or _CONTROL.search(name) or not _is_encodable(name):
         raise NoteError(f"{name[:80]!r} cannot be the name of a key: a name must be non-empty, without spaces or plus signs")
 
 
@@ -183,11 +183,11 @@ def _check_text(text: str) -> None:
     found = _CONTROL.search(text)
     if found:
         raise NoteError(f"a note must have no control characters except newlines, but has {found.group()!r} at character {found.start()}")
-    if not _encodable(text):
+    if not _is_encodable(text):
         raise NoteError("the note has characters that cannot be encoded as UTF-8")
 
 
-def _encodable(text: str) -> bool:
+def _is_encodable(text: str) -> bool:
     try:
         text.encode()
     except UnicodeEncodeError:
@@ -213,7 +213,7 @@ def _sign(secret: bytes, message: bytes) -> bytes:
 
 
 @lru_cache(maxsize=4096)
-def _verify(public: bytes, message: bytes, signature: bytes) -> bool:
+def _is_valid_signature(public: bytes, message: bytes, signature: bytes) -> bool:
     try:
         Ed25519PublicKey.from_public_bytes(public).verify(signature, message)
     except (InvalidSignature, ValueError):

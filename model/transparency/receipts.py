@@ -51,9 +51,9 @@ class Receipt(msgspec.Struct, frozen=True):
                 raise ReceiptError(f"this is not a receipt, or has another version: it begins with {version[:80]!r} instead of {HEADER}")
             if len(lines) < 2 or not lines[0].startswith("extra ") or not lines[1].startswith("index "):
                 raise ReceiptError("line 2 of a receipt must begin with 'extra ' (the digest), and line 3 with 'index ' (the leaf)")
-            digest = _hash(lines[0].removeprefix("extra "), "the digest in the receipt")
+            digest = _decode_hash(lines[0].removeprefix("extra "), "the digest in the receipt")
             index = parse_decimal(lines[1].removeprefix("index "), "the index in the receipt")
-            proof = tuple(_hash(line, f"hash {number} of the receipt's proof") for number, line in enumerate(lines[2:], 1))
+            proof = tuple(_decode_hash(line, f"hash {number} of the receipt's proof") for number, line in enumerate(lines[2:], 1))
         except UnicodeDecodeError as error:
             raise ReceiptError(f"the receipt is not valid UTF-8 at byte {error.start}") from None
         except NoteError as error:
@@ -61,7 +61,7 @@ class Receipt(msgspec.Struct, frozen=True):
         return cls(index, digest, proof, checkpoint)
 
 
-def _hash(text: str, what: str) -> bytes:
+def _decode_hash(text: str, what: str) -> bytes:
     found = decode_base64(text, what)
     if len(found) != HASH_SIZE:
         raise ReceiptError(f"{what} has {len(found)} bytes: a SHA-256 hash has {HASH_SIZE}")

@@ -55,12 +55,12 @@ class LogState:
         return digest in self._places
 
     @property
-    def published(self) -> int:
+    def published_size(self) -> int:
         """The number of leaves in the latest checkpoint."""
         return self._sizes[-1]
 
     @property
-    def previous(self) -> int:
+    def previous_size(self) -> int:
         """The number of leaves in the second latest checkpoint."""
         return self._sizes[-2] if len(self._sizes) > 1 else 0
 
@@ -81,9 +81,9 @@ class LogState:
         Raises:
             ValueError: `size` is below that of the previous checkpoint or above the number of leaves.
         """
-        if not self.published <= size <= len(self):
+        if not self.published_size <= size <= len(self):
             raise ValueError(
-                f"a checkpoint of {size} leaves is out of range: {self.published} are already published, and the log has {len(self)}"
+                f"a checkpoint of {size} leaves is out of range: {self.published_size} are already published, and the log has {len(self)}"
             )
         self._sizes.append(size)
         self._notes.append(note)
@@ -107,7 +107,7 @@ class LogState:
     def receipt(self, digest: bytes) -> bytes | None:
         """Return the encoded receipt of a digest, or None if no checkpoint covers it yet.  Cost: O(log n) hashes."""
         index = self._places.get(digest)
-        if index is None or index >= self.published:
+        if index is None or index >= self.published_size:
             return None
         batch = bisect_right(self._sizes, index)
         return Receipt(index, digest, self.tree.inclusion_proof(index, self._sizes[batch]), self._notes[batch]).encode()
@@ -118,8 +118,8 @@ class LogState:
         Raises:
             ValueError: `size` exceeds the published size, or `old` exceeds `size`.
         """
-        if size > self.published:
-            raise ValueError(f"the log has published {self.published} leaves, not {size}")
+        if size > self.published_size:
+            raise ValueError(f"the log has published {self.published_size} leaves, not {size}")
         return self.tree.consistency_proof(old, size)
 
     def entries(self, first: int, count: int) -> tuple[bytes, ...]:
@@ -130,4 +130,4 @@ class LogState:
         """
         if first < 0 or count < 0:
             raise ValueError(f"there are no {count} entries from {first} on: entries are numbered from 0")
-        return tuple(self._digests[first : min(first + count, self.published)])
+        return tuple(self._digests[first : min(first + count, self.published_size)])

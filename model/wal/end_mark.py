@@ -6,7 +6,7 @@ log's directory, so that it also outlives the whole directory.
 The mark is a lower bound: it is written only after the segment and the records that it names are durable.  A crash can leave it behind the
 log and never ahead, so no crash makes a sound log look damaged.
 
-Format, 32 bytes in little endian: b"KWE" and the version (1); a CRC-32 of the rest, started with the version; the three numbers of `End`
+Format, 32 bytes in little endian: b"KWE" and the version (1); a CRC-32 of the rest, started with the version; the three numbers of `LogEnd`
 in 8 bytes each.  It is overwritten in place, which needs no free space.  A mark that cannot be decoded counts as absent.
 """
 
@@ -23,7 +23,7 @@ from zlib import crc32
 from .ordinary import read_file, sync_data, sync_directory, write_at
 from .report import DamageError
 
-__all__ = ["End", "EndMark"]
+__all__ = ["EndMark", "LogEnd"]
 
 MAGIC = b"KWE"
 VERSION = 1
@@ -31,7 +31,7 @@ _HEAD = struct.Struct("<3sBI")
 _BODY = struct.Struct("<QQQ")
 
 
-class End(NamedTuple):
+class LogEnd(NamedTuple):
     """The epoch and the first record of the newest segment, and the number below which all records are durable.
 
     Epoch 0 means that the log has no segment yet.
@@ -61,7 +61,7 @@ class EndMark:
         self._exists = False
         self._updated = False
 
-    def read(self) -> End | None:
+    def read(self) -> LogEnd | None:
         """Return the recorded end, or None if the file is missing or cannot be decoded.
 
         Raises:
@@ -82,9 +82,9 @@ class EndMark:
                 f"{self.path} has version {version} of the format, but this program reads version {VERSION}: use a newer Killpoint"
             )
         self._exists = True
-        return End(*_BODY.unpack_from(data, _HEAD.size))
+        return LogEnd(*_BODY.unpack_from(data, _HEAD.size))
 
-    def save(self, end: End) -> None:
+    def save(self, end: LogEnd) -> None:
         """Record the end durably.
 
         Raises:
@@ -103,7 +103,7 @@ class EndMark:
             raise
         self._exists, self._updated = True, False
 
-    def save_if_room(self, end: End) -> None:
+    def save_if_room(self, end: LogEnd) -> None:
         """Save the end, but ignore a full disk if the mark does not exist yet.
 
         A log that an older release wrote has no mark, and must still open on a full disk.
@@ -114,7 +114,7 @@ class EndMark:
             if self._exists or error.errno not in (errno.ENOSPC, errno.EDQUOT):
                 raise
 
-    def update(self, end: End) -> None:
+    def update(self, end: LogEnd) -> None:
         """Record the end without syncing, if `every_sync` was set.  Ignore write errors, because the earlier end is still a valid lower
         bound.
         """

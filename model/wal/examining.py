@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from .end_mark import End, EndMark
+from .end_mark import EndMark, LogEnd
 from .ordinary import read_file
 from .reading import Segment, find_segments, judge
 from .report import Damage, Report
@@ -29,16 +29,16 @@ class LogFindings(NamedTuple):
     in_place: bool
 
 
-def _survey(data: bytes, segment: Segment, until: int | None) -> Survey:
+def _survey_segment(data: bytes, segment: Segment, until: int | None) -> Survey:
     return survey(data, segment.first, segment.seed, until)
 
 
 def check_segments(
     directory: Path,
     segments: Sequence[Segment],
-    end: End | None,
+    end: LogEnd | None,
     read: Callable[[Segment], bytes],
-    survey_segment: Callable[[bytes, Segment, int | None], Survey] = _survey,
+    survey_segment: Callable[[bytes, Segment, int | None], Survey] = _survey_segment,
 ) -> LogFindings:
     """Read each segment once, set its `size` and `stretches`, and report all damage.  `end` is the content of the log's mark, if any.
 
@@ -62,7 +62,7 @@ def check_segments(
     following = last.next
     missing = end is not None and end.epoch > (segments[-1].epoch if segments else 0)
     if end is not None and missing:
-        name = Segment.named(directory, end.epoch, end.first).path
+        name = Segment.with_standard_name(directory, end.epoch, end.first).path
         damaged.append(Damage(str(name), 0, f"the newest segment is missing{_describe_reach(following, end.durable)}", following))
     if end is not None and damaged and damaged[-1].first is not None and damaged[-1].last is None:
         # Skip the lost numbers, and at least one.  The gap keeps the loss visible if the recovery is interrupted.

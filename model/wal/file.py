@@ -37,12 +37,12 @@ async def replace_file(disk: Disk, path: str, data: bytes) -> None:
 
     Cost: two writes, two fsyncs and a rename.  A crash may leave `path` + ".partial" behind, which the next call overwrites.
     """
-    partial = await _draft(disk, path, data)
+    partial = await _write_temporary_file(disk, path, data)
     await disk.rename(partial, path)
-    await disk.fsync_directory(_folder(path))
+    await disk.fsync_directory(_parent_directory(path))
 
 
-async def _draft(disk: Disk, path: str, data: bytes) -> str:
+async def _write_temporary_file(disk: Disk, path: str, data: bytes) -> str:
     """Write and sync a temporary file for `path`, and return its name."""
     partial = f"{path}.partial"
     await disk.write(partial, data)
@@ -51,7 +51,7 @@ async def _draft(disk: Disk, path: str, data: bytes) -> str:
     return partial
 
 
-def _folder(path: str) -> str:
+def _parent_directory(path: str) -> str:
     return path.rpartition("/")[0]
 
 
@@ -106,14 +106,14 @@ class WalFile:
         if header is None:
             raise self._build_error(Damage(self._path, 0, "the header cannot be read", 1))
         obsolete = [files.pop(epoch) for epoch in list(files) if epoch <= header.epoch]
-        records = tuple(await self._read(header, data, files))
+        records = tuple(await self._read_records(header, data, files))
         await self.sync()
         for name in obsolete:  # left by a crash during `replace`
             await self._disk.remove(name)
-        await self._disk.fsync_directory(_folder(self._path))
+        await self._disk.fsync_directory(_parent_directory(self._path))
         return records
 
-    async def _read(self, header: Header, data: bytes, later: dict[int, str]) -> list[bytes]:
+    async def _read_records(self, header: Header, data: bytes, later: dict[int, str]) -> list[bytes]:
         """Return the records of the first file, whose bytes are `data`, and of the later files.  Cut off a torn tail."""
         records: list[bytes] = []
         segment = Segment(Path(self._path), header.epoch, header.first)
@@ -156,7 +156,9 @@ class WalFile:
         """Return the records of a file in format version 1."""
         found = framing.scan(data)
         if found.ending is framing.Ending.CORRUPT:
-            raise DamageError.of_file(f"{self._path} is corrupt at offset {found.offset}: {found.reason}; {ADVICE}", self._path, found)
+            raise DamageError.from_file_scan(
+                f"{self._path} is corrupt at offset {found.offset}: {found.reason}; {ADVICE}", self._path, found
+            )
         return found.records
 
     async def append(self, record: bytes) -> None:
@@ -184,10 +186,10 @@ class WalFile:
             await self.sync()
         epoch = self._epoch + 1
         following = self._path_for_epoch(epoch)
-        partial = await _draft(self._disk, following, Header(epoch, self._next, 0).encode())
+        partial = await _write_temporary_file(self._disk, following, Header(epoch, self._next, 0).encode())
         self._end = -1  # the new file may exist from here on, and recovery would ignore further writes to the old one
         await self._disk.rename(partial, following)
-        await self._disk.fsync_directory(_folder(following))
+        await self._disk.fsync_directory(_parent_directory(following))
         self._epoch, self._end = epoch, FIRST_FRAME
         self._files.append(following)
 
@@ -208,10 +210,10 @@ class WalFile:
         kept = tuple(records)
         epoch, first = self._epoch + 1, self._next
         frames = encode_frames(kept, first, first, FIRST_FRAME, compute_epoch_seed(epoch))[:-FRAME_SIZE]
-        partial = await _draft(self._disk, self._path, Header(epoch, first, 0).encode() + frames)
+        partial = await _write_temporary_file(self._disk, self._path, Header(epoch, first, 0).encode() + frames)
         self._end = -1  # until the rename is durable, a crash may leave either file
         await self._disk.rename(partial, self._path)
-        await self._disk.fsync_directory(_folder(self._path))
+        await self._disk.fsync_directory(_parent_directory(self._path))
         self._epoch, self._end = epoch, FIRST_FRAME + len(frames)
         self._next = self._durable = first + len(kept)
         while len(self._files) > 1:

@@ -87,7 +87,7 @@ def encode(record: bytes, sequence: int, offset: int) -> bytes:
     if len(record) > MAX_RECORD or sequence < 0 or offset < 0:
         raise ValueError(f"cannot frame {len(record)} bytes as record {sequence} at offset {offset}: out of range")
     head = _HEAD.pack(MAGIC, len(record), sequence)
-    return head + _CHECKSUM.pack(_checksum(head, record, offset)) + record
+    return head + _CHECKSUM.pack(_compute_checksum(head, record, offset)) + record
 
 
 def scan(data: bytes) -> Scan:
@@ -98,7 +98,7 @@ def scan(data: bytes) -> Scan:
     data = bytes(data)
     records: list[bytes] = []
     offset, size, unpack, pack = 0, len(data), _HEADER.unpack_from, _OFFSET.pack
-    while offset + HEADER_SIZE <= size:  # `_frame_at` inlined, because a log may have a million records
+    while offset + HEADER_SIZE <= size:  # `_parse_frame_at` inlined, because a log may have a million records
         magic, length, sequence, checksum = unpack(data, offset)
         start = offset + HEADER_SIZE
         end = start + length
@@ -112,11 +112,11 @@ def scan(data: bytes) -> Scan:
     return Scan(tuple(records), Ending.CLEAN, offset) if offset == size else _classify_bad_frame(data, offset, records)
 
 
-def _checksum(head: bytes, record: bytes | memoryview, offset: int) -> int:
+def _compute_checksum(head: bytes, record: bytes | memoryview, offset: int) -> int:
     return crc32(record, crc32(_OFFSET.pack(offset), crc32(head)))
 
 
-def _frame_at(data: bytes, offset: int, first: int, last: int) -> bytes | None:
+def _parse_frame_at(data: bytes, offset: int, first: int, last: int) -> bytes | None:
     """Return the record at `offset`, or None unless its frame is valid and has a sequence number from `first` to `last`."""
     start = offset + HEADER_SIZE
     if start > len(data):
@@ -126,7 +126,7 @@ def _frame_at(data: bytes, offset: int, first: int, last: int) -> bytes | None:
         return None
     (checksum,) = _CHECKSUM.unpack_from(data, start - _CHECKSUM.size)
     body = memoryview(data)[start : start + length]
-    if _checksum(data[offset : offset + _HEAD.size], body, offset) != checksum:
+    if _compute_checksum(data[offset : offset + _HEAD.size], body, offset) != checksum:
         return None
     return bytes(body)
 
@@ -141,7 +141,7 @@ def _classify_bad_frame(data: bytes, offset: int, records: list[bytes]) -> Scan:
     farthest = expected + (len(data) - offset) // HEADER_SIZE
     at = data.find(MAGIC, offset + 1)
     while at != -1:
-        if _frame_at(data, at, expected, farthest) is not None:
+        if _parse_frame_at(data, at, expected, farthest) is not None:
             following: int = _HEAD.unpack_from(data, at)[2]
             several = following > expected + 1
             lost = f"records {expected} to {following - 1}" if several else f"record {expected}"

@@ -131,7 +131,7 @@ def write_at(descriptor: int, data: bytes, offset: int) -> None:
 class Directory:
     """The files of one directory, addressed by name.
 
-    The directory is created with its first file.  A file that was written stays open until `release`.
+    The directory is created with its first file.  A file that was written stays open until `close_file`.
     """
 
     def __init__(self, path: Path) -> None:
@@ -150,7 +150,7 @@ class Directory:
         """Return the whole content of a file."""
         return read_file(self._path / name)
 
-    def make(self, name: str, data: bytes) -> None:
+    def create_file(self, name: str, data: bytes) -> None:
         """Create a file that holds `data`, overwriting any file of that name."""
         if not self._open and not self.names():
             make_directory(self._path)
@@ -159,11 +159,11 @@ class Directory:
 
     def write(self, name: str, data: bytes, offset: int) -> None:
         """Write `data` at `offset` in an existing file."""
-        write_at(self._descriptor(name), data, offset)
+        write_at(self._get_descriptor(name), data, offset)
 
     def sync(self, name: str) -> None:
         """Make the content of a file durable."""
-        sync_data(self._descriptor(name))
+        sync_data(self._get_descriptor(name))
 
     def rename(self, name: str, new: str) -> None:
         """Rename a file."""
@@ -173,20 +173,20 @@ class Directory:
 
     def remove(self, name: str) -> None:
         """Remove a file."""
-        self.release(name)
+        self.close_file(name)
         (self._path / name).unlink()
 
     def sync_names(self) -> None:
         """Make the directory's entries durable."""
         sync_directory(self._path)
 
-    def release(self, name: str) -> None:
+    def close_file(self, name: str) -> None:
         """Close a file if it is open.  A later write reopens it."""
         if name in self._open:
             with suppress(OSError):  # an error on close cannot affect data that was already synced
                 os.close(self._open.pop(name))
 
-    def _descriptor(self, name: str) -> int:
+    def _get_descriptor(self, name: str) -> int:
         if name not in self._open:
             self._open[name] = os.open(self._path / name, os.O_RDWR)
         return self._open[name]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from .end_mark import End
+from .end_mark import LogEnd
 from .reading import Segment
 from .segment import FIRST_FRAME, Ending, Survey
 from .segmented import SegmentedLog
@@ -38,9 +38,9 @@ class EndsEarly(SegmentedLog):
 class IgnoresMark(SegmentedLog):
     """A buggy log that writes its end mark but never checks itself against the mark."""
 
-    def read_mark(self) -> End | None:
+    def read_mark(self) -> LogEnd | None:
         """Return the end of an empty log, so that the check against the mark always passes."""
-        return End()
+        return LogEnd()
 
 
 class SkipsSpareSync(SegmentedLog):

@@ -37,7 +37,7 @@ class Segment(msgspec.Struct):
     stretches: tuple[Stretch, ...] = ()
 
     @classmethod
-    def named(cls, directory: Path, epoch: int, first: int) -> Segment:
+    def with_standard_name(cls, directory: Path, epoch: int, first: int) -> Segment:
         """Return the segment with this epoch and first record, under its standard file name in `directory`."""
         return cls(directory / f"{epoch:010d}-{first:020d}.kwl", epoch, first)
 

@@ -41,7 +41,7 @@ class DamageError(WalCorruptionError):
         self.damaged = damaged
 
     @classmethod
-    def of_file(cls, message: str, file: str, found: Scan) -> Self:
+    def from_file_scan(cls, message: str, file: str, found: Scan) -> Self:
         """Build the error for a single-file log from its scan result."""
         first = len(found.records)
         lost = (first, first + found.missing - 1) if found.missing else (None, None)

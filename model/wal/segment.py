@@ -162,7 +162,7 @@ def encode_frames(records: Sequence[bytes], sequence: int, durable: int, offset:
         while stop < len(records) and stop - place < MANY and size + len(records[stop]) <= SHARED:
             size += len(records[stop])
             stop += 1
-        body = b"".join((_lengths(stop - place).pack(*map(len, records[place:stop])), *records[place:stop]))
+        body = b"".join((_lengths_struct(stop - place).pack(*map(len, records[place:stop])), *records[place:stop]))
         summed = _SUMMED.pack(len(body), stop - place, sequence + place - durable, sequence + place)
         parts += (_START.pack(MAGIC, crc32(body, crc32(summed, seed ^ offset))), summed, body)
         offset += FRAME_SIZE + len(body)
@@ -193,7 +193,7 @@ def read_stretch(data: bytes, stretch: Stretch, seed: int, start: int = 0) -> Ge
         if number != sequence or crc32(view[offset + 8 : following], seed ^ offset) != checksum:
             break
         at = offset + FRAME_SIZE + 4 * count
-        for size in _lengths(count).unpack_from(data, offset + FRAME_SIZE):
+        for size in _lengths_struct(count).unpack_from(data, offset + FRAME_SIZE):
             if sequence >= start:
                 yield sequence, data[at : at + size]
             at += size
@@ -214,7 +214,7 @@ def newest(data: bytes, stretch: Stretch) -> int:
 
 
 @cache
-def _lengths(count: int) -> struct.Struct:
+def _lengths_struct(count: int) -> struct.Struct:
     return struct.Struct(f"<{count}I")
 
 
@@ -233,11 +233,11 @@ def survey(data: bytes, first: int, seed: int, until: int | None = None) -> Surv
         if stretch.stop > stretch.first:
             found.append(stretch)
             durable = max(durable, before)
-        following = None if stretch.stop == until else _next_frame(data, MAGIC, stretch.end, stretch.stop + 1, seed, until)
+        following = None if stretch.stop == until else _find_next_frame(data, MAGIC, stretch.end, stretch.stop + 1, seed, until)
         if following is None:
             break
         offset, number, *_ = following
-    mark = None if until is not None else _next_frame(data, CLOSED, stretch.end - 1, stretch.stop, seed, None)
+    mark = None if until is not None else _find_next_frame(data, CLOSED, stretch.end - 1, stretch.stop, seed, None)
     if mark is not None:
         durable = max(durable, mark[1])
     kept, stop = 0, first
@@ -257,7 +257,7 @@ def _read_valid_run(data: bytes, offset: int, sequence: int, seed: int, until: i
     """Return the run of valid frames at `offset`, and the number below which records were durable when its last frame was written."""
     at, number, durable = offset, sequence, sequence
     last, view, unpack = len(data) - FRAME_SIZE, memoryview(data), _FRAME.unpack_from
-    while number != until and at <= last:  # `_frame_at` inlined, because a log may have a million frames
+    while number != until and at <= last:  # `_parse_frame_at` inlined, because a log may have a million frames
         magic, checksum, length, count, pending, first = unpack(data, at)
         end = at + FRAME_SIZE + length
         if magic != MAGIC or first != number or end > len(data) or 4 * count > length or crc32(view[at + 8 : end], seed ^ at) != checksum:
@@ -266,7 +266,7 @@ def _read_valid_run(data: bytes, offset: int, sequence: int, seed: int, until: i
     return Stretch(offset, at, sequence, number), durable
 
 
-def _frame_at(data: bytes, magic: bytes, offset: int, seed: int, first: int, last: int) -> tuple[int, int, int, int] | None:
+def _parse_frame_at(data: bytes, magic: bytes, offset: int, seed: int, first: int, last: int) -> tuple[int, int, int, int] | None:
     """Parse the frame at `offset`.  Return None unless it is valid and its number is from `first` to `last`.
 
     The result is (end offset, first number, number after the last record, number below which all records were durable).
@@ -282,15 +282,15 @@ def _frame_at(data: bytes, magic: bytes, offset: int, seed: int, first: int, las
     return end, number, number + count, number - pending
 
 
-def _next_frame(data: bytes, magic: bytes, after: int, first: int, seed: int, until: int | None) -> tuple[int, int, int, int] | None:
+def _find_next_frame(data: bytes, magic: bytes, after: int, first: int, seed: int, until: int | None) -> tuple[int, int, int, int] | None:
     """Find the first valid frame after offset `after` whose number is at least `first`.
 
-    Return None if there is none.  Otherwise return the result of `_frame_at`, with the start offset in place of the end offset.
+    Return None if there is none.  Otherwise return the result of `_parse_frame_at`, with the start offset in place of the end offset.
     """
     last = first + len(data) if until is None else until - 1
     at = data.find(magic, after + 1)
     while at != -1:
-        frame = _frame_at(data, magic, at, seed, first, last)
+        frame = _parse_frame_at(data, magic, at, seed, first, last)
         if frame is not None:
             return at, *frame[1:]
         at = data.find(magic, at + 1)

@@ -30,7 +30,7 @@ from pathlib import Path
 from types import TracebackType
 from typing import Self
 
-from .end_mark import End, EndMark
+from .end_mark import EndMark, LogEnd
 from .examining import LogFindings, check_segments
 from .ordinary import Directory
 from .reading import Segment, parse_segment_names
@@ -105,7 +105,7 @@ class SegmentedLog:
         try:
             log._recover(strict, progress, accept)
         except BaseException:
-            log._release_all()
+            log._close_files()
             raise
         return log
 
@@ -131,18 +131,18 @@ class SegmentedLog:
             return
         while self._spares:  # epochs may start over, which would make the spares' old frames valid again
             self._files.remove(self._spares.pop())
-        self._begin(self._next)
+        self._start_segment(self._next)
 
-    def read_mark(self) -> End | None:
+    def read_mark(self) -> LogEnd | None:
         """Return the end that the log must reach, or None if it has no mark."""
         return None if self._mark is None else self._mark.read()
 
-    def _check_segments(self, end: End | None, progress: Progress | None) -> LogFindings:
+    def _check_segments(self, end: LogEnd | None, progress: Progress | None) -> LogFindings:
         """Read and check all segments."""
         total = sum(self._files.size(segment.path.name) for segment in self._segments)
         done = 0
 
-        def read(segment: Segment) -> bytes:
+        def read_segment(segment: Segment) -> bytes:
             nonlocal done
             data = self._files.read(segment.path.name)
             done += len(data)
@@ -150,7 +150,7 @@ class SegmentedLog:
                 progress(done, max(total, done))
             return data
 
-        return check_segments(self.directory, self._segments, end, read, self.survey)
+        return check_segments(self.directory, self._segments, end, read_segment, self.survey)
 
     def survey(self, data: bytes, segment: Segment, until: int | None) -> Survey:
         """Return the readable parts of a segment."""
@@ -175,7 +175,7 @@ class SegmentedLog:
             segment.stretches = segment.stretches or (Stretch(self._end, self._end, self._next, self._next),)
             self._save_mark(segment, self._durable)
         else:
-            self._begin(self._next)
+            self._start_segment(self._next)
 
     # ---- writing
 
@@ -204,7 +204,7 @@ class SegmentedLog:
                 the log or call `roll_back`.
             ValueError: The records exceed 2 GiB in total.
         """
-        self._check()
+        self._require_usable()
         if not records:
             return self._next - 1
         size = frames_size(records)
@@ -212,13 +212,13 @@ class SegmentedLog:
             raise ValueError(f"{size} bytes cannot be appended at once: the limit is {LARGEST}")
         if self._end + size + FRAME_SIZE > self._segments[-1].size:
             self.sync()
-            self._begin(self._next, size)
+            self._start_segment(self._next, size)
         segment = self._segments[-1]
         frames = encode_frames(records, self._next, self._durable, self._end, segment.seed)
         try:
             self._files.write(segment.path.name, frames, self._end)
         except BaseException as error:  # an interrupt also leaves the file in an unknown state
-            self._fail(error)
+            self._mark_failed(error)
             raise
         self._end += len(frames) - FRAME_SIZE
         self._next += len(records)
@@ -233,17 +233,17 @@ class SegmentedLog:
         Raises:
             OSError: The fsync failed.  Reopen the log to learn which records survived.
         """
-        self._check()
+        self._require_usable()
         if self._durable == self._next:
             return
         try:
             self._files.sync(self._segments[-1].path.name)
         except OSError as error:
-            self._fail(error)
+            self._mark_failed(error)
             raise
         self._durable = self._next
         if self._mark is not None:
-            self._mark.update(End(self._segments[-1].epoch, self._segments[-1].first, self._durable))
+            self._mark.update(LogEnd(self._segments[-1].epoch, self._segments[-1].first, self._durable))
 
     def sync_mark(self) -> None:
         """Make the end mark's latest update durable.  Ignore errors, because an earlier end is still a valid lower bound."""
@@ -253,7 +253,7 @@ class SegmentedLog:
     def _save_mark(self, newest: Segment, durable: int) -> None:
         """Record the newest segment in the end mark.  Call this once its name is durable, before acknowledging any of its records."""
         if self._mark is not None:
-            self._mark.save_if_room(End(newest.epoch, newest.first, durable))
+            self._mark.save_if_room(LogEnd(newest.epoch, newest.first, durable))
 
     def roll_back(self) -> None:
         """Drop the records appended since the last successful `sync`, and make the log usable again after a disk error.
@@ -268,30 +268,30 @@ class SegmentedLog:
         self._failure = ""
         try:
             self._files.sync_names()  # if an earlier directory sync failed, a power loss could turn a spare back into a segment
-            self._begin(self._durable)
+            self._start_segment(self._durable)
         except OSError as error:
-            self._fail(error)
+            self._mark_failed(error)
             raise
 
-    def _begin(self, first: int, room: int = 0) -> None:
+    def _start_segment(self, first: int, room: int = 0) -> None:
         """Start a new segment at record `first`, with space for at least `room` bytes of frames.  Earlier records must be durable."""
         epoch = max(self._segments[-1].epoch if self._segments else 0, self._marked_epoch) + 1
         size, needed = self._segment_size, FIRST_FRAME + room + FRAME_SIZE
         if size < needed:
             size = -(-needed // _PAGE) * _PAGE
         header = Header(epoch, first, size)
-        segment = Segment.named(self.directory, epoch, first)
+        segment = Segment.with_standard_name(self.directory, epoch, first)
         prepared = self._prepare_file(header)
         try:
             self._files.rename(prepared, segment.path.name)
             self._files.sync_names()
             self._save_mark(segment, first)
         except OSError as error:  # the new segment may exist, and recovery would ignore further writes to the previous one
-            self._files.release(prepared)
-            self._files.release(segment.path.name)
-            self._fail(error)
+            self._files.close_file(prepared)
+            self._files.close_file(segment.path.name)
+            self._mark_failed(error)
             raise
-        self._release()
+        self._close_segment()
         self._open, self._end = True, FIRST_FRAME
         self._next = self._durable = first
         self._marked = False
@@ -309,7 +309,7 @@ class SegmentedLog:
                 name = self._spares.pop()
                 files.write(name, start, 0)
             else:
-                files.make(name, start.ljust(header.size, b"\0"))
+                files.create_file(name, start.ljust(header.size, b"\0"))
             files.sync(name)
         except OSError:
             with suppress(OSError):
@@ -335,10 +335,10 @@ class SegmentedLog:
         Raises:
             OSError: Some old segments may remain.
         """
-        self._check()
+        self._require_usable()
         if sequence > self._next:
             self.sync()
-            self._begin(sequence)
+            self._start_segment(sequence)
         old = 0
         while old + 1 < len(self._segments) and self._segments[old + 1].first <= sequence:
             old += 1
@@ -352,7 +352,7 @@ class SegmentedLog:
             try:
                 self.settle_spares()
             except OSError as error:
-                self._fail(error)
+                self._mark_failed(error)
                 raise
 
     def settle_spares(self) -> None:
@@ -378,23 +378,23 @@ class SegmentedLog:
                 self._files.sync(segment.path.name)
                 self.sync_mark()
         finally:
-            self._release_all()
+            self._close_files()
 
-    def _release_all(self) -> None:
-        self._release()
+    def _close_files(self) -> None:
+        self._close_segment()
         if self._mark is not None:
             self._mark.close()
 
-    def _release(self) -> None:
+    def _close_segment(self) -> None:
         if self._open:
-            self._files.release(self._segments[-1].path.name)
+            self._files.close_file(self._segments[-1].path.name)
             self._open = False
 
-    def _fail(self, error: BaseException) -> None:
+    def _mark_failed(self, error: BaseException) -> None:
         self._failure = (isinstance(error, OSError) and error.strerror) or type(error).__name__
-        self._release()
+        self._close_segment()
 
-    def _check(self) -> None:
+    def _require_usable(self) -> None:
         if self._failure:
             raise OSError(errno.EIO, f"an earlier write failed ({self._failure}): open the log again", str(self.directory))
         if not self._open:

@@ -13,7 +13,7 @@ from typing import Protocol
 
 from ..history import OK, Complete, Event, Invoke, Operation, operation_of
 from ..judged import Judged, Need
-from ..models.revealing import ANY_OPERATION, Revealing
+from ..models.revealing import ANY_OPERATION, RevealingOperations
 from ..specification import ArgumentError, SpecificationError, UnknownFunctionError
 from ..verdict import Status, Verdict
 
@@ -55,7 +55,7 @@ class BatchMonitor:
         for_good: Callable[[Verdict], bool] = lambda _verdict: True,
         *,
         whole: bool = False,
-        revealing: Revealing = ANY_OPERATION,
+        revealing: RevealingOperations = ANY_OPERATION,
     ) -> None:
         self._revealing = revealing
         self._property = prop

@@ -27,21 +27,21 @@ class Interrupted(BaseException):
 class CheckListener(Protocol):
     """A receiver of progress notifications from checks, which may be nested."""
 
-    def begun(self, told: Callable[[], str]) -> None:
+    def on_check_started(self, told: Callable[[], str]) -> None:
         """Note that a check has started.  `told()` describes the check and its current progress."""
 
-    def goes_on(self) -> None:
+    def on_check_running(self) -> None:
         """Note that the check is still running.  Long searches call this several times per second.
 
         Raises:
             Interrupted: to end the innermost check.
         """
 
-    def ended(self) -> None:
+    def on_check_ended(self) -> None:
         """Note that the innermost check has ended."""
 
 
-class _Watching:
+class _ListenerState:
     def __init__(self) -> None:
         self.listener: CheckListener | None = None
         self.stop: Callable[[], bool] = lambda: False
@@ -50,7 +50,7 @@ class _Watching:
         """Whether a stop request left a check undecided."""
 
 
-check_watcher = _Watching()
+check_watcher = _ListenerState()
 
 
 class CheckScope:
@@ -64,21 +64,21 @@ class CheckScope:
 
     def __enter__(self) -> Self:
         if self._listener is not None:
-            self._listener.begun(self._describe)
+            self._listener.on_check_started(self._describe)
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
         if self._listener is not None:
-            self._listener.ended()
+            self._listener.on_check_ended()
 
-    def asking(self, expired: Callable[[], bool] | None) -> Callable[[], bool] | None:
+    def notify_listener_on_poll(self, expired: Callable[[], bool] | None) -> Callable[[], bool] | None:
         """Wrap a search's `expired` callback so that each call also notifies the listener."""
         listener = self._listener
         if listener is None:
             return expired
 
         def notify_and_poll() -> bool:
-            listener.goes_on()
+            listener.on_check_running()
             return expired is not None and expired()
 
         return notify_and_poll

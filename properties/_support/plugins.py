@@ -39,7 +39,7 @@ class PluginGroup(Generic[T]):
 
     def names(self) -> list[str]:
         """Return the declared names, sorted, without importing anything."""
-        return list(_scan(self._group, tuple(sys.path)))
+        return list(_scan_entry_points(self._group, tuple(sys.path)))
 
     def find(self, name: str) -> T | None:
         """Return the named plugin, or None if no package declares it.
@@ -47,18 +47,18 @@ class PluginGroup(Generic[T]):
         Raises:
             PluginError: It cannot be imported, is unsuitable, or its name is taken.
         """
-        points = _scan(self._group, tuple(sys.path)).get(name)
+        points = _scan_entry_points(self._group, tuple(sys.path)).get(name)
         if points is None:
             return None
         point = points[0]
         try:
-            return self._load(*points)
+            return self._load_entry_point(*points)
         except (Exception, SystemExit) as error:  # importing a package can raise anything
             reason = str(error) if isinstance(error, PluginError) else f"{type(error).__name__}: {error}"
             message = " ".join(f"the entry point {name!r} in {self._group} ({point.value}) cannot be used: {reason}".split())
             raise PluginError("".join(char if char.isprintable() else ascii(char)[1:-1] for char in message)) from error
 
-    def _load(self, point: EntryPoint, *duplicates: EntryPoint) -> T:
+    def _load_entry_point(self, point: EntryPoint, *duplicates: EntryPoint) -> T:
         if duplicates:
             raise PluginError(f"{duplicates[0].value} has the same name, so uninstall or rename one of them")
         if (point.name, point.value) not in self._loaded:
@@ -82,7 +82,7 @@ class PluginGroup(Generic[T]):
 
 
 @cache
-def _scan(group: str, _path: tuple[str, ...]) -> dict[str, list[EntryPoint]]:
+def _scan_entry_points(group: str, _path: tuple[str, ...]) -> dict[str, list[EntryPoint]]:
     """Return a group's entry points by name.  `_path` makes a change of `sys.path` miss the cache."""
     from importlib.metadata import entry_points  # noqa: PLC0415  # slow to import
 

@@ -34,12 +34,12 @@ class Access(NamedTuple):
     part: Hashable
 
     @property
-    def called(self) -> int:
+    def invoked_at(self) -> int:
         """The event index of the invocation."""
         return self.operation.invoked
 
     @property
-    def told(self) -> Value:
+    def recorded_value(self) -> Value:
         """The value as recorded.  It differs from `value` if a `get` returned None for a missing key."""
         return None if not self.writes and self.operation.result is None else self.value
 
@@ -50,14 +50,14 @@ class RegisterAccesses(NamedTuple):
     accesses: tuple[Access, ...]
     initial: Value
 
-    def by_key(self) -> dict[Value, list[Access]]:
+    def group_by_key(self) -> dict[Value, list[Access]]:
         """Return the accesses grouped by key."""
         found: dict[Value, list[Access]] = {}
         for access in self.accesses:
             found.setdefault(access.key, []).append(access)
         return found
 
-    def repeated(self) -> str:
+    def describe_repeated_write(self) -> str:
         """Describe the first write whose value is not unique for its key, or return "" if all are unique."""
         writers: dict[tuple[Value, Value], Operation] = {}
         for access in self.accesses:
@@ -104,7 +104,7 @@ def extract_accesses(specification: Specification, operations: Iterable[Operatio
         part = specification.partition(operation)
         key = part[0] if isinstance(specification, Independent) and isinstance(part, tuple) else part
         found.append(Access(operation, key, value, function == write, part))
-    found.sort(key=lambda access: access.called)
+    found.sort(key=lambda access: access.invoked_at)
     return RegisterAccesses(tuple(found), initial)
 
 

@@ -95,7 +95,7 @@ class Interleavings:
         self._stack: list[Frame] = [self._place_reads(start, tuple(0 for _ in self._tables))]
         self._best: list[Frame] = []
         self._kept = 0  # the number of frames that `_best` shares with the stack
-        self._note_best()
+        self._save_longest_order()
 
     def run(self, budget: int, expired: Callable[[], bool] | None = None) -> bool | None:
         """Search for about `budget` more steps.  Return whether an order exists, or None if that is not decided yet."""
@@ -105,7 +105,7 @@ class Interleavings:
             if not self._stack:
                 self.outcome = False
             elif self._is_complete(self._stack[-1][0]):
-                self._note_best()
+                self._save_longest_order()
                 self.outcome = True
             elif self.steps >= limit or (expired is not None and self.steps - looked > 4096 and expired()):
                 return None
@@ -119,7 +119,7 @@ class Interleavings:
         """Place the next candidate of the top configuration, or backtrack if it has none."""
         positions, states, at = self._stack.pop()
         self._kept = min(self._kept, len(self._stack))
-        candidates = self._candidates(positions)
+        candidates = self._candidate_processes(positions)
         while at < len(candidates):
             process = candidates[at]
             at += 1
@@ -136,7 +136,7 @@ class Interleavings:
             self._stack.append((positions, states, at))
             self._stack.append(frame)
             if sum(frame[0]) > sum(self._best[-1][0]):
-                self._note_best()
+                self._save_longest_order()
             return
         if len(self._failed) < MAX_CACHED:
             self._failed.add((positions, states))
@@ -171,7 +171,7 @@ class Interleavings:
             known = self._awaited[part, state] = [(self._numbers[process], count) for process, count in pairs]
         return any(positions[process] < count for process, count in known)
 
-    def _candidates(self, positions: tuple[int, ...]) -> list[int]:
+    def _candidate_processes(self, positions: tuple[int, ...]) -> list[int]:
         """Return the unfinished processes, ordered by the completion of their next operation.  Pending operations come last."""
         left = [process for process, place in enumerate(positions) if place < len(self.rows[process])]
         following = [self.rows[process][positions[process]] for process in left]
@@ -207,12 +207,12 @@ class Interleavings:
             self._helpers[part, call, state] = known
         return known
 
-    def _note_best(self) -> None:
+    def _save_longest_order(self) -> None:
         """Save the stack as the longest order so far, copying only the frames that changed."""
         self._best[self._kept :] = self._stack[self._kept :]
         self._kept = len(self._best)
 
-    def order(self) -> list[Operation]:
+    def longest_order(self) -> list[Operation]:
         """Return the longest order found.  It is complete if the search succeeded."""
         found: list[Operation] = []
         before = tuple(0 for _ in self.rows)
@@ -223,15 +223,15 @@ class Interleavings:
             for process, (begin, end) in enumerate(zip(before, positions, strict=True)):
                 found += self.rows[process][begin + (process == chosen) : end]
             before = positions
-            chosen = self._candidates(positions)[at - 1] if at else -1
+            chosen = self._candidate_processes(positions)[at - 1] if at else -1
         return found
 
-    def stuck(self) -> list[tuple[Operation, State]]:
+    def blocked_operations(self) -> list[tuple[Operation, State]]:
         """Return each process's next operation after the longest order, with the state in which it would run."""
         specification = self._specification
         # Replay the order, because the search may use reduced states that mean nothing to users.
         states: dict[Hashable, State] = {}
-        for one in self.order():
+        for one in self.longest_order():
             part = specification.partition(one)
             following = specification.step(states.get(part, specification.initial), call_of(one))
             assert not isinstance(following, Refusal)

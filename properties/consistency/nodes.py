@@ -14,7 +14,7 @@ from ..isolation.list_append import ListAppendHistory, strip_own_appends
 from ..isolation.transactions import Transactions
 from .accesses import RegisterAccesses
 
-__all__ = ["ListOrder", "SessionNode", "infer_list_orders", "register_nodes", "transaction_nodes"]
+__all__ = ["ListOrder", "SessionNode", "build_transaction_nodes", "infer_list_orders", "register_nodes"]
 
 
 class Nothing(Enum):
@@ -43,7 +43,7 @@ class ListOrder(NamedTuple):
     known: list[int]
     unread: list[int]
 
-    def latest(self, nodes: Sequence[SessionNode]) -> Iterator[tuple[int, int]]:
+    def pair_with_latest_invoked(self, nodes: Sequence[SessionNode]) -> Iterator[tuple[int, int]]:
         """Pair each known write with the most recently invoked write at or before it in the list."""
         return zip(self.known, accumulate(self.known, lambda *two: max(two, key=lambda one: nodes[one].operation.invoked)), strict=True)
 
@@ -65,7 +65,7 @@ def register_nodes(found: RegisterAccesses) -> list[SessionNode]:
     ]
 
 
-def transaction_nodes(history: Transactions) -> list[SessionNode]:
+def build_transaction_nodes(history: Transactions) -> list[SessionNode]:
     """Return a node for each micro-operation of the committed transactions, in order.
 
     A list read that ends with the transaction's own appends becomes two nodes: one for the external prefix and one for the own appends.
@@ -75,7 +75,7 @@ def transaction_nodes(history: Transactions) -> list[SessionNode]:
     writers: dict[tuple[Value, Value | Nothing], int] = {}
     lists = isinstance(history, ListAppendHistory)
     for number, operation in enumerate(history.operations):
-        if history.committed(number):
+        if history.is_committed(number):
             mine: dict[Value, dict[Value, int]] = {}
             parts: Any = operation.result if operation.ok and operation.result is not None else operation.argument
             for function, key, value in parts:

@@ -86,11 +86,11 @@ class Safe:
         Raises:
             SpecificationError: An operation is neither a read nor a write.
         """
-        found = extract_accesses(self.specification, _select(operations, self.functions), "a safe register")
-        for accesses in found.by_key().values():
+        found = extract_accesses(self.specification, _select_operations(operations, self.functions), "a safe register")
+        for accesses in found.group_by_key().values():
             violation = _find_bad_read(accesses, found.initial, safe=True)
             if violation is not None:
-                return _verdict(self.name, violation)
+                return _build_verdict(self.name, violation)
         return Verdict(self.name, Status.VALID, "every read with no concurrent write returned the value last written")
 
 
@@ -128,34 +128,34 @@ class Regular:
         Raises:
             SpecificationError: An operation is neither a read nor a write.
         """
-        operations = [*_select(operations, self.functions)]
+        operations = [*_select_operations(operations, self.functions)]
         found = extract_accesses(self.specification, operations, "a regular register")
-        for accesses in found.by_key().values():
+        for accesses in found.group_by_key().values():
             violation = _find_bad_read(accesses, found.initial, safe=False)
             if violation is not None:
-                return _verdict(self.name, violation)
+                return _build_verdict(self.name, violation)
         if self.strong:
             return self._check_strong(found, operations)
         return Verdict(self.name, Status.VALID, "every read returned the value last written, or one that was being written")
 
     def _check_strong(self, found: RegisterAccesses, operations: Sequence[Operation]) -> Verdict:
-        repeated = found.repeated()
+        repeated = found.describe_repeated_write()
         if repeated:
             if analyse(self.specification, operations, SEARCH_BUDGET).status is Status.VALID:
                 return Verdict(self.name, Status.VALID, "the history is linearizable, which implies this")
             return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so some reads do not identify their writer")
-        for accesses in found.by_key().values():
+        for accesses in found.group_by_key().values():
             violation = _find_order_conflict(accesses, found.initial)
             if violation is not None:
-                return _verdict(self.name, violation)
+                return _build_verdict(self.name, violation)
         return Verdict(self.name, Status.VALID, "one order of all writes explains every read")
 
 
-def _select(operations: Iterable[Operation], functions: frozenset[str] | None) -> Iterable[Operation]:
+def _select_operations(operations: Iterable[Operation], functions: frozenset[str] | None) -> Iterable[Operation]:
     return (one for one in operations if functions is None or one.function in functions)
 
 
-def _verdict(name: str, violation: RegisterViolation) -> Verdict:
+def _build_verdict(name: str, violation: RegisterViolation) -> Verdict:
     lines = format_noted_operations(*violation.rows)
     shown = dict.fromkeys(operation.id for operation, _note in violation.rows)
     events = [event for one, _note in violation.rows for event in (one.invoked, one.completed) if event is not None]
@@ -198,7 +198,7 @@ def _explain_read(
     access: Access, initial: Value, candidates: Sequence[Operation], in_time: Sequence[Operation], between: Operation | None
 ) -> RegisterViolation:
     read = access.operation
-    value = render(access.told)
+    value = render(access.recorded_value)
     rows: tuple[tuple[Operation, str], ...] = ()
     note = ""
     if between is not None:
@@ -233,7 +233,7 @@ class WriteGroup:
         """The earliest completion and the latest invocation in the group."""
         self.members: dict[str, Operation | None] = dict.fromkeys(("write", "first", "last"), write)
 
-    def read(self, operation: Operation) -> None:
+    def add_read(self, operation: Operation) -> None:
         """Add a read to the group."""
         if returned(operation) < self.first:
             self.first, self.members["first"] = returned(operation), operation
@@ -250,7 +250,7 @@ def _find_order_conflict(accesses: Sequence[Access], initial: Value) -> Register
     read = set()
     for access in accesses:
         if not access.writes:
-            groups[access.value].read(access.operation)
+            groups[access.value].add_read(access.operation)
             read.add(access.value)
     # A pending write that was never read may not have happened.
     rows = [group for value, group in groups.items() if value in read or group.ended != NEVER]
@@ -288,12 +288,12 @@ class MinTracker:
 
     def smallest_except(self, place: int) -> int | None:
         """Return the index of the smallest remaining number other than the one at `place`, or None."""
-        rank = self._from(0)
+        rank = self._first_remaining_from(0)
         if rank < len(self._order) and self._order[rank] == place:
-            rank = self._from(rank + 1)
+            rank = self._first_remaining_from(rank + 1)
         return self._order[rank] if rank < len(self._order) else None
 
-    def _from(self, rank: int) -> int:
+    def _first_remaining_from(self, rank: int) -> int:
         following = self._next
         while following[rank] != rank:
             following[rank] = following[following[rank]]
@@ -305,7 +305,7 @@ def _find_cycle(groups: Sequence[WriteGroup]) -> list[tuple[int, bool]] | None:
     """Return a cycle of groups, or None.  Each entry is (group index, whether its edge starts at the group's write)."""
     ended, first = MinTracker([group.ended for group in groups]), MinTracker([group.first for group in groups])
 
-    def before(place: int) -> tuple[int, bool] | None:
+    def find_preceding_group(place: int) -> tuple[int, bool] | None:
         """Return a remaining group that precedes the group at `place`, or None."""
         one = ended.smallest_except(place)
         if one is not None and groups[one].ended < groups[place].last:
@@ -328,7 +328,7 @@ def _find_cycle(groups: Sequence[WriteGroup]) -> list[tuple[int, bool]] | None:
         soonest = first.smallest_except(-1)
         assert soonest is not None
         candidates = [*(place for _called, place in by_call[:1]), smallest, soonest]
-        free = next((place for place in candidates if before(place) is None), None)
+        free = next((place for place in candidates if find_preceding_group(place) is None), None)
         if free is None:
             break
         del left[free]
@@ -341,7 +341,7 @@ def _find_cycle(groups: Sequence[WriteGroup]) -> list[tuple[int, bool]] | None:
     place = next(iter(left))
     while place not in trail:
         trail[place] = len(steps)
-        found = before(place)
+        found = find_preceding_group(place)
         assert found is not None
         steps.append(found)
         place = found[0]

@@ -63,9 +63,9 @@ class Saturation:
             self._place.append(1 if previous < 0 else self._place[previous] + 1)
             last[process] = number
             if previous >= 0:
-                self._add(previous, number, PROGRAM)
+                self._add_edge(previous, number, PROGRAM)
             if self.writer[number] != INITIAL_WRITER:
-                self._add(self.writer[number], number, READ)
+                self._add_edge(self.writer[number], number, READ)
             if one.writes:
                 places, writes = rows.setdefault(one.key, {}).setdefault(process, ([], []))
                 places.append(self._place[number])
@@ -75,7 +75,7 @@ class Saturation:
         self._rows = {key: [(process, *row) for process, row in chains.items()] for key, chains in rows.items()}
         self._clocks: list[list[int]] = []
 
-    def _add(self, source: int, target: int, why: int) -> None:
+    def _add_edge(self, source: int, target: int, why: int) -> None:
         self.before.add(source, target, why)
         self._successors[source].append(target)
 
@@ -83,18 +83,18 @@ class Saturation:
         """Apply the rules to a fixed point or until the budget runs out.  Return False if they give a contradiction."""
         spent = 0
         while spent <= EFFORT and not (expired is not None and expired()):
-            order = self._order()
+            order = self._sort_topologically()
             if order is None:
                 return False
-            self._clocks = self._latest(order)
-            if not self._infer(self._clocks, self._earliest(order)):
+            self._clocks = self._compute_vector_clocks(order)
+            if not self._infer_edges(self._clocks, self._compute_earliest_successors(order)):
                 return self.before.vanished is None
             if self.before.vanished is not None:
                 return False
             spent += 4 * len(self.nodes) * self._width
         return True
 
-    def _order(self) -> list[int] | None:
+    def _sort_topologically(self) -> list[int] | None:
         waiting = [0] * len(self.nodes)
         for targets in self._successors:
             for target in targets:
@@ -107,7 +107,7 @@ class Saturation:
                     ready.append(target)
         return ready if len(ready) == len(self.nodes) else None
 
-    def _latest(self, order: Sequence[int]) -> list[list[int]]:
+    def _compute_vector_clocks(self, order: Sequence[int]) -> list[list[int]]:
         """Return each node's vector clock: per process, the number of operations at or before the node."""
         clocks = [[0] * self._width for _ in self.nodes]
         for node in order:
@@ -117,7 +117,7 @@ class Saturation:
                 clocks[target] = [*map(max, clocks[target], clock)]
         return clocks
 
-    def _earliest(self, order: Sequence[int]) -> list[list[int]]:
+    def _compute_earliest_successors(self, order: Sequence[int]) -> list[list[int]]:
         """Return, for each node and process, the position of the first operation at or after the node."""
         never = len(self.nodes) + 1
         clocks = [[never] * self._width for _ in self.nodes]
@@ -129,7 +129,7 @@ class Saturation:
             clocks[node] = clock
         return clocks
 
-    def _infer(self, latest: list[list[int]], earliest: list[list[int]]) -> bool:
+    def _infer_edges(self, latest: list[list[int]], earliest: list[list[int]]) -> bool:
         """Apply both rules once.  Return True if an edge was added."""
         new = False
         nothing, everything = [0] * self._width, [1] * self._width
@@ -141,7 +141,7 @@ class Saturation:
             for process, places, writes in self._rows.get(one.key, ()):
                 at = bisect_right(places, latest[node][process]) - 1
                 if at >= 0 and places[at] > before[process] and writes[at] != writer:
-                    self.before.overwritten(writes[at], writer, node)
+                    self.before.record_overwrite(writes[at], writer, node)
                     if writer != INITIAL_WRITER:
                         self._successors[writes[at]].append(writer)
                     new = True
@@ -149,11 +149,11 @@ class Saturation:
                 if at < len(writes) and writes[at] == writer:
                     at += 1
                 if at < len(writes) and earliest[node][process] > places[at]:
-                    self._add(node, writes[at], OVERWRITTEN)
+                    self._add_edge(node, writes[at], OVERWRITTEN)
                     new = True
         return new
 
-    def required(self) -> Required:
+    def count_required_predecessors(self) -> Required:
         """Return, for each operation, how many operations of each other process are known to precede it."""
         found: dict[int, list[tuple[str, int]]] = {}
         kept = {one.operation.id for one in self.nodes}
@@ -164,7 +164,7 @@ class Saturation:
             found[self.nodes[node].operation.id] = needs
         return found
 
-    def awaiting(self) -> Awaiting:
+    def count_prerequisites_by_value(self) -> Awaiting:
         """Return, for each key and value, how many operations of each process must be placed before the value is overwritten."""
         found: dict[tuple[Hashable, Value], dict[str, int]] = {}
         for node, one in enumerate(self.nodes):
@@ -172,7 +172,7 @@ class Saturation:
                 found.setdefault((one.part, one.value), {})[one.operation.process] = self._place[node]
         return {place: [*row.items()] for place, row in found.items()}
 
-    def attempt(self) -> list[Operation] | None:
+    def try_greedy_order(self) -> list[Operation] | None:
         """Build an order greedily.  Return it if it explains every read, or else None."""
         waiting = [0] * len(self.nodes)
         for targets in self._successors:
@@ -214,20 +214,20 @@ class Saturation:
         return order if len(order) == len(self.nodes) else None
 
     def _rank(self, node: int) -> tuple[bool, int, int]:
-        return self.nodes[node].writes, self.nodes[node].called, node
+        return self.nodes[node].writes, self.nodes[node].invoked_at, node
 
     # -- explanations -----------------------------------------------------------------------------------
 
-    def circle(self) -> list[Edge]:
+    def find_cycle(self) -> list[Edge]:
         """Return the edges of a cycle.  Call this after `close` returns False."""
-        found = self.before.circle()
+        found = self.before.find_cycle()
         if found is not None:
             return found
         assert self.before.vanished is not None
         write, reader = self.before.vanished
         return [(write, reader, INITIAL_WRITER), (reader, write, OVERWRITTEN)]
 
-    def way(self, edge: Edge) -> list[Edge]:
+    def find_supporting_path(self, edge: Edge) -> list[Edge]:
         """Return the path of process and reads-from edges on which a derived edge rests, or [] if there is none."""
         source, target, why = edge
         start, end = source, target if why < 0 else why
@@ -244,21 +244,26 @@ class Saturation:
         steps = pairwise(find_shortest_path(predecessors, start, end))
         return [(one, other, READ if self.writer[other] == one else PROGRAM) for one, other in steps]
 
-    def why(self, edge: Edge) -> str:
+    def explain_edge(self, edge: Edge) -> str:
         """Return a sentence that explains an edge."""
         source, target, why = edge
         one, other = self.nodes[source], self.nodes[target]
         if why == READ:
-            return f"{_describe(other)} saw what {_describe(one)} wrote"
+            return f"{_describe_access(other)} saw what {_describe_access(one)} wrote"
         if why == OVERWRITTEN:
-            return f"{_describe(other)} overwrote what {_describe(one)} saw"
+            return f"{_describe_access(other)} overwrote what {_describe_access(one)} saw"
         if why == PROGRAM:
             same = one.operation.process == other.operation.process
-            return f"{_describe(one)}, and then {_describe(other)}" if same else f"{_describe(one)} had led to {_describe(other)}"
-        return f"{_describe(self.nodes[why])} comes after {_describe(one)}, but saw what {_describe(other)} wrote, which must be newer"
+            return (
+                f"{_describe_access(one)}, and then {_describe_access(other)}"
+                if same
+                else f"{_describe_access(one)} had led to {_describe_access(other)}"
+            )
+        reader = _describe_access(self.nodes[why])
+        return f"{reader} comes after {_describe_access(one)}, but saw what {_describe_access(other)} wrote, which must be newer"
 
 
-def _describe(access: Access) -> str:
+def _describe_access(access: Access) -> str:
     one = access.operation
     argument = "" if one.argument is None else render(one.argument)
     return f"{one.process} {one.function}({argument})" + ("" if access.writes else f" -> {render(one.result)}")

@@ -101,9 +101,9 @@ class SequentiallyConsistent:
         parts = parts_of(self.specification, chosen)
         unknown: Verdict | None = None
         how: dict[str, None] = {}
-        for group in _groups(parts):
+        for group in _group_connected_partitions(parts):
             members = sorted((one for part in group for one in parts[part]), key=lambda one: one.invoked)
-            status, result = self._decide(members, expired)
+            status, result = self._check_group(members, expired)
             if isinstance(result, Verdict) and status is Status.INVALID:
                 return result
             if isinstance(result, Verdict):
@@ -116,7 +116,7 @@ class SequentiallyConsistent:
             return Verdict(self.name, Status.VALID, "there are no operations to explain")
         return Verdict(self.name, Status.VALID, f"an order of each process's operations explains every result ({', or '.join(how)})")
 
-    def _decide(self, members: Sequence[Operation], expired: Callable[[], bool] | None) -> tuple[Status, Verdict | str]:
+    def _check_group(self, members: Sequence[Operation], expired: Callable[[], bool] | None) -> tuple[Status, Verdict | str]:
         """Check one connected group.  Return its status, with the method used if it is valid and with a verdict otherwise."""
         if analyse(self.specification, members, LINEARIZABILITY_BUDGET, expired).status is Status.VALID:
             return Status.VALID, "it is linearizable"
@@ -131,15 +131,15 @@ class SequentiallyConsistent:
                 return Status.INVALID, Verdict(self.name, Status.INVALID, f"{read.describe()}: that value was never written", evidence)
             if not saturation.close(expired):
                 return Status.INVALID, self._cycle_verdict(saturation)
-            order = saturation.attempt()
+            order = saturation.try_greedy_order()
             if order is not None and _is_legal(self.specification, order):
                 return Status.VALID, "by an order built from the required precedences"
-            required, awaiting = saturation.required(), saturation.awaiting()
+            required, awaiting = saturation.count_required_predecessors(), saturation.count_prerequisites_by_value()
             counting = [one.operation for one in saturation.nodes]
         search = Interleavings(guard_specification(self.specification, counting), counting, required, awaiting)
         judged = f"{len(counting)} operations by {self.specification.name}, in any order that each process allows"
         with CheckScope(lambda: f"{judged}; {search.steps:,} steps{suggest_search_hints(self.specification)}") as judgement:
-            outcome = search.run(1 << 62 if self.budget is None else self.budget, judgement.asking(expired))
+            outcome = search.run(1 << 62 if self.budget is None else self.budget, judgement.notify_listener_on_poll(expired))
         steps = f"{search.steps} step{'' if search.steps == 1 else 's'}"
         if outcome:
             return Status.VALID, f"by search, in {steps}"
@@ -150,7 +150,7 @@ class SequentiallyConsistent:
             further.run(EXPLANATION_BUDGET, expired)
         except Interrupted as stop:  # already invalid, so only the explanation is cut short
             stop.heard = True
-        return Status.INVALID, self._dead_end_verdict(max(further, search, key=lambda one: len(one.order())))
+        return Status.INVALID, self._dead_end_verdict(max(further, search, key=lambda one: len(one.longest_order())))
 
     def _build_saturation(self, members: Sequence[Operation]) -> Saturation | None:
         """Return the precedence graph if `members` are register accesses with unique values, or else None."""
@@ -161,23 +161,24 @@ class SequentiallyConsistent:
             found = extract_accesses(self.specification, members, self.name)
         except SpecificationError:  # compare-and-sets or appends
             return None
-        return None if found.repeated() else Saturation(found)
+        return None if found.describe_repeated_write() else Saturation(found)
 
     def _cycle_verdict(self, saturation: Saturation) -> Verdict:
-        edges = saturation.circle()
-        steps = [step for edge in edges for step in (*saturation.way(edge), edge)]
+        edges = saturation.find_cycle()
+        steps = [step for edge in edges for step in (*saturation.find_supporting_path(edge), edge)]
         numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
         operations = [saturation.nodes[number].operation for number in numbers]
-        lines = [*format_noted_operations(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.why, steps))]
+        lines = [*format_noted_operations(*((one, "") for one in operations)), *dict.fromkeys(map(saturation.explain_edge, steps))]
         lines.append("So each of them would have to come before itself, in any order that respects the processes.")
-        why = f"{len(edges)} operations would each have to come before the next, in a cycle: {'; '.join(map(saturation.why, edges[:3]))}"
-        evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _events(operations))
+        reasons = "; ".join(map(saturation.explain_edge, edges[:3]))
+        why = f"{len(edges)} operations would each have to come before the next, in a cycle: {reasons}"
+        evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _collect_event_indices(operations))
         return Verdict(self.name, Status.INVALID, why, evidence)
 
     def _dead_end_verdict(self, search: Interleavings) -> Verdict:
-        rows = [(one, self._refusal(one, state)) for one, state in search.stuck()]
+        rows = [(one, self._describe_refusal(one, state)) for one, state in search.blocked_operations()]
         rows.sort(key=lambda row: (not row[1], row[0].invoked))
-        order = search.order()
+        order = search.longest_order()
         placed = order[-PLACED:]
         earlier = len(order) - len(placed)
         lines = [f"(an order of {earlier} earlier operation{'' if earlier == 1 else 's'}, then)"] if earlier else []
@@ -188,15 +189,15 @@ class SequentiallyConsistent:
         # The decisive operation goes last.
         operations = [*placed, *(one for one, _why in reversed(rows[:SHOWN]))]
         why = "no order of the operations explains every result and respects each process"
-        evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _events(operations))
+        evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _collect_event_indices(operations))
         return Verdict(self.name, Status.INVALID, why, evidence)
 
-    def _refusal(self, operation: Operation, state: State) -> str:
+    def _describe_refusal(self, operation: Operation, state: State) -> str:
         following = self.specification.step(state, call_of(operation))
         return f"cannot come next: {following}" if isinstance(following, Refusal) else ""
 
 
-def _groups(parts: dict[Hashable, list[Operation]]) -> list[list[Hashable]]:
+def _group_connected_partitions(parts: dict[Hashable, list[Operation]]) -> list[list[Hashable]]:
     """Group the partitions that are connected, directly or indirectly, by a process that accessed both."""
     home: dict[str, int] = {}
     groups: dict[int, list[Hashable]] = {}
@@ -223,5 +224,5 @@ def _is_legal(specification: Specification, order: Sequence[Operation]) -> bool:
     return True
 
 
-def _events(operations: Iterable[Operation]) -> tuple[int, ...]:
+def _collect_event_indices(operations: Iterable[Operation]) -> tuple[int, ...]:
     return tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)

@@ -46,11 +46,11 @@ from ..isolation.rw_register import RegisterHistory as Transactional
 from ..isolation.transactions import AmbiguityError, Transactions
 from ..isolation.version_nodes import VersionNodes
 from ..models.registers import Register
-from ..models.revealing import READING_TRANSACTIONS, Revealing, find_revealing
+from ..models.revealing import READING_TRANSACTIONS, RevealingOperations, find_revealing
 from ..specification import Specification, SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
 from .accesses import RegisterAccesses, extract_accesses, format_noted_operations
-from .nodes import ListOrder, SessionNode, infer_list_orders, register_nodes, transaction_nodes
+from .nodes import ListOrder, SessionNode, build_transaction_nodes, infer_list_orders, register_nodes
 
 __all__ = ["GUARANTEES", "SessionGuarantee"]
 
@@ -115,7 +115,7 @@ class SessionGuarantee:
         """Return a new monitor that checks at the end of the run, because a value may be read before its write is recorded."""
         return BatchMonitor(self, revealing=self._find_revealing())
 
-    def _find_revealing(self) -> Revealing:
+    def _find_revealing(self) -> RevealingOperations:
         return READING_TRANSACTIONS if self.workload else find_revealing(self.specification)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
@@ -134,12 +134,12 @@ class SessionGuarantee:
             if wrong is not None:
                 evidence = Evidence(wrong.kind, (*explained(wrong, chosen, self.places),), wrong.operations)
                 return Verdict(self.name, Status.INVALID, f"{wrong.kind}: {describe_anomaly_kind(wrong.kind)}", evidence)
-            nodes = transaction_nodes(history)
+            nodes = build_transaction_nodes(history)
             lists = infer_list_orders(history, nodes)
             early = self._find_future_read(nodes, lists)
             return self._check_sessions(nodes, lists) if early is None else early
         found = extract_accesses(self.specification, chosen, f"the guarantee of {self.guarantee}")
-        repeated = found.repeated()
+        repeated = found.describe_repeated_write()
         if repeated:
             return Verdict(self.name, Status.UNKNOWN, f"{repeated}, so some reads do not identify their writer")
         nodes = register_nodes(found)
@@ -158,7 +158,7 @@ class SessionGuarantee:
 
     def _find_future_read(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict | None:
         """Return an invalid verdict for the first read of a value that was written only afterward, or None."""
-        latest = {write: other for row in lists.values() for write, other in row.latest(nodes)}
+        latest = {write: other for row in lists.values() for write, other in row.pair_with_latest_invoked(nodes)}
         for number, node in enumerate(nodes):
             if node.writer == INITIAL_WRITER:
                 continue
@@ -177,25 +177,25 @@ class SessionGuarantee:
 
     def _check_sessions(self, nodes: Sequence[SessionNode], lists: Mapping[Value, ListOrder]) -> Verdict:
         sessions = Sessions(nodes, GUARANTEES[self.guarantee], lists)
-        edges = sessions.circle()
+        edges = sessions.find_cycle()
         if edges is None:
             reads = sum(not node.writes and not node.own for node in nodes)
             sentence = f"what {reads} reads of {sessions.count} sessions returned satisfies {self.guarantee}"
             return Verdict(self.name, Status.VALID, sentence if reads else "nothing was read")
-        steps = [step for edge in edges for step in (*sessions.way(edge), edge)]
+        steps = [step for edge in edges for step in (*sessions.find_supporting_path(edge), edge)]
         numbers = dict.fromkeys([source for source, _target, _why in steps] + [why for *_ends, why in edges if why >= 0])
-        numbers.update(dict.fromkeys(sessions.witness(source, target) for source, target, why in edges if why == VERSION))
+        numbers.update(dict.fromkeys(sessions.find_witness_read(source, target) for source, target, why in edges if why == VERSION))
         operations = [*{nodes[number].operation.id: nodes[number].operation for number in numbers}.values()]
-        reasons = [sessions.why(edge) for edge in edges]
+        reasons = [sessions.explain_edge(edge) for edge in edges]
         decisive = next((reason for reason, edge in zip(reasons, edges, strict=True) if edge[2] >= 0), reasons[-1])
         who: Iterable[str] = format_noted_operations(*((one, "") for one in operations))
         if self.workload:
             decisive, who = "a transaction missed a write that it had to see", format_legend(operations, self.places(operations))
-        lines = (*who, *dict.fromkeys(map(sessions.why, steps)), "So each of these would have to come before itself.")
+        lines = (*who, *dict.fromkeys(map(sessions.explain_edge, steps)), "So each of these would have to come before itself.")
         events = tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)
         evidence = Evidence(self.guarantee, lines, tuple(one.id for one in operations), events)
         # Two of the guarantees include monotonic reads, so report if that is the part that failed.
-        broken = self.guarantee if sessions.needs(edges) else f"{self.guarantee} is broken, as monotonic-reads"
+        broken = self.guarantee if sessions.cycle_needs_guarantee(edges) else f"{self.guarantee} is broken, as monotonic-reads"
         return Verdict(self.name, Status.INVALID, f"{broken} is broken: {decisive}", evidence)
 
 
@@ -229,13 +229,13 @@ class Sessions:
 
     def _find_source_node(self, node: SessionNode) -> int:
         """Return the node through which a read sees its value.  A read of an own append reveals nothing about the final prefix."""
-        return node.writer if self._owns(node) else self._layers.node(node.key, node.writer)
+        return node.writer if self._reads_own_write(node) else self._layers.node(node.key, node.writer)
 
-    def _owns(self, node: SessionNode) -> bool:
+    def _reads_own_write(self, node: SessionNode) -> bool:
         """Return True if a read returned a write of its own transaction."""
         return node.writer != INITIAL_WRITER and self.nodes[node.writer].operation is node.operation
 
-    def circle(self) -> list[Edge] | None:
+    def find_cycle(self) -> list[Edge] | None:
         """Return the edges of a cycle that violates the guarantee, or None."""
         found = Arbitration(len(self.nodes))
         for known, unread in self._lists.values():
@@ -257,34 +257,34 @@ class Sessions:
             self._read_your_writes(found)
         else:
             self._add_visibility_edges(found)
-        edges = found.circle()
+        edges = found.find_cycle()
         if edges is not None:
             return edges
         if found.vanished is None:
             return None
         write, reader = found.vanished
-        return [*self._steps_to(reader, write), (reader, write, reader)]
+        return [*self._find_steps_to_reader(reader, write), (reader, write, reader)]
 
-    def way(self, edge: Edge) -> list[Edge]:
+    def find_supporting_path(self, edge: Edge) -> list[Edge]:
         """Return the path that made the edge's source visible to the edge's reader, or [] if the edge names no other reader."""
         source, _target, reader = edge
-        return self._steps_to(reader, source) if reader >= 0 and reader != source else []
+        return self._find_steps_to_reader(reader, source) if reader >= 0 and reader != source else []
 
-    def needs(self, edges: Sequence[Edge]) -> bool:
+    def cycle_needs_guarantee(self, edges: Sequence[Edge]) -> bool:
         """Return False if monotonic reads alone explain the cycle, although a different guarantee that includes them was requested."""
         if "rr" not in self._steps or "wr" in self._steps or len(self._steps) == 1:
             return True
         # If the read returned the initial value, the cycle itself contains the visibility path.
-        ways = [step for edge in edges for step in (edges if edge[0] == edge[2] else self.way(edge))]
+        ways = [step for edge in edges for step in (edges if edge[0] == edge[2] else self.find_supporting_path(edge))]
         return any(why == PROGRAM and self.nodes[target].writes for _source, target, why in ways)
 
-    def _steps_to(self, reader: int, write: int) -> list[Edge]:
+    def _find_steps_to_reader(self, reader: int, write: int) -> list[Edge]:
         way = [number for number in find_shortest_path(self.predecessors, write, reader) if number < len(self.nodes)]
         return [(one, other, SAW if self._has_seen(other, one) else PROGRAM) for one, other in pairwise(way)]
 
     def _has_seen(self, reader: int, write: int) -> bool:
         node = self.nodes[reader]
-        seen = self._layers.seen(node.key, node.writer) if self._find_source_node(node) >= len(self.nodes) else (node.writer,)
+        seen = self._layers.visible_writers(node.key, node.writer) if self._find_source_node(node) >= len(self.nodes) else (node.writer,)
         return write in seen
 
     def _read_your_writes(self, found: Arbitration) -> None:
@@ -297,7 +297,7 @@ class Sessions:
                 continue
             latest = next((write for write in reversed(written) if write not in node.own), node.writer)
             if latest != node.writer:
-                found.overwritten(latest, node.writer, number)
+                found.record_overwrite(latest, node.writer, number)
                 if node.writer == INITIAL_WRITER and latest not in self.predecessors[number]:
                     self.predecessors[number].append(latest)
 
@@ -312,37 +312,37 @@ class Sessions:
         )
         reads = [[] if node.writes else [(node.key, node.writer, self._find_source_node(node))] for node in self.nodes]
         own = {number: node.own for number, node in enumerate(self.nodes) if node.own}
-        Visibility(self.predecessors, chains).edges(reads, marks, found, own)
+        Visibility(self.predecessors, chains).add_overwrite_edges(reads, marks, found, own)
 
     # -- explanations -----------------------------------------------------------------------------------
 
-    def why(self, edge: Edge) -> str:
+    def explain_edge(self, edge: Edge) -> str:
         """Return a sentence that explains an edge."""
         source, target, why = edge
-        one, other = self._describe(source), self._describe(target)
+        one, other = self._describe_node(source), self._describe_node(target)
         if why == SAW:
             return f"{other} saw what {one} wrote"
         if why == PROGRAM:
             return f"{one} came before {other} in {self.nodes[source].operation.who}"
         if why == VERSION:
-            return f"{other} comes after {one}, as {self._describe(self.witness(source, target))} shows"
+            return f"{other} comes after {one}, as {self._describe_node(self.find_witness_read(source, target))} shows"
         if why == source:
             return f"{one} returned the initial value and missed {other}, which it had to see"
-        return f"{self._describe(why)} returned {other}, and had to see {one} as well, which must then be older"
+        return f"{self._describe_node(why)} returned {other}, and had to see {one} as well, which must then be older"
 
-    def witness(self, write: int, later: int) -> int:
+    def find_witness_read(self, write: int, later: int) -> int:
         """Return the read that proves `write` precedes `later`: the shortest with both, or else the longest without `later`."""
         key, first, second = self.nodes[write].key, self.nodes[write].value, self.nodes[later].value
         lengths: dict[int, int] = {}
         for number, node in enumerate(self.nodes):
-            if node.key == key and isinstance(node.value, tuple) and not (node.writes or self._owns(node)):
+            if node.key == key and isinstance(node.value, tuple) and not (node.writes or self._reads_own_write(node)):
                 own = {self.nodes[other].value for other in node.own}
                 value = [item for item in node.value if item not in own]
                 if first in value:
                     lengths[number] = -len(value) if second in value else len(value)
         return max(lengths, key=lambda number: (lengths[number] < 0, lengths[number]))
 
-    def _describe(self, number: int) -> str:
+    def _describe_node(self, number: int) -> str:
         node = self.nodes[number]
         who = f"T{node.operation.id}" if node.operation.function == "txn" else node.operation.who
         if node.writes:

@@ -100,7 +100,7 @@ class BoundedStaleness:
         if self.seconds and len(chosen) > 1 and not any(one.invoked_at or one.completed_at for one in chosen):
             why = "the history has no times (all are 0), so the staleness of reads cannot be measured"
             return Verdict(self.name, Status.UNKNOWN, why)
-        stretched = self._stretch_reads(chosen)
+        stretched = self._move_read_invocations_earlier(chosen)
         analysis = analyse(self.specification, stretched, self.budget, expired)
         by = f"{self.seconds:g} s"
         if analysis.status is Status.VALID:
@@ -113,7 +113,7 @@ class BoundedStaleness:
         note = (f"(every read was allowed to be {by} behind)",) if self.seconds else ()
         return _invalid_verdict(self.name, "too-stale", self.specification, analysis, chosen, note)
 
-    def _stretch_reads(self, operations: Sequence[Operation]) -> list[Operation]:
+    def _move_read_invocations_earlier(self, operations: Sequence[Operation]) -> list[Operation]:
         """Return the operations with each read's invocation moved earlier, and with the events renumbered."""
         ends = sorted((one.completed, one.completed_at or 0.0) for one in operations if one.completed is not None)
         times = [time for _event, time in ends]
@@ -155,14 +155,14 @@ class LastVersions(Specification):
         """Apply a call.  A write adds a value and drops the oldest, and a read must return a value in the state."""
         assert isinstance(state, tuple)
         if call.function == "write":
-            return (*state, self._pair(call.argument)[1])[-self.versions :]
+            return (*state, self._split_key_and_value(call.argument)[1])[-self.versions :]
         if call.result in state:
             return state
         return Refusal("the last values are {}, and it returned {}", state, call.result)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
         """Return True if `call` is a write, or if `other` writes the value that `call` read."""
-        return call.function == "write" or (other.function == "write" and self._pair(other.argument)[1] == call.result)
+        return call.function == "write" or (other.function == "write" and self._split_key_and_value(other.argument)[1] == call.result)
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
         """Return a function that replaces the unread values of a state with one placeholder."""
@@ -171,13 +171,13 @@ class LastVersions(Specification):
 
     def partition(self, operation: Operation) -> Hashable:
         """Return the operation's key."""
-        return self._pair(operation.argument)[0]
+        return self._split_key_and_value(operation.argument)[0]
 
     def pure(self, call: Call) -> bool:
         """Return True for reads."""
         return call.function == "read"
 
-    def _pair(self, argument: Value) -> tuple[Value, Value]:
+    def _split_key_and_value(self, argument: Value) -> tuple[Value, Value]:
         return (argument[0], argument[1]) if self.keyed and isinstance(argument, tuple) else (None, argument)
 
 
@@ -230,12 +230,14 @@ class KAtomic:
         """
         chosen = [one for one in operations if self.functions is None or one.function in self.functions]
         found = extract_accesses(self.specification, chosen, "k-atomicity")
-        keys = [wrong for accesses in found.by_key().values() if (wrong := _find_stale_read(accesses, found, self.versions)) is not None]
+        keys = [
+            wrong for accesses in found.group_by_key().values() if (wrong := _find_stale_read(accesses, found, self.versions)) is not None
+        ]
         if keys:
             return self._report_stale_read(keys[0])
         # Normalize the operations to `read` and `write`.  Most keys are linearizable, so search only the others.
         keyed = any(access.key is not None for access in found.accesses)
-        uniform = [_normalize(access, keyed=keyed) for access in found.accesses]
+        uniform = [_access_to_operation(access, keyed=keyed) for access in found.accesses]
         suspects = _find_suspect_keys(found)
         judge = LastVersions(self.versions, found.initial, keyed)
         analysis = analyse(judge, [one for one in uniform if judge.partition(one) in suspects], self.budget, expired)
@@ -255,11 +257,11 @@ class KAtomic:
         why = why if len(rows) > 1 else f"{read.describe()}: {rows[0][1]}"
         lines = format_noted_operations(*rows)
         operations = [one for one, _note in rows]
-        evidence = Evidence(kind, lines, tuple(one.id for one in operations), _events(operations))
+        evidence = Evidence(kind, lines, tuple(one.id for one in operations), _collect_event_indices(operations))
         return Verdict(self.name, Status.INVALID, why, evidence)
 
 
-def _normalize(access: Access, *, keyed: bool) -> Operation:
+def _access_to_operation(access: Access, *, keyed: bool) -> Operation:
     """Convert an access into the `read` or `write` operation that `LastVersions` expects."""
     value = access.value if access.writes else None
     argument = (access.key, value) if keyed else value
@@ -271,7 +273,7 @@ def _normalize(access: Access, *, keyed: bool) -> Operation:
 def _find_suspect_keys(found: RegisterAccesses) -> dict[Value, None]:
     """Return the keys that cannot be shown linearizable without a search."""
     register = Register(found.initial)
-    keys = {key: [_normalize(access, keyed=False) for access in accesses] for key, accesses in found.by_key().items()}
+    keys = {key: [_access_to_operation(access, keyed=False) for access in accesses] for key, accesses in found.group_by_key().items()}
     return {key: None for key, members in keys.items() if analyse(register, members, 0).status is not Status.VALID}
 
 
@@ -320,10 +322,10 @@ def _invalid_verdict(
     assert analysis.deepest is not None
     explanation = explain(analysis.specification or specification, analysis.deepest, analysis.reason)
     known = {one.id: one for one in operations}
-    events = _events(known[number] for number in explanation.operations)
+    events = _collect_event_indices(known[number] for number in explanation.operations)
     evidence = Evidence(kind, (*explanation.lines, *note), explanation.operations, events)
     return Verdict(name, Status.INVALID, explanation.reason, evidence)
 
 
-def _events(operations: Iterable[Operation]) -> tuple[int, ...]:
+def _collect_event_indices(operations: Iterable[Operation]) -> tuple[int, ...]:
     return tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)

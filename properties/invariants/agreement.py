@@ -63,7 +63,7 @@ class _AgreementMonitor:
         self._compared += 1
         if value == agreed:
             return None
-        return self._report(key, (agreed, first), (value, event))
+        return self._disagreement_verdict(key, (agreed, first), (value, event))
 
     def _read_decision(self, event: Observe) -> tuple[Value, Value]:
         name, key = self._property.observed, self._property.key
@@ -77,7 +77,7 @@ class _AgreementMonitor:
             raise HistoryError(f"{event.host} observed {name}={render(observed)}, but Agreement needs {advice}")
         return observed[0], observed[1]
 
-    def _report(self, key: Value, earlier: tuple[Value, Observe], later: tuple[Value, Observe]) -> Verdict:
+    def _disagreement_verdict(self, key: Value, earlier: tuple[Value, Observe], later: tuple[Value, Observe]) -> Verdict:
         (agreed, first), (value, second) = earlier, later
         if first.host != second.host:
             subject = f"{first.host} and {second.host} disagree"

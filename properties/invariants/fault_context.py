@@ -38,32 +38,33 @@ class FaultContext:
             elif event.kind == "remove":
                 self._down.pop(event.host, None)
 
-    def down(self, since: int) -> dict[str, str]:
+    def describe_outages(self, since: int) -> dict[str, str]:
         """Map each host that was down after the event index `since` to a description of its last outage."""
         return {
-            host: f"{host} {_cause(began)} at {began.time:.3f} s, and {f'was back at {ended.time:.3f} s' if ended else 'was still down'}"
+            host: f"{host} {_describe_outage_cause(began)} at {began.time:.3f} s, "
+            f"and {f'was back at {ended.time:.3f} s' if ended else 'was still down'}"
             for host, (began, ended) in self._down.items()
             if ended is None or ended.index > since
         }
 
-    def lines(self, since: int) -> tuple[str, ...]:
+    def describe_hosts(self, since: int) -> tuple[str, ...]:
         """Describe the outages and each host's latest observation after the event index `since`.
 
         If no host was down and the history records host starts, the first line states that.
         """
-        lines = [*self.down(since).values()] or ["no host was down meanwhile"] * self._has_host_events
+        lines = [*self.describe_outages(since).values()] or ["no host was down meanwhile"] * self._has_host_events
         for host, event in self._last_observation.items():
             if event.index > since:
-                told = ", ".join(f"{name} {_text(value)}" for name, value in event.values.items())
+                told = ", ".join(f"{name} {_format_value(value)}" for name, value in event.values.items())
                 lines.append(f"{host} last reported, at {event.time:.3f} s: {told}")
         rest = len(lines) - 2 * SHOWN
         return (*lines[: 2 * SHOWN], *([f"and {rest} more lines of this kind"] if rest > 0 else []))
 
 
-def _cause(event: Incident) -> str:
+def _describe_outage_cause(event: Incident) -> str:
     error = event.detail.get("error")
     return f"{_ENDS[event.kind]}{f' with {error}' if event.kind == 'crash' and error else ''}"
 
 
-def _text(value: Value) -> str:
+def _format_value(value: Value) -> str:
     return value[:LONGEST] if isinstance(value, str) else render(value)

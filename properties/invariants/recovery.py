@@ -257,24 +257,26 @@ class _ProgressMonitor:
         if operation.ok or (self._property.may_fail and operation.outcome is Outcome.FAIL):
             self._refused += not operation.ok
             return None
-        return self._invalid(operation, event.index)
+        return self._invalid_verdict(operation, event.index)
 
     def _applies_to(self, function: str, invoked: int) -> bool:
         functions = self._property.functions
         return self._calm is not None and invoked > self._calm and (functions is None or function in functions)
 
-    def _invalid(self, operation: Operation, event: int) -> Verdict:
+    def _invalid_verdict(self, operation: Operation, event: int) -> Verdict:
         """Build the verdict for an unsuccessful operation, with the outages and host reports since its invocation."""
         function, ended = operation.function, operation.completed_at
         argument = "" if operation.argument is None else render(operation.argument)
         until = "on" if ended is None else f"to {ended:.3f} s"
         line = f"{operation.process} {function}({argument}), from {operation.invoked_at:.3f} s {until}, after faults had ended"
-        lines = (line, *self._fault_context.lines(operation.invoked))
+        lines = (line, *self._fault_context.describe_hosts(operation.invoked))
         how = "it never ended" if ended is None else "it failed" if operation.outcome is Outcome.FAIL else "its outcome is unknown"
         why = f" ({operation.error})" if operation.error else ""
         article = "an" if function[:1] in "aeiou" else "a"
         reason = f"{article} {function} that {operation.who} invoked after faults had ended did not succeed: {how}{why}"
-        evidence = Evidence(f"no-progress:{function}", lines, (operation.id,), (event,), (*self._fault_context.down(operation.invoked),))
+        evidence = Evidence(
+            f"no-progress:{function}", lines, (operation.id,), (event,), (*self._fault_context.describe_outages(operation.invoked),)
+        )
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
@@ -282,8 +284,8 @@ class _ProgressMonitor:
             return Verdict(self._property.name, Status.UNKNOWN, NEVER_CALM)
         if self._exempting_fault:
             return Verdict(self._property.name, Status.VALID, exemption_reason(self._exempting_fault))
-        for invoke in self._open():
-            return self._invalid(operation_of(invoke, None), invoke.index)
+        for invoke in self._open_invocations():
+            return self._invalid_verdict(operation_of(invoke, None), invoke.index)
         functions = self._property.functions
         if not self._count:
             what = "nothing" if functions is None else f"no {' or '.join(sorted(functions))}"
@@ -298,5 +300,5 @@ class _ProgressMonitor:
         call = f"a call of {' or '.join(functions)}" if functions else "a call"
         return Judged(self._count, "operation", (Need(f"{call}{_AT_END}", self._was_called, operations=functions),))
 
-    def _open(self) -> Iterator[Invoke]:
+    def _open_invocations(self) -> Iterator[Invoke]:
         return (invoke for invoke in self._operations.open.values() if self._applies_to(invoke.function, invoke.index))

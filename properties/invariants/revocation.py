@@ -66,15 +66,15 @@ class _RevocationMonitor:
         prop = self._property
         if prop.revoked in event.values:
             self._revoked.setdefault(event.values[prop.revoked], event)
-        if (item := _item(event, prop.signed)) is not None:
+        if (item := _get_observed_item(event, prop.signed)) is not None:
             self._signed.setdefault(item, event)
-        if (item := _item(event, prop.rejected)) is not None and self._is_signed_after_revocation(item):
+        if (item := _get_observed_item(event, prop.rejected)) is not None and self._is_signed_after_revocation(item):
             self._tested.add(item[0])
             self._late_tokens += 1
-        if (item := _item(event, prop.accepted)) is not None:
+        if (item := _get_observed_item(event, prop.accepted)) is not None:
             self._has_accepted = True
             if self._is_signed_after_revocation(item):
-                return self._violation(item, event)
+                return self._violation_verdict(item, event)
             if item[0] in self._revoked and item not in self._signed:
                 self._unsigned = self._unsigned or item
         return None
@@ -82,7 +82,7 @@ class _RevocationMonitor:
     def _is_signed_after_revocation(self, item: tuple[Value, Value]) -> bool:
         return item[0] in self._revoked and item in self._signed and self._signed[item].index > self._revoked[item[0]].index
 
-    def _violation(self, item: tuple[Value, Value], accepted: Observe) -> Verdict:
+    def _violation_verdict(self, item: tuple[Value, Value], accepted: Observe) -> Verdict:
         key, token = map(render, item)
         steps = (
             (self._revoked[item[0]], f"revokes the key {key}"),
@@ -95,7 +95,7 @@ class _RevocationMonitor:
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:
-        gap = self._gap()
+        gap = self._describe_coverage_gap()
         if gap:
             return Verdict(self._property.name, Status.UNKNOWN, gap)
         reason = "no token that was signed after a revocation was accepted" if self._revoked else "no key was stolen or revoked"
@@ -107,7 +107,7 @@ class _RevocationMonitor:
         needs = tuple(Need.for_observation(name, met=met) for name, met in observed.items())
         return Judged(self._late_tokens, "revoked token", needs)
 
-    def _gap(self) -> str:
+    def _describe_coverage_gap(self) -> str:
         """Return why the run does not show that revocation works, or an empty string if it does."""
         prop = self._property
         if self._unsigned is not None:
@@ -121,7 +121,7 @@ class _RevocationMonitor:
         return ""
 
 
-def _item(event: Observe, name: str) -> tuple[Value, Value] | None:
+def _get_observed_item(event: Observe, name: str) -> tuple[Value, Value] | None:
     if name not in event.values:
         return None
     match event.values[name]:

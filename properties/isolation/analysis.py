@@ -105,12 +105,12 @@ def analyse(
     ambiguous = ""
     writers: tuple[int, ...] = ()
     try:
-        history = _parse(given, workload, sequential_keys, linearizable_keys)
+        history = _parse_transactions(given, workload, sequential_keys, linearizable_keys)
     except AmbiguityError as error:
         # An anomaly on a subset of the keys is an anomaly of the whole history, so check the unambiguous keys.
         ambiguous, writers = str(error), (*error.writers,)
-        history = _parse(_drop_keys(given, frozenset(error.keys)), workload, sequential_keys, linearizable_keys)
-    consistent = history.dependencies.consistent()
+        history = _parse_transactions(_drop_keys(given, frozenset(error.keys)), workload, sequential_keys, linearizable_keys)
+    consistent = history.dependencies.is_acyclic()
     if (
         consistent
         and not history.findings.counts
@@ -118,7 +118,7 @@ def analyse(
     ):
         return Analysis(len(given), standing=strongest(()), ambiguous=ambiguous, writers=writers, serial=True)
     suspects = [] if consistent else _find_cycles(history)
-    _relabel_uncertain_g0(history, lambda others: _parse(others, workload, sequential_keys, linearizable_keys))
+    _relabel_uncertain_g0(history, lambda others: _parse_transactions(others, workload, sequential_keys, linearizable_keys))
     undecided: list[str] = []
     unasked: list[str] = []
     # Lists reveal their version order, so an acyclic list history already has a serial order.
@@ -147,30 +147,34 @@ def _check_other_levels(history: Transactions, suspects: Sequence[int], level: s
     settled = out.issuperset(WEAK.values())
     few = (node for node in suspects if node < history.dependencies.transactions)
     registers = isinstance(history, RegisterHistory)
-    commits = CommitIndex(Subhistory(history, few) if history.ordered else history) if weak and (registers or not settled) else None
+    commits = (
+        CommitIndex(Subhistory(history, few) if history.has_complete_version_order else history)
+        if weak and (registers or not settled)
+        else None
+    )
     if commits is not None and not settled:
         anomaly = weak_anomaly(commits)
-        if anomaly is not None and WEAK[anomaly.kind] not in out and findings.wants(anomaly.kind):
-            findings.keep(anomaly)
+        if anomaly is not None and WEAK[anomaly.kind] not in out and findings.count_and_want_example(anomaly.kind):
+            findings.store_example(anomaly)
     # Forced edges hold only for consistent view and stronger levels, so the checks of other levels must not see them.  If `internal` is the
     # only anomaly that rules out consistent view, still look for a cycle, which explains more.
     out = frozenset(ruled_out(kind for kind in findings.counts if kind != "internal"))
     # If every cycle needs real time, a total version order exists.  Only the real-time levels can then be refuted.
-    serial = history.ordered and all(kind.endswith("-realtime") for kind in findings.counts if kind.startswith("G"))
+    serial = history.has_complete_version_order and all(kind.endswith("-realtime") for kind in findings.counts if kind.startswith("G"))
     if "consistent-view" not in out and not (serial and "strong-snapshot-isolation" in out):
         forced = ForcedEdges(history)
-        if forced.reasons and not history.dependencies.consistent():
+        if forced.reasons and not history.dependencies.is_acyclic():
             _find_cycles(history, forced)
     if commits is None:
         return [], []
     found, undecided, unasked = strong_anomalies(commits, ruled_out(findings.counts), level, serial=not registers)
     for anomaly in found:
-        if findings.wants(anomaly.kind):
-            findings.keep(anomaly)
+        if findings.count_and_want_example(anomaly.kind):
+            findings.store_example(anomaly)
     return undecided, unasked
 
 
-def _parse(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
+def _parse_transactions(operations: Sequence[Operation], workload: str, sequential_keys: bool, linearizable_keys: bool) -> Transactions:
     """Parse the transactions.  Also accept reads that omit the value placeholder, such as `[:r :x]`."""
     try:
         return _build_history(operations, workload, sequential_keys, linearizable_keys)
@@ -218,15 +222,15 @@ def _relabel_uncertain_g0(history: Transactions, read: Callable[[Sequence[Operat
     if all(unknown.isdisjoint(anomaly.operations) for anomaly in write_cycles):
         return
     for anomaly in write_cycles:
-        findings.rename(anomaly.kind, anomaly.kind.replace("G0", "G1c"))
+        findings.relabel_kind(anomaly.kind, anomaly.kind.replace("G0", "G1c"))
     operations = list(history.operations)
     for index, operation in enumerate(operations):
         if operation.pending:
             operations[index] = replace(operation, outcome=FAIL)
     certain = read(operations)
     for kind, cycle in classify_cycles(certain.dependencies, [operation.process for operation in certain.operations]):
-        if kind.startswith("G0") and findings.wants(kind):
-            findings.keep(build_cycle_anomaly(kind, cycle, certain.operations, certain.why))
+        if kind.startswith("G0") and findings.count_and_want_example(kind):
+            findings.store_example(build_cycle_anomaly(kind, cycle, certain.operations, certain.explain_edge))
 
 
 def _find_cycles(history: Transactions, forced: ForcedEdges | None = None) -> Sequence[int]:
@@ -234,13 +238,13 @@ def _find_cycles(history: Transactions, forced: ForcedEdges | None = None) -> Se
     findings = history.findings
     before = frozenset() if forced is None else implied_anomalies(findings.counts)
 
-    def why(source: int, target: int, kind: int) -> EdgeExplanation:
-        return (forced and forced.why(source, target, kind)) or history.why(source, target, kind)
+    def explain_edge(source: int, target: int, kind: int) -> EdgeExplanation:
+        return (forced and forced.explain_edge(source, target, kind)) or history.explain_edge(source, target, kind)
 
     processes = [operation.process for operation in history.operations]
-    suspects = history.dependencies.suspects(processes)
+    suspects = history.dependencies.find_possible_cycle_nodes(processes)
     for found, cycle in classify_cycles(history.dependencies, processes, suspects):
         kind = found if forced is None else at_least_single(found)
-        if kind not in before and findings.wants(kind):
-            findings.keep(build_cycle_anomaly(kind, cycle, history.operations, why))
+        if kind not in before and findings.count_and_want_example(kind):
+            findings.store_example(build_cycle_anomaly(kind, cycle, history.operations, explain_edge))
     return suspects

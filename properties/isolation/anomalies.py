@@ -101,7 +101,7 @@ class Anomaly(msgspec.Struct, frozen=True):
     witnesses: tuple[int, ...] = ()
 
     @property
-    def told(self) -> tuple[int, ...]:
+    def mentioned_transactions(self) -> tuple[int, ...]:
         """The ids of all transactions that the explanation mentions."""
         return tuple(dict.fromkeys((*self.operations, *self.witnesses)))
 
@@ -113,16 +113,16 @@ class AnomalyCollector:
         self.counts: dict[str, int] = {}
         self._kept: dict[str, list[Anomaly]] = {}
 
-    def wants(self, kind: str) -> bool:
-        """Count one more anomaly of this kind.  Return True if the caller should build it and pass it to `keep`."""
+    def count_and_want_example(self, kind: str) -> bool:
+        """Count one more anomaly of this kind.  Return True if the caller should build it and pass it to `store_example`."""
         self.counts[kind] = self.counts.get(kind, 0) + 1
         return self.counts[kind] <= EXAMPLES
 
-    def keep(self, anomaly: Anomaly) -> None:
-        """Store an example for which `wants` returned True."""
+    def store_example(self, anomaly: Anomaly) -> None:
+        """Store an example for which `count_and_want_example` returned True."""
         self._kept.setdefault(anomaly.kind, []).append(anomaly)
 
-    def rename(self, kind: str, other: str) -> None:
+    def relabel_kind(self, kind: str, other: str) -> None:
         """Relabel the anomalies of `kind` as `other`, which must have none yet."""
         self.counts[other] = self.counts.pop(kind)
         self._kept[other] = [msgspec.structs.replace(anomaly, kind=other) for anomaly in self._kept.pop(kind, [])]

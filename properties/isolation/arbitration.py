@@ -55,7 +55,7 @@ class Arbitration:
         if source != target:
             self._edges[source].append(target * self._span + why % self._span)
 
-    def overwritten(self, write: int, later: int, reader: int) -> None:
+    def record_overwrite(self, write: int, later: int, reader: int) -> None:
         """Record that `reader` returned `later` while `write`, to the same key, was visible."""
         if later != INITIAL_WRITER:
             self.add(write, later, reader)
@@ -68,11 +68,11 @@ class Arbitration:
             target, why = divmod(edge, self._span)
             yield target, why if why < self.count else why - self._span
 
-    def circular(self) -> bool:
+    def has_cycle(self) -> bool:
         """Return True if the graph has a cycle."""
         return bool(self._cyclic_components())
 
-    def circle(self) -> list[Edge] | None:
+    def find_cycle(self) -> list[Edge] | None:
         """Return a short cycle, or None if the graph is acyclic."""
         best: list[Edge] | None = None
         spent = 0
@@ -104,7 +104,7 @@ class Arbitration:
                     examined += 1
                     if target == start:
                         parents[target] = node, why
-                        return _trace_back(parents, start, start), examined
+                        return _reconstruct_path(parents, start, start), examined
                     if target in among and target not in parents:
                         parents[target] = node, why
                         following.append(target)
@@ -124,7 +124,7 @@ class Visibility:
         self.chains = [*chains, *[-1] * (len(predecessors) - len(chains))]
         self.width = max(chains, default=-1) + 1
 
-    def edges(
+    def add_overwrite_edges(
         self,
         reads: Sequence[Sequence[tuple[Hashable, int, int]]],
         marks: Iterable[tuple[int, Hashable, int]],
@@ -165,7 +165,7 @@ class Visibility:
                         while at >= 0 and node in own and writes[at] in own[node]:
                             at -= 1
                         if at >= 0 and positions[at] > old and writes[at] != writer:
-                            arbitration.overwritten(writes[at], writer, node)
+                            arbitration.record_overwrite(writes[at], writer, node)
             for other in predecessors[node]:
                 uses[other] -= 1
                 if not uses[other]:
@@ -225,7 +225,7 @@ def find_shortest_path(predecessors: Sequence[Sequence[int]], start: int, end: i
     return nodes
 
 
-def _trace_back(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
+def _reconstruct_path(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
     edges: list[Edge] = []
     while not edges or end != start:
         before, why = parents[end]

@@ -59,41 +59,41 @@ class CommitOrderSearch:
         self._invoked = commits.history.dependencies.invoked
         self._completed = commits.history.dependencies.completed
         for number in numbers:
-            self._add(number)
+            self._add_transaction(number)
         if promise.sessions:
-            self._respect_sessions()
+            self._add_session_edges()
         if promise.real_time:
-            self._respect_real_time()
+            self._add_real_time_edges()
         for one, other in commits.versions:
             if one in self._ends and other in self._begins:
                 self._successors[self._ends[one]].append(self._begins[other])
-        versions = self._versions()
+        versions = self._collect_versions()
         self._graph = Polygraph(self._successors, self._hints, versions)
 
-    def possible(self) -> bool | None:
+    def is_satisfiable(self) -> bool | None:
         """Return whether an order exists, or None if the search budget runs out."""
         return self._graph.solve(max(MIN_BUDGET, EVENTS_PER_TRANSACTION * len(self.numbers)))
 
-    def involved(self) -> list[int]:
-        """Return a subset of the transactions that has no valid order.  Call this after `possible` returns False."""
-        return sorted({self._owners[event] for event in self._graph.involved()} - {NOBODY})
+    def conflicting_transactions(self) -> list[int]:
+        """Return a subset of the transactions that has no valid order.  Call this after `is_satisfiable` returns False."""
+        return sorted({self._owners[event] for event in self._graph.proof_events()} - {NOBODY})
 
-    def _event(self, number: int, hint: int) -> int:
+    def _add_event(self, number: int, hint: int) -> int:
         self._owners.append(number)
         self._hints.append(hint)
         self._successors.append([])
         return len(self._owners) - 1
 
-    def _add(self, number: int) -> None:
+    def _add_transaction(self, number: int) -> None:
         commits, invoked = self.commits, self._invoked[number]
         middle = invoked + min(self._completed[number], invoked + LONGEST)
-        begin = end = self._event(number, middle)
+        begin = end = self._add_event(number, middle)
         if self.promise.snapshots and commits.reads[number] and commits.writes[number]:
-            end = self._event(number, middle)
+            end = self._add_event(number, middle)
             self._successors[begin].append(end)
         self._begins[number], self._ends[number] = begin, end
 
-    def _respect_sessions(self) -> None:
+    def _add_session_edges(self) -> None:
         last: dict[int, int] = {}
         for number in self.numbers:
             session = self.commits.sessions[number]
@@ -101,7 +101,7 @@ class CommitOrderSearch:
                 self._successors[self._ends[last[session]]].append(self._begins[number])
             last[session] = number
 
-    def _respect_real_time(self) -> None:
+    def _add_real_time_edges(self) -> None:
         moments = [(self._invoked[number], 1, number) for number in self.numbers]
         moments += [(self._completed[number], 0, number) for number in self.numbers if self._completed[number] != NEVER]
         latest = NOBODY
@@ -113,13 +113,13 @@ class CommitOrderSearch:
                     self._successors[latest].append(self._begins[number])
                 continue
             if not open_:
-                moment = self._event(NOBODY, 2 * when)
+                moment = self._add_event(NOBODY, 2 * when)
                 if latest != NOBODY:
                     self._successors[latest].append(moment)
                 latest, open_ = moment, True
             self._successors[self._ends[number]].append(latest)
 
-    def _versions(self) -> list[Version]:
+    def _collect_versions(self) -> list[Version]:
         readers: dict[tuple[Value, int], list[int]] = {}
         for number in self.numbers:
             for key in self.commits.writes[number]:

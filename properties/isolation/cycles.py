@@ -11,7 +11,7 @@ G2-item         some adjacent `rw` edges
 A kind has the suffix `-process` if the cycle needs process order, and `-realtime` if it needs real-time order.  A kind that is implied by
 one already found is skipped, so only the most severe form of a cycle is reported.
 
-The searches cover only the nodes that may lie on a cycle (`Dependencies.suspects`).  Every kind is decided exactly:
+The searches cover only the nodes that may lie on a cycle (`Dependencies.find_possible_cycle_nodes`).  Every kind is decided exactly:
 
 - Most kinds use the strongly connected components of the allowed edges.  For G-nonadjacent, each node also records whether the last edge
   was `rw`.  A closed walk that repeats a node then contains a shorter cycle of the same or a more severe kind.
@@ -63,7 +63,7 @@ class ProductGraph(NamedTuple):
     width: int
     successors: Successors
 
-    def project(self, edges: Iterable[Edge]) -> list[Edge]:
+    def project_edges(self, edges: Iterable[Edge]) -> list[Edge]:
         """Project `edges` onto the original graph by dropping the automaton state."""
         return [(source // self.width, target // self.width, kind) for source, target, kind in edges]
 
@@ -73,13 +73,13 @@ def classify_cycles(
 ) -> Iterator[tuple[str, Cycle]]:
     """Yield (kind, example) for each kind of cycle in the graph.  Examples use transaction numbers and may include junctions.
 
-    `processes` gives the process of each transaction.  Pass `suspects` if `Dependencies.suspects` was already computed.
+    `processes` gives the process of each transaction.  Pass `suspects` if `Dependencies.find_possible_cycle_nodes` was already computed.
     """
-    search = CycleSearch(dependencies, processes, dependencies.suspects(processes) if suspects is None else suspects)
+    search = CycleSearch(dependencies, processes, dependencies.find_possible_cycle_nodes(processes) if suspects is None else suspects)
     found: list[str] = []
     for suffix in ("", "-process", "-realtime"):
         for kind in ("G0", "G1c", "G-single", "G-nonadjacent", "G2-item"):
-            if f"{kind}{suffix}" not in implied_anomalies(found) and (cycle := search.find(kind, suffix)):
+            if f"{kind}{suffix}" not in implied_anomalies(found) and (cycle := search.find_cycle(kind, suffix)):
                 found.append(f"{kind}{suffix}")
                 yield f"{kind}{suffix}", cycle
 
@@ -109,7 +109,7 @@ class CycleSearch:
                     self.with_processes[last[process]].append(place << SHIFT | PROCESS)
                 last[process] = place
 
-    def find(self, kind: str, suffix: str) -> Cycle | None:
+    def find_cycle(self, kind: str, suffix: str) -> Cycle | None:
         """Return a short cycle of this kind, or None.
 
         The caller must have ruled out the kinds that imply this one, because the search does not exclude them.
@@ -148,7 +148,7 @@ class CycleSearch:
         without_rw = ProductGraph(1, [[edge for edge in row if edge & KIND != RW] for row in edges])
         at_once = max(64, MEMORY // max(1, len(edges)))
         batches = (wanted[begin : begin + at_once] for begin in range(0, len(wanted), at_once))
-        closing = (one for batch in batches for one in _closing_edges(batch, without_rw.successors))
+        closing = (one for batch in batches for one in _find_cycle_closing_edges(batch, without_rw.successors))
         return _shortest_cycle(without_rw, closing)
 
     # -- real time --------------------------------------------------------------------------------------
@@ -181,7 +181,7 @@ class CycleSearch:
             path, visited = _shortest_path(backwards, state, self._match_later_nodes(ended, width), None if best is None else len(best) - 2)
             spent += visited
             if path:
-                cycle = product.project([(source, target, name) for target, source, name in reversed(path)])
+                cycle = product.project_edges([(source, target, name) for target, source, name in reversed(path)])
                 cycle.append((cycle[-1][1], cycle[0][0], REALTIME))
                 if _is_simple(cycle):
                     best = cycle
@@ -205,35 +205,39 @@ def _build_product(kind: str, edges: Successors, rules: Mapping[str, Rule]) -> P
     return ProductGraph(width, rows)
 
 
-def _at_most_one_rw(memory: int, kind: int) -> int | None:
+def _step_at_most_one_rw(memory: int, kind: int) -> int | None:
     """Return the next state of the automaton that allows at most one `rw` edge."""
     return memory if kind != RW else 1 if memory == 0 else None
 
 
-def _any_rw(memory: int, kind: int) -> int | None:
+def _step_any_rw(memory: int, kind: int) -> int | None:
     """Return the next state of the automaton that records whether an `rw` edge occurred."""
     return 1 if kind == RW else memory
 
 
-def _no_adjacent_rw(memory: int, kind: int) -> int | None:
+def _step_no_adjacent_rw(memory: int, kind: int) -> int | None:
     """Return the next state of the automaton that rejects adjacent `rw` edges.  An edge out of a junction keeps the state."""
     if kind == RW:
         return None if memory == 1 else 1
     return memory if kind == FREE else 0
 
 
-def _any_nonadjacent_rw(memory: int, kind: int) -> int | None:
-    """Step like `_no_adjacent_rw`, but use state 2 instead of 0 once an `rw` edge has occurred."""
-    then = _no_adjacent_rw(memory, kind)
+def _step_any_nonadjacent_rw(memory: int, kind: int) -> int | None:
+    """Step like `_step_no_adjacent_rw`, but use state 2 instead of 0 once an `rw` edge has occurred."""
+    then = _step_no_adjacent_rw(memory, kind)
     return 2 if memory and then == 0 else then
 
 
 Rule: TypeAlias = tuple[int, Callable[[int, int], int | None]]
 """An automaton over edge kinds: the number of states and the transition function.  It starts in state 0, and None rejects an edge."""
 
-CYCLE_RULES: Mapping[str, Rule] = {"G-nonadjacent": (2, _no_adjacent_rw)}
+CYCLE_RULES: Mapping[str, Rule] = {"G-nonadjacent": (2, _step_no_adjacent_rw)}
 
-PATH_RULES: Mapping[str, Rule] = {"G-single": (2, _at_most_one_rw), "G-nonadjacent": (3, _any_nonadjacent_rw), "G2-item": (2, _any_rw)}
+PATH_RULES: Mapping[str, Rule] = {
+    "G-single": (2, _step_at_most_one_rw),
+    "G-nonadjacent": (3, _step_any_nonadjacent_rw),
+    "G2-item": (2, _step_any_rw),
+}
 
 
 def _component_ids(successors: Successors) -> list[int]:
@@ -245,7 +249,7 @@ def _component_ids(successors: Successors) -> list[int]:
     return component_of
 
 
-def _closing_edges(wanted: Sequence[Edge], without_rw: Successors) -> Iterator[Edge]:
+def _find_cycle_closing_edges(wanted: Sequence[Edge], without_rw: Successors) -> Iterator[Edge]:
     """Yield the edges in `wanted` whose target reaches their source, by propagating one bit per edge in topological order."""
     components = strong_components([[edge >> SHIFT for edge in row] for row in without_rw])
     component_of = [0] * len(without_rw)
@@ -273,7 +277,7 @@ def _shortest_cycle(product: ProductGraph, wanted: Iterable[Edge]) -> list[Edge]
         path, visited = _shortest_path(product.successors, target, partial(eq, source), None if best is None else len(best) - 2)
         spent += visited
         if path:
-            cycle = product.project([(source, target, kind), *path])
+            cycle = product.project_edges([(source, target, kind), *path])
             if _is_simple(cycle):
                 best = cycle
     return best
@@ -295,13 +299,13 @@ def _shortest_path(successors: Successors, start: int, reached: Callable[[int], 
                 if other not in parents:
                     parents[other] = (node, edge & KIND)
                     if reached(other):
-                        return _trace_back(parents, start, other), len(parents)
+                        return _reconstruct_path(parents, start, other), len(parents)
                     following.append(other)
         level = following
     return [], len(parents)
 
 
-def _trace_back(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
+def _reconstruct_path(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
     path = []
     while end != start:
         before, kind = parents[end]

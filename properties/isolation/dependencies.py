@@ -101,7 +101,7 @@ class Dependencies:
         for target in targets:
             self.add(junction, target, FREE)
 
-    def consistent(self) -> bool:
+    def is_acyclic(self) -> bool:
         """Return True if the graph is acyclic, even with process order and real-time order added."""
         incoming = self.incoming.copy()
         latest = self.invoked.copy()
@@ -121,11 +121,11 @@ class Dependencies:
                     ready.append(target)
         return len(ready) == len(successors)
 
-    def suspects(self, processes: Sequence[str]) -> list[int]:
+    def find_possible_cycle_nodes(self, processes: Sequence[str]) -> list[int]:
         """Return the sorted nodes that may lie on a cycle.  `processes` gives the process of each transaction.
 
         The result covers cycles of dependency and process edges, and paths from a transaction to one that completed before it was invoked.
-        Cost: linear, and a few times that of `consistent` if there are many anomalies.
+        Cost: linear, and a few times that of `is_acyclic` if there are many anomalies.
         """
         following = _next_in_process(processes, len(self.successors))
         latest = self.invoked.copy()  # per node: the latest invocation among its ancestors

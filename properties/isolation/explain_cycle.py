@@ -29,7 +29,7 @@ def build_cycle_anomaly(
     """
     steps: list[Step] = []
     witnesses: list[int] = []
-    for source, target, name in _without_junctions(cycle, len(operations)):
+    for source, target, name in _merge_junction_edges(cycle, len(operations)):
         one, other = operations[source], operations[target]
         reason = EdgeExplanation(explain_time_edge(one, other, name)) if name in (PROCESS, REALTIME) else why(source, target, name)
         steps.append(Step(one.id, other.id, KINDS[name], reason.said, reason.key))
@@ -64,10 +64,10 @@ def explained(anomaly: Anomaly, operations: Iterable[Operation], places: Places 
     where = dict(zip(known, places([*known.values()]), strict=True))
     lines = format_legend([known[identity] for identity in chosen], [where.pop(identity) for identity in chosen])
     lines += add_txn_positions(anomaly.lines, where)
-    return [*lines, _conclusion(anomaly.steps)] if anomaly.steps else lines
+    return [*lines, _format_conclusion(anomaly.steps)] if anomaly.steps else lines
 
 
-def _conclusion(steps: Sequence[Step]) -> str:
+def _format_conclusion(steps: Sequence[Step]) -> str:
     names = [f"T{step.before}" for step in steps]
     names = names if len(names) <= MAX_CYCLE_SHOWN else [*names[:MAX_CYCLE_SHOWN], "..."]
     return f"So the order would be {', '.join(names)} and then {names[0]} again, which is impossible."
@@ -83,7 +83,7 @@ def summarize_anomaly(anomaly: Anomaly) -> str:
     return f"{', '.join(names[:8])}{', ...' if len(names) > 8 else ''} would each have to come before the next, in a cycle"
 
 
-def _without_junctions(cycle: Cycle, count: int) -> Cycle:
+def _merge_junction_edges(cycle: Cycle, count: int) -> Cycle:
     """Return `cycle` with each pair of edges through a junction merged into one edge."""
     through = {source: target for source, target, kind in cycle if kind == FREE}
     return tuple((source, target if target < count else through[target], kind) for source, target, kind in cycle if kind != FREE)

@@ -73,15 +73,15 @@ def explain_refutation(commits: CommitIndex, promise: LevelSpec, numbers: Sequen
     """Return the anomaly that explains why the transactions `numbers` cannot satisfy the level `promise`."""
     operations = commits.history.operations
     involved = [operations[number].id for number in numbers]
-    found = ProofSearch(commits, promise, numbers).found() if len(numbers) <= MOST else None
+    found = ProofSearch(commits, promise, numbers).find_proof() if len(numbers) <= MOST else None
     formatter = ProofFormatter(commits)
-    lines = [] if found is None else formatter.lines(found)
+    lines = [] if found is None else formatter.format_branch(found)
     witnesses = (*formatter.witnesses,)
     if found is None or found.pair is not None:
         names = [f"T{identity}" for identity in involved]
         these = ", ".join(names[:MOST]) + (f" and {len(names) - MOST} more" if len(names) > MOST else "")
         return Anomaly(promise.kind, (f"No order of {these} explains what they read:", *lines), (*involved,), witnesses=witnesses)
-    steps = formatter.steps(found)
+    steps = formatter.cycle_steps(found)
     return Anomaly(promise.kind, (*lines,), (*dict.fromkeys([*(step.before for step in steps), *involved]),), steps, witnesses)
 
 
@@ -100,18 +100,18 @@ class ProofSearch:
         self._known = dict(self._known_edges())
         self._pairs = [*(self._order_constraints() if promise.order else self._visibility_constraints())]
 
-    def found(self) -> Branch | None:
+    def find_proof(self) -> Branch | None:
         """Return the proof with the shallowest case splits, or None if the limits are exceeded."""
         for deep in range(MAX_DEPTH + 1):
-            branch = self._prove(self._known, deep)
+            branch = self._derive_contradiction(self._known, deep)
             if branch is not None:
                 return branch
         return None
 
-    def _begin(self, number: int) -> Event:
+    def _begin_event(self, number: int) -> Event:
         return number, False
 
-    def _end(self, number: int) -> Event:
+    def _commit_event(self, number: int) -> Event:
         return number, self._promise.snapshots and bool(self._commits.reads[number] and self._commits.writes[number])
 
     def _known_edges(self) -> Iterator[tuple[Edge, EdgeCause]]:
@@ -121,27 +121,27 @@ class ProofSearch:
         invoked, completed = history.dependencies.invoked, history.dependencies.completed
         last: dict[int, int] = {}
         for number in self._numbers:
-            begin, end = self._begin(number), self._end(number)
+            begin, end = self._begin_event(number), self._commit_event(number)
             if begin != end:
                 yield (begin, end), EdgeCause(FREE, EdgeExplanation(""))
             for other in self._numbers if self._promise.real_time else ():
                 if completed[other] < invoked[number]:
                     yield (
-                        (self._end(other), begin),
+                        (self._commit_event(other), begin),
                         EdgeCause(REALTIME, EdgeExplanation(explain_time_edge(operations[other], operations[number], REALTIME))),
                     )
             session = commits.sessions[number]
             if session in last and self._promise.sessions:
                 before = EdgeExplanation(explain_time_edge(operations[last[session]], operations[number], PROCESS))
-                yield (self._end(last[session]), begin), EdgeCause(PROCESS, before)
+                yield (self._commit_event(last[session]), begin), EdgeCause(PROCESS, before)
             last[session] = number
             for _key, writer in commits.reads[number]:
                 if writer in self._numbers:
-                    yield (self._end(writer), begin), EdgeCause(WR, history.why(writer, number, WR))
+                    yield (self._commit_event(writer), begin), EdgeCause(WR, history.explain_edge(writer, number, WR))
 
         for one, other in commits.versions:
             if one in self._numbers and other in self._numbers:
-                yield (self._end(one), self._begin(other)), EdgeCause(WW, history.why(one, other, WW))
+                yield (self._commit_event(one), self._begin_event(other)), EdgeCause(WW, history.explain_edge(one, other, WW))
 
     def _order_constraints(self) -> Iterator[Constraint]:
         """Yield the ordering constraints (see `polygraph.py`).
@@ -177,7 +177,7 @@ class ProofSearch:
                             yield from self._visible_writer_constraints(key, writer, reader, other, updates=updates)
         for key, row in writers.items():
             for one, other in combinations(row, 2):
-                edges = (self._end(one), self._begin(other)), (self._end(other), self._begin(one))
+                edges = (self._commit_event(one), self._begin_event(other)), (self._commit_event(other), self._begin_event(one))
                 names = self._name(one), self._name(other)
                 reasons = tuple(
                     EdgeCause(WW, EdgeExplanation(f"{a} wrote {format_txn_value(key)} before {b} did", format_txn_value(key)))
@@ -188,26 +188,30 @@ class ProofSearch:
     def _visible_writer_constraints(self, key: Value, writer: int, reader: int, other: int, *, updates: bool) -> Iterator[Constraint]:
         """Yield the constraints on `other`, a second writer of the key that `reader` read from `writer`."""
         name, what = self._name, format_txn_value(key)
-        after = ((self._begin(reader), self._end(other)),)
+        after = ((self._begin_event(reader), self._commit_event(other)),)
         if writer == INITIAL_WRITER:
             said = f"{name(reader)} read {what} as it was in the beginning, so {name(reader)} came before {name(other)}, which wrote it"
             yield Constraint(
-                after, (EdgeCause(RW, EdgeExplanation(said, what)),), given=None if updates else (self._end(other), self._begin(reader))
+                after,
+                (EdgeCause(RW, EdgeExplanation(said, what)),),
+                given=None if updates else (self._commit_event(other), self._begin_event(reader)),
             )
             return
         seen = f"{name(reader)} read {what} as {name(writer)} left it"
         before = f"{name(other)} wrote {what} before {name(writer)} did: {seen}, and had seen {name(other)}"
-        first = self._end(other), self._begin(writer)
-        yield Constraint((first,), (EdgeCause(WW, EdgeExplanation(before, what)),), given=(self._end(other), self._begin(reader)))
+        first = self._commit_event(other), self._begin_event(writer)
+        yield Constraint(
+            (first,), (EdgeCause(WW, EdgeExplanation(before, what)),), given=(self._commit_event(other), self._begin_event(reader))
+        )
         if updates:
             why = EdgeExplanation(
                 f"{seen} and wrote it, so {name(reader)} came before {name(other)}, which wrote it after {name(writer)}", what
             )
-            yield Constraint(after, (EdgeCause(RW, why),), given=(self._end(writer), self._begin(other)))
+            yield Constraint(after, (EdgeCause(RW, why),), given=(self._commit_event(writer), self._begin_event(other)))
 
     def _read_constraint(self, key: Value, writer: int, reader: int, other: int) -> Constraint:
         name, what = self._name, format_txn_value(key)
-        later = self._begin(reader), self._end(other)
+        later = self._begin_event(reader), self._commit_event(other)
         if writer == INITIAL_WRITER:
             found = f"{name(reader)} read {what} as it was in the beginning"
             why = EdgeExplanation(f"{found}, so {name(reader)} came before {name(other)}, which wrote it", what)
@@ -217,12 +221,12 @@ class ProofSearch:
         before = f"{name(other)} wrote {what} before {name(writer)} did: it came before {name(reader)}, and {seen}"
         reasons = EdgeCause(RW, EdgeExplanation(after, what)), EdgeCause(WW, EdgeExplanation(before, what))
         said = f"{seen}, so {name(other)}, which wrote it too, came after {name(reader)} or before {name(writer)}:"
-        return Constraint((later, (self._end(other), self._begin(writer))), reasons, said)
+        return Constraint((later, (self._commit_event(other), self._begin_event(writer))), reasons, said)
 
     def _write_constraint(self, key: Value, one: int, other: int) -> Constraint:
         first, second = self._name(one), self._name(other)
         what = format_txn_value(key)
-        edges = (self._end(one), self._begin(other)), (self._end(other), self._begin(one))
+        edges = (self._commit_event(one), self._begin_event(other)), (self._commit_event(other), self._begin_event(one))
         reasons = tuple(
             EdgeCause(
                 WW,
@@ -234,13 +238,13 @@ class ProofSearch:
         )
         return Constraint(edges, reasons, f"{first} and {second} both wrote {what}, so one committed before the other began:")
 
-    def _prove(self, edges: Edges, deep: int) -> Branch | None:
+    def _derive_contradiction(self, edges: Edges, deep: int) -> Branch | None:
         """Derive a contradiction from `edges`.  Return None if that needs more than `deep` nested case splits or exceeds the budget."""
-        known = Closure(edges)
-        while not known.cyclic and (further := self._derive(known)):
-            known = Closure({**known.edges, **further})
+        known = TransitiveClosure(edges)
+        while not known.cyclic and (further := self._derive_forced_edges(known)):
+            known = TransitiveClosure({**known.edges, **further})
         if known.cyclic:
-            return Branch(known.edges, known.cycle())
+            return Branch(known.edges, known.shortest_cycle())
         self._effort -= len(known.edges)
         for pair in self._pairs if deep else ():
             if self._effort < 0:
@@ -250,7 +254,7 @@ class ProofSearch:
             cases = []
             for edge, reason in zip(pair.edges, pair.reasons, strict=True):
                 supposed = EdgeExplanation(f"{self._name(edge[0][0])} came before {self._name(edge[1][0])}, as supposed")
-                case = self._prove({**known.edges, edge: EdgeCause(reason.kind, supposed)}, deep - 1)
+                case = self._derive_contradiction({**known.edges, edge: EdgeCause(reason.kind, supposed)}, deep - 1)
                 if case is None:
                     break
                 cases.append(case)
@@ -258,7 +262,7 @@ class ProofSearch:
                 return Branch(known.edges, pair=pair, cases=(*cases,))
         return None
 
-    def _derive(self, known: Closure) -> dict[Edge, EdgeCause]:
+    def _derive_forced_edges(self, known: TransitiveClosure) -> dict[Edge, EdgeCause]:
         """Return the new edges that the constraints force, given the `known` edges."""
         found: dict[Edge, EdgeCause] = {}
         for pair in self._pairs:
@@ -268,16 +272,16 @@ class ProofSearch:
                 if pair.given is None:
                     found.setdefault(pair.edges[0], pair.reasons[0])
                 elif known.reaches(*pair.given):
-                    found.setdefault(pair.edges[0], pair.reasons[0]._replace(needs=known.path(*pair.given)))
+                    found.setdefault(pair.edges[0], pair.reasons[0]._replace(needs=known.shortest_path(*pair.given)))
                 continue
             for place, (source, target) in enumerate(pair.edges):
                 if known.reaches(target, source):
-                    found.setdefault(pair.edges[1 - place], pair.reasons[1 - place]._replace(needs=known.path(target, source)))
+                    found.setdefault(pair.edges[1 - place], pair.reasons[1 - place]._replace(needs=known.shortest_path(target, source)))
                     break
         return found
 
 
-class Closure:
+class TransitiveClosure:
     """A set of edges and its transitive closure, stored as one bit set per event (Warshall 1962)."""
 
     def __init__(self, edges: Edges) -> None:
@@ -298,7 +302,7 @@ class Closure:
         """Return True if a path leads from `start` to `end`."""
         return bool(self._reached.get(start, 0) & self._bits.get(end, 0))
 
-    def path(self, start: Event, end: Event) -> tuple[Edge, ...]:
+    def shortest_path(self, start: Event, end: Event) -> tuple[Edge, ...]:
         """Return a shortest path from `start` to `end`.  A path must exist."""
         parents: dict[Event, Event] = {}
         level = [start]
@@ -314,9 +318,9 @@ class Closure:
             path.append((parents[path[-1][0]], path[-1][0]))
         return (*reversed(path),)
 
-    def cycle(self) -> tuple[Edge, ...]:
+    def shortest_cycle(self) -> tuple[Edge, ...]:
         """Return a shortest cycle."""
-        return min((self.path(event, event) for event in self._after if self.reaches(event, event)), key=len)
+        return min((self.shortest_path(event, event) for event in self._after if self.reaches(event, event)), key=len)
 
 
 # -- formatting ---------------------------------------------------------------------------------------
@@ -331,26 +335,26 @@ class ProofFormatter:
         self.witnesses: dict[int, None] = {}
         """The ids of the other transactions that the lines mention so far."""
 
-    def steps(self, branch: Branch) -> tuple[Step, ...]:
+    def cycle_steps(self, branch: Branch) -> tuple[Step, ...]:
         """Return the branch's cycle as steps between transactions."""
-        return self._steps({edge: branch.edges[edge] for edge in branch.cycle})
+        return self._edges_to_steps({edge: branch.edges[edge] for edge in branch.cycle})
 
-    def lines(self, branch: Branch, printed: Collection[Edge] = ()) -> list[str]:
+    def format_branch(self, branch: Branch, printed: Collection[Edge] = ()) -> list[str]:
         """Return the lines of a branch: its premises, then its cycle or its cases.  Skip premises that were already printed."""
-        needed = _premises(branch)
+        needed = _collect_premises(branch)
         here = [edge for edge, reason in needed.items() if branch.edges.get(edge) is reason and edge not in printed]
         if branch.pair is None:
-            return format_steps([*self._steps({edge: needed[edge] for edge in here}), *self.steps(branch)])
-        found = format_steps(self._steps({edge: needed[edge] for edge in here}))
+            return format_steps([*self._edges_to_steps({edge: needed[edge] for edge in here}), *self.cycle_steps(branch)])
+        found = format_steps(self._edges_to_steps({edge: needed[edge] for edge in here}))
         found.append(branch.pair.said)
         for (source, target), case in zip(branch.pair.edges, branch.cases, strict=True):
             found.append(f"Suppose that {self._name(source[0])} came before {self._name(target[0])}:")
-            found += [f"    {line}" for line in self.lines(case, {*printed, *here})]
+            found += [f"    {line}" for line in self.format_branch(case, {*printed, *here})]
             if case.pair is None:
-                found.append(f"    So T{self.steps(case)[0].before} would come before itself.")
+                found.append(f"    So T{self.cycle_steps(case)[0].before} would come before itself.")
         return found
 
-    def _steps(self, edges: Edges) -> tuple[Step, ...]:
+    def _edges_to_steps(self, edges: Edges) -> tuple[Step, ...]:
         """Convert edges to steps, omitting the edge from a transaction's begin to its own commit."""
         found = []
         for edge, (kind, why, _needs) in edges.items():
@@ -361,18 +365,18 @@ class ProofFormatter:
         return tuple(found)
 
 
-def _premises(branch: Branch) -> dict[Edge, EdgeCause]:
+def _collect_premises(branch: Branch) -> dict[Edge, EdgeCause]:
     """Return the edges from which the branch's cycles were derived, each after its own premises."""
     found: dict[Edge, EdgeCause] = {}
     for case in branch.cases:
-        found.update(_premises(case))
+        found.update(_collect_premises(case))
     for edge in branch.cycle:
-        _gather(branch.edges, edge, found)
+        _add_with_premises(branch.edges, edge, found)
     return {edge: reason for edge, reason in found.items() if edge not in branch.cycle}
 
 
-def _gather(edges: Edges, edge: Edge, found: dict[Edge, EdgeCause]) -> None:
+def _add_with_premises(edges: Edges, edge: Edge, found: dict[Edge, EdgeCause]) -> None:
     if edge not in found:
         for one in edges[edge].needs:
-            _gather(edges, one, found)
+            _add_with_premises(edges, one, found)
         found[edge] = edges[edge]

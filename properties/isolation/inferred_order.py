@@ -62,10 +62,12 @@ class ForcedEdges:
         self._history = history
         self._dependencies = history.dependencies
         count = history.dependencies.transactions
-        is_committed = [history.committed(number) for number in range(count)]
+        is_committed = [history.is_committed(number) for number in range(count)]
         nothing: dict[Value, None] = {}
-        self._writes = [history.written(number) if counts else nothing for number, counts in enumerate(is_committed)]
-        reads = [history.observed(number) if counts and history.operations[number].ok else [] for number, counts in enumerate(is_committed)]
+        self._writes = [history.written_keys(number) if counts else nothing for number, counts in enumerate(is_committed)]
+        reads = [
+            history.external_reads(number) if counts and history.operations[number].ok else [] for number, counts in enumerate(is_committed)
+        ]
         self._readers: dict[tuple[Value, int], list[int]] = {}
         for number, row in enumerate(reads):
             for key, writer in row:
@@ -80,23 +82,23 @@ class ForcedEdges:
             while self._fresh:
                 self._infer_from_rw(*self._fresh.pop())
 
-    def why(self, source: int, target: int, kind: int) -> EdgeExplanation | None:
+    def explain_edge(self, source: int, target: int, kind: int) -> EdgeExplanation | None:
         """Return the explanation of a forced edge, or None if the edge is not forced."""
         reason = self.reasons.get((source, target, kind))
         if reason is None:
             return None
         one, other, key = self._history.name(source), self._history.name(target), format_txn_value(reason.key)
         if reason.rule == "overwritten":
-            forced = self.why(source, target, RW)
+            forced = self.explain_edge(source, target, RW)
             if forced is not None:
                 return forced._replace(said=f"{forced.said}, and wrote {key} first", key=key)
-            missed = self._history.why(source, target, RW)
+            missed = self._history.explain_edge(source, target, RW)
             return EdgeExplanation(f"{one} wrote {key} before {other} did: {missed.said}", key, missed.witnesses)
         witness, shows = self._history.name(reason.reader), (self._history.operations[reason.reader].id,)
         if reason.rule == "seen":
             said = f"{one} wrote {key} before {other} did: {witness} saw {one}, and read {key} as {other} left it"
             return EdgeExplanation(said, key, shows)
-        before = self.why(reason.reader, target, WW)
+        before = self.explain_edge(reason.reader, target, WW)
         assert before is not None, "this edge was put down after that one"
         said = f"{one} read {key} as {witness} left it, so {one} came before {other} as well"
         return EdgeExplanation(f"{before.said}; {said}", key, tuple(dict.fromkeys((*shows, *before.witnesses))))
@@ -133,13 +135,13 @@ class ForcedEdges:
 
     def _order_writes(self, source: int, target: int, reason: Inference) -> None:
         """Add a `ww` edge, and `rw` edges to `target` from the readers of the version that `source` wrote."""
-        if not self._add(source, target, WW, reason):
+        if not self._add_edge(source, target, WW, reason):
             return
         for reader in self._readers.get((reason.key, source), ()):
-            if reader != target and self._add(reader, target, RW, Inference("left", reason.key, source)):
+            if reader != target and self._add_edge(reader, target, RW, Inference("left", reason.key, source)):
                 self._fresh.append((reader, target))
 
-    def _add(self, source: int, target: int, kind: int, reason: Inference) -> bool:
+    def _add_edge(self, source: int, target: int, kind: int, reason: Inference) -> bool:
         """Add an edge.  Return True if it is new."""
         if source == target or (source, target, kind) in self.reasons or target << SHIFT | kind in self._dependencies.successors[source]:
             return False

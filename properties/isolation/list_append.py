@@ -69,7 +69,7 @@ class ListAppendHistory(Transactions):
     def __init__(self, operations: Iterable[Operation]) -> None:
         super().__init__("list-append", APPEND, operations)
         self.logs: dict[Value, ListKey] = {}
-        self._collect()
+        self._index_operations()
         with_duplicates = [key for key, log in self.logs.items() if log.appended != len(log.appenders)]
         # Infer all orders before adding edges, because the orders show which transactions of unknown outcome committed.
         try:
@@ -83,7 +83,7 @@ class ListAppendHistory(Transactions):
             for key, log in self.logs.items():
                 self._infer_order(key, log)
         except TypeError as error:
-            raise self.unhashable() or error from None
+            raise self.unhashable_error() or error from None
         for key, log in self.logs.items():
             self._add_edges(key, log)
             if log.updates:
@@ -91,7 +91,7 @@ class ListAppendHistory(Transactions):
 
     # -- reading the operations -------------------------------------------------------------------------
 
-    def _collect(self) -> None:
+    def _index_operations(self) -> None:
         for number, operation in enumerate(self.operations):
             asked: Any = operation.argument
             told: Any = operation.result
@@ -99,11 +99,11 @@ class ListAppendHistory(Transactions):
                 if operation.outcome is not OK or told is None:
                     self._collect_appends(number, operation)
                 elif self._collect_all(number, asked, told):
-                    raise self.malformed(operation)
+                    raise self.malformed_error(operation)
             except SpecificationError:
                 raise
             except (TypeError, ValueError, IndexError):
-                raise self.malformed(operation) from None
+                raise self.malformed_error(operation) from None
 
     def _collect_all(self, number: int, asked: Any, told: Any) -> bool:
         """Record the micro-operations of an ok transaction.  Return True if they are malformed."""
@@ -142,7 +142,7 @@ class ListAppendHistory(Transactions):
         previous: dict[Value, Value] = {}
         asked: Any = operation.argument
         if asked.__class__ is not tuple:
-            raise self.malformed(operation)
+            raise self.malformed_error(operation)
         for function, key, value in asked:
             if function == APPEND:
                 log = self.logs.setdefault(key, ListKey())
@@ -152,7 +152,7 @@ class ListAppendHistory(Transactions):
                     log.intermediate[previous[key]] = value
                 previous[key] = value
             elif function != READ or operation.outcome is OK:
-                raise self.malformed(operation)
+                raise self.malformed_error(operation)
 
     def _check_internal(self, number: int, key: Value, told: Any) -> None:
         """Check the internal consistency of a transaction that accesses `key` more than once, and record its external reads."""
@@ -170,7 +170,7 @@ class ListAppendHistory(Transactions):
                     log.updates.append((number, reads[0]))
                 if reads and (early := [read for read in reads if value in read]):
                     what = "{0} read {key} = {read} before it appended {item} itself"
-                    self.note("future-read", [number], what, key=key, read=early[0], item=value)
+                    self.record_anomaly("future-read", [number], what, key=key, read=early[0], item=value)
                 own += (value,)
                 known = None if known is None else (*known, value)
                 continue
@@ -181,13 +181,13 @@ class ListAppendHistory(Transactions):
                 made: Value = known if known is not None else own if len(own) > 1 else own[0]
                 what = "{0} read {key} = {read}, although it had "
                 what += "appended {expected} to it" if known is None else "read, or made it, {expected} before"
-                self.note("internal", [number], what, key=key, read=read, expected=made)
+                self.record_anomaly("internal", [number], what, key=key, read=read, expected=made)
             if own if known is None else read != known:
                 log.readers.append(number)
                 log.values.append(others)
             if any(read.count(item) > 1 for item in own):
                 what = "{0} read {key} = {read}, with its own append more than once"
-                self.note("duplicate-elements", [number], what, key=key, read=read)
+                self.record_anomaly("duplicate-elements", [number], what, key=key, read=read)
             known = read
             reads.append(read)
 
@@ -201,25 +201,25 @@ class ListAppendHistory(Transactions):
         log.row = [*map(log.appenders.get, longest)]
         wrong = [place for place, value in enumerate(log.values) if value != longest[: len(value)]]
         if wrong:
-            self._note_conflicts(key, log, wrong)
+            self._record_conflicts(key, log, wrong)
         if len(set(longest)) != len(longest):
             log.cut = min(log.cut, _common_prefix_length(longest, tuple(dict.fromkeys(longest))))
-            self._note_duplicates(key, self._first_reader(log, longest), longest)
+            self._record_duplicates(key, self._first_reader(log, longest), longest)
         if None in log.row or not self.aborted.isdisjoint(log.row):
-            self._note_uncommitted_elements(key, self._first_reader(log, longest), longest, log.row)
+            self._record_uncommitted_elements(key, self._first_reader(log, longest), longest, log.row)
         for reader, value in ((log.readers[place], log.values[place]) for place in wrong):
             row = [*map(log.appenders.get, value)]
             if len(set(value)) != len(value):
-                self._note_duplicates(key, reader, value)
+                self._record_duplicates(key, reader, value)
             if None in row or not self.aborted.isdisjoint(row):
-                self._note_uncommitted_elements(key, reader, value, row)
+                self._record_uncommitted_elements(key, reader, value, row)
             self.pending.difference_update(number for number in row if number is not None)
         if self.pending:
             self.pending.difference_update(number for number in log.row if number is not None)
         if log.intermediate:
-            self._note_intermediate_reads(key, log)
+            self._record_intermediate_reads(key, log)
 
-    def _note_conflicts(self, key: Value, log: ListKey, wrong: list[int]) -> None:
+    def _record_conflicts(self, key: Value, log: ListKey, wrong: list[int]) -> None:
         witness = self._first_reader(log, log.order)
         for place in wrong:
             value, reader = log.values[place], log.readers[place]
@@ -228,39 +228,41 @@ class ListAppendHistory(Transactions):
             if len(set(value)) == len(value):
                 told = "{0} read a list {key} that begins with {one}, and {1} one that begins with {other}"
                 one, other = log.order[: common + 1], value[: common + 1]
-                self.note("incompatible-order", [witness, reader], told, key=key, one=one, other=other)
+                self.record_anomaly("incompatible-order", [witness, reader], told, key=key, one=one, other=other)
 
-    def _note_duplicates(self, key: Value, reader: int, value: List) -> None:
+    def _record_duplicates(self, key: Value, reader: int, value: List) -> None:
         twice = _common_prefix_length(value, tuple(dict.fromkeys(value)))
         told = "{0} read a list {key} that begins with {read}, with {item} in it more than once"
-        self.note("duplicate-elements", [reader], told, key=key, read=value[: twice + 1], item=value[twice])
+        self.record_anomaly("duplicate-elements", [reader], told, key=key, read=value[: twice + 1], item=value[twice])
 
-    def _note_uncommitted_elements(self, key: Value, reader: int, value: List, row: list[int | None]) -> None:
+    def _record_uncommitted_elements(self, key: Value, reader: int, value: List, row: list[int | None]) -> None:
         """Report garbage reads, aborted reads (G1a) and dirty updates among the elements of `value`."""
         last = max((place for place, writer in enumerate(row) if writer is not None and writer not in self.aborted), default=-1)
         for place, (item, writer) in enumerate(zip(value, row, strict=True)):
             if writer is None:
                 told = "{0} read {key} = {read}, but nobody ever appended {item}"
-                self.note("garbage-read", [reader], told, key=key, read=value, item=item)
+                self.record_anomaly("garbage-read", [reader], told, key=key, read=value, item=item)
             elif writer in self.aborted:
                 told = "{1} read {key} = {read}, but {0}, which appended {item}, failed"
-                self.note("G1a", [writer, reader], told, key=key, read=value, item=item)
+                self.record_anomaly("G1a", [writer, reader], told, key=key, read=value, item=item)
                 if place < last:
                     later = next(one for one in row[place + 1 :] if one is not None and one not in self.aborted)
                     told = "{2} appended to {key} after {item}, which {1} had appended, and that failed: {0} read {key} = {read}"
-                    self.note("dirty-update", [reader, writer, later], told, key=key, read=value, item=item)
+                    self.record_anomaly("dirty-update", [reader, writer, later], told, key=key, read=value, item=item)
 
-    def _note_intermediate_reads(self, key: Value, log: ListKey) -> None:
+    def _record_intermediate_reads(self, key: Value, log: ListKey) -> None:
         for reader, value in zip(log.readers, log.values, strict=True):
             if value and value[-1] in log.intermediate and log.appenders[value[-1]] != reader:
                 told = "{1} read {key} = {read}, but {0} appended more to it after {item}"
-                self.note("G1b", [log.appenders[value[-1]], reader], told, key=key, read=value, item=value[-1])
+                self.record_anomaly("G1b", [log.appenders[value[-1]], reader], told, key=key, read=value, item=value[-1])
         places = {item: place for place, item in enumerate(log.order)}
         for item, later in log.intermediate.items():
             if later in places and places.get(item, len(places)) > places[later]:
                 told = "{1} read {key} = {read}, but {0} appended {item} before {later}"
                 reader = self._first_reader(log, log.order)
-                self.note("incompatible-order", [log.appenders[item], reader], told, key=key, read=log.order, item=item, later=later)
+                self.record_anomaly(
+                    "incompatible-order", [log.appenders[item], reader], told, key=key, read=log.order, item=item, later=later
+                )
 
     def _first_reader(self, log: ListKey, value: List) -> int:
         return next(number for number, read in zip(log.readers, log.values, strict=True) if read == value)
@@ -271,7 +273,7 @@ class ListAppendHistory(Transactions):
             other = first.setdefault(value, number)
             if other != number:
                 told = "{0} and {1} both read {key} = {read}, and both appended to it"
-                self.note("lost-update", [other, number], told, key=key, read=value)
+                self.record_anomaly("lost-update", [other, number], told, key=key, read=value)
 
     # -- edges ------------------------------------------------------------------------------------------
 
@@ -309,20 +311,20 @@ class ListAppendHistory(Transactions):
     def _add_unread_edges(self, key: Value, log: ListKey, last: list[int], writer: int) -> None:
         """Add edges to the writers of unread elements: `ww` from the last known `writer`, and `rw` from the readers in `last`."""
         seen = set(log.order)
-        unread = dict.fromkeys(number for item, number in log.appenders.items() if item not in seen and self.committed(number))
+        unread = dict.fromkeys(number for item, number in log.appenders.items() if item not in seen and self.is_committed(number))
         if writer >= 0:
             for number in unread:
                 self.dependencies.add(writer, number, WW)
         self.dependencies.add_anti_dependencies(key, last, unread)
 
     @property
-    def ordered(self) -> bool:
+    def has_complete_version_order(self) -> bool:
         """True if every key's reads agree on one order without duplicates."""
         return all(log.cut == len(log.order) for log in self.logs.values())
 
     # -- reads-from -------------------------------------------------------------------------------------
 
-    def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
+    def external_reads(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
         """Return (key, writer of the last element) for each external read.  `layers` gives the earlier writers."""
         own: dict[Value, List] = {}
         found: list[tuple[Value, int]] = []
@@ -338,25 +340,25 @@ class ListAppendHistory(Transactions):
                     found.append((key, writer))
         return found
 
-    def layers(self) -> Mapping[Value, Sequence[int]]:
+    def writers_in_append_order(self) -> Mapping[Value, Sequence[int]]:
         """Return, for each key, the committed writers of its undisputed prefix, in order."""
         return {
-            key: [number for number in log.row[: log.cut] if number is not None and self.committed(number)]
+            key: [number for number in log.row[: log.cut] if number is not None and self.is_committed(number)]
             for key, log in self.logs.items()
             if log.cut
         }
 
     # -- explanations -----------------------------------------------------------------------------------
 
-    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
+    def explain_edge(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`, citing the read that proves it."""
-        found = min(self._reasons(source, target, kind), key=itemgetter(0), default=None)
+        found = min(self._find_edge_explanations(source, target, kind), key=itemgetter(0), default=None)
         return EdgeExplanation(f"{self.name(source)} came before {self.name(target)}") if found is None else found[1]
 
-    def _reasons(self, source: int, target: int, kind: int) -> Iterator[tuple[int, EdgeExplanation]]:
+    def _find_edge_explanations(self, source: int, target: int, kind: int) -> Iterator[tuple[int, EdgeExplanation]]:
         """Yield each explanation of an edge, with the distance between the list elements involved."""
         one, other = self.name(source), self.name(target)
-        for key in dict.fromkeys(self._keys(source)):
+        for key in dict.fromkeys(self._accessed_keys(source)):
             log, name = self.logs[key], format_txn_value(key)
             place = {item: number for number, item in enumerate(log.order[: log.cut])}
             written = [item for item, number in log.appenders.items() if number == target]
@@ -374,7 +376,7 @@ class ListAppendHistory(Transactions):
                 before = [(place[item], item) for item, number in log.appenders.items() if number == source and item in place]
                 pairs = [(b[0] - a[0], a[1], b[1]) for a in before for b in later.items() if a[0] < b[0]]
                 for distance, item, added in sorted(pairs, key=itemgetter(0))[:1]:
-                    witness, seen = self._witness(key, log, item, added)
+                    witness, seen = self._find_witness_read(key, log, item, added)
                     said = f"{one} appended {format_txn_value(item)} to {name} before {other} appended {format_txn_value(added)}: {seen}"
                     yield distance, EdgeExplanation(said, name, (self.operations[witness].id,))
             else:
@@ -387,7 +389,7 @@ class ListAppendHistory(Transactions):
                             )
                             yield end - len(value), EdgeExplanation(said, name)
 
-    def _witness(self, key: Value, log: ListKey, item: Value, added: Value) -> tuple[int, str]:
+    def _find_witness_read(self, key: Value, log: ListKey, item: Value, added: Value) -> tuple[int, str]:
         """Return the reader that proves that `item` precedes `added`, and a description of its read.
 
         Prefer the shortest read that contains both.  Otherwise use the longest read, which lacks `added`.
@@ -413,7 +415,7 @@ class ListAppendHistory(Transactions):
         whole = next((one for one in reads if (one or ())[:size] == value and all(item in own for item in (one or ())[size:])), value)
         return f"{self.name(number)} read {format_txn_value(key)} = {format_txn_value(whole, *items)}"
 
-    def _keys(self, number: int) -> Iterator[Value]:
+    def _accessed_keys(self, number: int) -> Iterator[Value]:
         asked: Any = self.operations[number].argument
         return (part[1] for part in asked if part[1] in self.logs)
 

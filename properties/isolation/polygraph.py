@@ -64,7 +64,7 @@ class Proof:
 class AddedEdge:
     """An edge that the solver added, with its trail index (`place`), decision `level` and antecedents (`because`).
 
-    A decision has no `proof`.  An edge that depends on no decision is `certain` and is never undone.
+    A decision has no `proof`.  An edge that depends on no decision is `is_unconditional` and is never undone.
     """
 
     __slots__ = ("because", "edge", "level", "place", "proof")
@@ -77,7 +77,7 @@ class AddedEdge:
         self.proof = proof
 
     @property
-    def certain(self) -> bool:
+    def is_unconditional(self) -> bool:
         """True if the edge depends on no decision."""
         return self.proof is not None and not self.because
 
@@ -114,7 +114,7 @@ class Polygraph:
             line.sort()
         self._waiting = bytearray(len(versions))
         self._queue: list[int] = []  # a stack of versions to check
-        for number in sorted(range(len(versions)), key=lambda number: -self._place(versions[number].commit)):
+        for number in sorted(range(len(versions)), key=lambda number: -self._commit_position(versions[number].commit)):
             self._enqueue(number)
 
     def solve(self, budget: int) -> bool | None:
@@ -127,13 +127,13 @@ class Polygraph:
             wanted = self._violated_constraint(self._versions[number])
             if wanted is not None:
                 self._enqueue(number)
-                if not self._satisfy(*wanted):
+                if not self._add_either_edge(*wanted):
                     return False
                 if self.order.steps > budget:
                     return None
         return True
 
-    def involved(self) -> set[int]:
+    def proof_events(self) -> set[int]:
         """Return the events that the proof uses."""
         found = {self.proof: None}
         todo = [self.proof]
@@ -149,7 +149,7 @@ class Polygraph:
             self._waiting[number] = 1
             self._queue.append(number)
 
-    def _place(self, commit: int) -> int:
+    def _commit_position(self, commit: int) -> int:
         return NOBODY if commit == NOBODY else self.order.places[commit]
 
     def _violated_constraint(self, version: Version) -> tuple[Edge, Edge | None] | None:
@@ -157,7 +157,7 @@ class Polygraph:
         key, begin, commit, readers = version
         places = self.order.places
         line = self._commit_positions[key]
-        place = self._place(commit)
+        place = self._commit_position(commit)
         at = bisect_right(line, place)
         if at == len(line):
             return None
@@ -195,14 +195,14 @@ class Polygraph:
 
     # -- decisions and conflicts ------------------------------------------------------------------------
 
-    def _satisfy(self, one: Edge, other: Edge | None) -> bool:
+    def _add_either_edge(self, one: Edge, other: Edge | None) -> bool:
         """Add one of two alternative edges.  Return False if that proves that no order exists."""
-        way = self.order.way(one[1], one[0])
+        way = self.order.find_path(one[1], one[0])
         if other is None:
-            return self._learn(*self._explain_paths([way], one)) if way else self._add_edge(one, (), Proof(one))
-        back = self.order.way(other[1], other[0])
+            return self._resolve_conflict(*self._explain_paths([way], one)) if way else self._add_edge(one, (), Proof(one))
+        back = self.order.find_path(other[1], other[0])
         if way and back:
-            return self._learn(*self._explain_paths([way, back], ()))
+            return self._resolve_conflict(*self._explain_paths([way, back], ()))
         if way or back:
             return self._add_edge(other if way else one, *self._explain_paths([way or back or []], (*one, *other)))
         self._decisions.append(len(self._trail))
@@ -216,9 +216,9 @@ class Polygraph:
     def _add_edge(self, edge: Edge, because: tuple[AddedEdge, ...], proof: Proof | None) -> bool:
         found = AddedEdge(edge, len(self._trail), len(self._decisions), because, proof)
         self._edges[edge] = found
-        if not found.certain:
+        if not found.is_unconditional:
             self._trail.append(found)
-        self._update_positions(self.order.put(*edge))
+        self._update_positions(self.order.add_edge(*edge))
         return True
 
     def _explain_paths(self, ways: Iterable[Row[int]], events: Iterable[int]) -> tuple[tuple[AddedEdge, ...], Proof]:
@@ -232,13 +232,13 @@ class Polygraph:
                 put = self._edges.get(edge)
                 if put is None:
                     continue
-                if put.certain and put.proof is not None:
+                if put.is_unconditional and put.proof is not None:
                     sources.append(put.proof)
                 else:
                     because[put] = None
         return (*because,), Proof(seen, sources)
 
-    def _learn(self, reasons: Iterable[AddedEdge], proof: Proof) -> bool:
+    def _resolve_conflict(self, reasons: Iterable[AddedEdge], proof: Proof) -> bool:
         """Resolve a conflict among `reasons` by backjumping and reversing the latest relevant edge.  Return False if no order exists."""
         because = {put.place: put for put in reasons}
         sources = [proof]
@@ -252,7 +252,7 @@ class Polygraph:
             self._backjump(max((put.level for put in because.values()), default=0))
             source, target = last.edge
             proof = Proof((), sources)
-            way = self.order.way(source, target)
+            way = self.order.find_path(source, target)
             if not way:
                 return self._add_edge((target, source), (*because.values(),), proof)
             more, also = self._explain_paths([way], ())

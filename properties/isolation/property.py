@@ -108,7 +108,7 @@ class Isolation:
             # Users want to know which levels do hold, but deciding that is slow on long histories.
             if analysis.unasked and len(chosen) <= FULL_ANALYSIS_LIMIT:
                 analysis = self._analyse(chosen, None)
-            return self._invalid(analysis, chosen)
+            return self._invalid_verdict(analysis, chosen)
         if analysis.ambiguous:
             return Verdict(self.name, Status.UNKNOWN, self._ambiguity_reason(analysis, chosen))
         if self.level in analysis.undecided:
@@ -122,11 +122,11 @@ class Isolation:
     def _analyse(self, operations: Sequence[Operation], level: str | None) -> Analysis:
         assumed = {"sequential_keys": self.sequential_keys, "linearizable_keys": self.linearizable_keys}
         if self.initial_value is not None:
-            normalize = self._normalize_initial
+            normalize = self._normalize_initial_values
             operations = [replace(one, argument=normalize(one.argument), result=normalize(one.result)) for one in operations]
         return analyse(operations, self.workload, **assumed, level=level)
 
-    def _normalize_initial(self, parts: Value) -> Value:
+    def _normalize_initial_values(self, parts: Value) -> Value:
         """Return the micro-operations with `initial_value` replaced by None."""
         if not isinstance(parts, tuple):
             return parts
@@ -137,7 +137,7 @@ class Isolation:
         names = map(format_txn_name, writers[:MAX_WRITERS_SHOWN], self.places(writers[:MAX_WRITERS_SHOWN]))
         return f"{analysis.ambiguous} (written by {' and '.join(names)})"
 
-    def _invalid(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:
+    def _invalid_verdict(self, analysis: Analysis, operations: Sequence[Operation]) -> Verdict:
         against = {kind for kind, _count in analysis.counts if self.level in ruled_out([kind])}
         decisive = next(anomaly for anomaly in analysis.anomalies if anomaly.kind in against)
         lines = explained(decisive, operations, self.places)

@@ -72,19 +72,19 @@ class RegisterHistory(Transactions):
     def __init__(self, operations: Iterable[Operation], *, sequential_keys: bool = False, linearizable_keys: bool = False) -> None:
         super().__init__("rw-register", WRITE, operations)
         self.logs: dict[Value, RegisterKey] = {}
-        self._collect()
+        self._index_operations()
         with_duplicates = [key for key, log in self.logs.items() if log.written != len(log.writers) or None in log.writers]
         if with_duplicates:
             self.refuse_ambiguous(with_duplicates)
             for key in with_duplicates:
-                self._distinguish_unread(self.logs[key])
+                self._distinguish_unread_versions(self.logs[key])
         for key, log in self.logs.items():
             self._check_reads(key, log)
         for key, log in self.logs.items():
             if sequential_keys:
-                self._assume_sequential(log)
+                self._order_versions_by_process(log)
             if linearizable_keys:
-                self._assume_linearizable(log)
+                self._order_versions_by_real_time(log)
             if log.after:
                 log.after = [*dict.fromkeys(log.after)]
                 self._discard_cyclic_order(key, log)
@@ -93,21 +93,21 @@ class RegisterHistory(Transactions):
 
     # -- reading the operations -------------------------------------------------------------------------
 
-    def _collect(self) -> None:
+    def _index_operations(self) -> None:
         for number, operation in enumerate(self.operations):
             asked: Any = operation.argument
             told: Any = operation.result
             try:
                 if asked.__class__ is not tuple:
-                    raise self.malformed(operation)
+                    raise self.malformed_error(operation)
                 if operation.outcome is not OK or told is None:
                     self._collect_writes(number, operation)
                 elif told.__class__ is not tuple or self._collect_all(number, asked, told):
-                    raise self.malformed(operation)
+                    raise self.malformed_error(operation)
             except SpecificationError:
                 raise
             except (TypeError, ValueError, IndexError):
-                raise self.malformed(operation) from None
+                raise self.malformed_error(operation) from None
 
     def _collect_all(self, number: int, asked: Any, told: Any) -> bool:
         """Record the micro-operations of an ok transaction.  Return True if they are malformed."""
@@ -149,7 +149,7 @@ class RegisterHistory(Transactions):
                 log.finals[number] = value
                 log.written += 1
             elif function != READ or operation.outcome is OK:
-                raise self.malformed(operation)
+                raise self.malformed_error(operation)
 
     def _check_internal(self, number: int, key: Value, parts: list[tuple[str, Value]]) -> None:
         """Check the internal consistency of a transaction that accesses `key` more than once."""
@@ -163,11 +163,11 @@ class RegisterHistory(Transactions):
                 if reads and not written:
                     log.updates.append((number, reads[0]))
                 if value in reads:
-                    self.note("future-read", [number], "{0} read {key} = {read} before it wrote that itself", key=key, read=value)
+                    self.record_anomaly("future-read", [number], "{0} read {key} = {read} before it wrote that itself", key=key, read=value)
                 written.append(value)
             elif known and value != known[0]:
                 told = "{0} read {key} = {read}, although it had read or written {expected} before"
-                self.note("internal", [number], told, key=key, read=value, expected=known[0])
+                self.record_anomaly("internal", [number], told, key=key, read=value, expected=known[0])
                 if value not in written:
                     log.reads.append((number, value))
             if function == READ:
@@ -176,7 +176,7 @@ class RegisterHistory(Transactions):
                     reads.append(value)
             known = [value]
 
-    def _distinguish_unread(self, log: RegisterKey) -> None:
+    def _distinguish_unread_versions(self, log: RegisterKey) -> None:
         """Give each unread version a unique identity, because some have equal values."""
         read = {value for _reader, value in log.reads}
         for number, value in log.finals.items():
@@ -195,18 +195,18 @@ class RegisterHistory(Transactions):
             if writer is None:
                 if value is not None:
                     told = "{0} read {key} = {read}, but nobody ever wrote that"
-                    self.note("garbage-read", [reader], told, key=key, read=value)
+                    self.record_anomaly("garbage-read", [reader], told, key=key, read=value)
             elif writer in self.aborted:
                 told = "{1} read {key} = {read}, but {0}, which wrote that, failed"
-                self.note("G1a", [writer, reader], told, key=key, read=value)
+                self.record_anomaly("G1a", [writer, reader], told, key=key, read=value)
                 if reader in updates:
                     told = "{1} read {key} = {read} before it wrote {key} itself, but {0}, which wrote the {read}, failed"
-                    self.note("dirty-update", [writer, reader], told, key=key, read=value)
+                    self.record_anomaly("dirty-update", [writer, reader], told, key=key, read=value)
             else:
                 self.pending.discard(writer)
                 if value in log.intermediate and writer != reader:
                     told = "{1} read {key} = {read}, but {0} wrote {final} there after that"
-                    self.note("G1b", [writer, reader], told, key=key, read=value, final=log.finals[writer])
+                    self.record_anomaly("G1b", [writer, reader], told, key=key, read=value, final=log.finals[writer])
 
     def _find_lost_updates(self, key: Value, log: RegisterKey) -> None:
         first: dict[Value, int] = {}
@@ -214,33 +214,33 @@ class RegisterHistory(Transactions):
             other = first.setdefault(value, number)
             if other != number:
                 told = "{0} and {1} both read {key} = {read}, and both wrote it"
-                self.note("lost-update", [other, number], told, key=key, read=value)
+                self.record_anomaly("lost-update", [other, number], told, key=key, read=value)
 
     # -- the order of versions --------------------------------------------------------------------------
 
-    def _spans(self, log: RegisterKey) -> list[tuple[int, Value, Value]]:
+    def _version_spans(self, log: RegisterKey) -> list[tuple[int, Value, Value]]:
         """Return (transaction, first version, last version) for each committed transaction on this key, in invocation order."""
         first: dict[int, Value] = {}
         for number, value in log.reads:
             first.setdefault(number, value)
-        touching = sorted({*first, *filter(self.committed, log.finals)})
+        touching = sorted({*first, *filter(self.is_committed, log.finals)})
         return [(number, first.get(number, log.finals.get(number)), log.finals.get(number, first.get(number))) for number in touching]
 
-    def _assume_sequential(self, log: RegisterKey) -> None:
+    def _order_versions_by_process(self, log: RegisterKey) -> None:
         last: dict[str, Value] = {}
-        for number, begins, ends in self._spans(log):
+        for number, begins, ends in self._version_spans(log):
             process = self.operations[number].process
             if process in last and last[process] != begins:
                 log.after.append((last[process], begins))
             last[process] = ends
 
-    def _assume_linearizable(self, log: RegisterKey) -> None:
+    def _order_versions_by_real_time(self, log: RegisterKey) -> None:
         """Order versions by the transitive reduction of real-time order."""
         frontier: list[tuple[int, int, Value]] = []
         waiting: list[tuple[int, int, Value]] = []
         invoked, completed = self.dependencies.invoked, self.dependencies.completed
         newest = 0  # the latest invocation among the completed transactions
-        for number, begins, ends in self._spans(log):
+        for number, begins, ends in self._version_spans(log):
             if waiting and waiting[0][0] < invoked[number]:
                 while waiting and waiting[0][0] < invoked[number]:
                     frontier.append(heappop(waiting))
@@ -262,12 +262,12 @@ class RegisterHistory(Transactions):
             successors[places[one]].append(places[other])
         cycle = next((sorted(component) for component in strong_components(successors) if len(component) > 1), None)
         if cycle is not None:
-            self._note_cycle(key, log, [versions[place] for place in _shortest_cycle(successors, cycle)])
+            self._record_cycle(key, log, [versions[place] for place in _shortest_cycle(successors, cycle)])
             log.after.clear()
 
-    def _note_cycle(self, key: Value, log: RegisterKey, versions: list[Value]) -> None:
+    def _record_cycle(self, key: Value, log: RegisterKey, versions: list[Value]) -> None:
         """Report `cyclic-versions` for `versions`, each of which would have to precede the next."""
-        if not self.findings.wants("cyclic-versions"):
+        if not self.findings.count_and_want_example("cyclic-versions"):
             return
         name = format_txn_value(key)
         lines: list[str] = []
@@ -278,12 +278,12 @@ class RegisterHistory(Transactions):
             told += shows
         lines.append(f"So the assumptions about keys put these versions of {name} in a cycle.")
         writers = tuple(dict.fromkeys(self.operations[log.writers[version]].id for version in versions if version in log.writers))
-        self.findings.keep(Anomaly("cyclic-versions", tuple(lines), writers, witnesses=tuple(told)))
+        self.findings.store_example(Anomaly("cyclic-versions", tuple(lines), writers, witnesses=tuple(told)))
 
     # -- edges ------------------------------------------------------------------------------------------
 
     def _add_edges(self, key: Value, log: RegisterKey) -> None:
-        committed = {version: number for number, version in log.finals.items() if self.committed(number)}
+        committed = {version: number for number, version in log.finals.items() if self.is_committed(number)}
         following = log.following
         known: set[Value] = set()
         for one, other in [*((read, log.finals[number]) for number, read in log.updates), *log.after]:
@@ -298,14 +298,14 @@ class RegisterHistory(Transactions):
         for reader, value in log.reads:
             readers.setdefault(value, []).append(reader)
             writer = log.writers.get(value)
-            if writer is not None and self.committed(writer):
+            if writer is not None and self.is_committed(writer):
                 self.dependencies.add(writer, reader, WR)
         for value, numbers in readers.items():
             self.dependencies.add_anti_dependencies(key, numbers, (committed[version] for version in following.get(value, ())))
 
     # -- reads-from -------------------------------------------------------------------------------------
 
-    def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
+    def external_reads(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
         """Return (key, writer) for each external read.  Reads of the transaction's own writes are omitted."""
         own: dict[Value, set[Value]] = {}
         found: list[tuple[Value, int]] = []
@@ -321,13 +321,15 @@ class RegisterHistory(Transactions):
 
     # -- explanations -----------------------------------------------------------------------------------
 
-    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
+    def explain_edge(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`, including the version order on which it relies."""
-        return next(self._reasons(source, target, kind), EdgeExplanation(f"{self.name(source)} came before {self.name(target)}"))
+        return next(
+            self._find_edge_explanations(source, target, kind), EdgeExplanation(f"{self.name(source)} came before {self.name(target)}")
+        )
 
-    def _reasons(self, source: int, target: int, kind: int) -> Iterator[EdgeExplanation]:
+    def _find_edge_explanations(self, source: int, target: int, kind: int) -> Iterator[EdgeExplanation]:
         one, other = self.name(source), self.name(target)
-        for key in dict.fromkeys(self._keys(source)):
+        for key in dict.fromkeys(self._accessed_keys(source)):
             log, name = self.logs[key], format_txn_value(key)
             new = log.finals.get(target)
             if kind == WR:
@@ -361,7 +363,7 @@ class RegisterHistory(Transactions):
             return f"{self.name(updating)} read {name} = {format_txn_value(one)} before it wrote {format_txn_value(other)}", (
                 self.operations[updating].id,
             )
-        spans = self._spans(log)
+        spans = self._version_spans(log)
         invoked, completed = self.dependencies.invoked, self.dependencies.completed
         last = [number for number, _begins, ends in spans if ends == one]
         pairs = [(old, new) for new, begins, _ends in spans if begins == other for old in last if completed[old] < invoked[new]]
@@ -375,7 +377,7 @@ class RegisterHistory(Transactions):
             return f"{first} and then {format_txn_value(other)} in {then}, both of {self.operations[new].who}", shows
         return f"{first}, which ended before {then} began, where it was {format_txn_value(other)}", shows
 
-    def _keys(self, number: int) -> Iterator[Value]:
+    def _accessed_keys(self, number: int) -> Iterator[Value]:
         asked: Any = self.operations[number].argument
         return (part[1] for part in asked if part[1] in self.logs)
 

@@ -45,11 +45,11 @@ def strong_components(successors: Sequence[Sequence[int]]) -> list[list[int]]:
                 if path and low[node] < low[path[-1]]:
                     low[path[-1]] = low[node]
                 if low[node] == order[node]:
-                    components.append(_unwind(stack, node, taken))
+                    components.append(_pop_component(stack, node, taken))
     return components
 
 
-def _unwind(stack: list[int], root: int, taken: bytearray) -> list[int]:
+def _pop_component(stack: list[int], root: int, taken: bytearray) -> list[int]:
     """Pop and return the component of `root`."""
     component = []
     while True:

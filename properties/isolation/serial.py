@@ -53,7 +53,7 @@ def serial_order(history: RegisterHistory) -> list[int] | None:
     `history` must have no anomalies so far, such as internal, garbage, aborted or intermediate reads.  A transaction of unknown outcome is
     included only if another transaction needs it.
     """
-    return _SerialSearch(history).order() if _sessions_follow_real_time(history) else None
+    return _SerialSearch(history).find_order() if _sessions_follow_real_time(history) else None
 
 
 def _sessions_follow_real_time(history: RegisterHistory) -> bool:
@@ -76,7 +76,7 @@ class _SerialSearch:
         count = len(history.operations)
         self.invoked: Sequence[int] = history.dependencies.invoked
         self.completed: Sequence[int] = history.dependencies.completed
-        self.is_committed = [history.committed(number) for number in range(count)]
+        self.is_committed = [history.is_committed(number) for number in range(count)]
         self.reads: list[list[int]] = [[] for _ in range(count)]
         self.writes: list[list[int]] = [[] for _ in range(count)]
         keys = len(history.logs)
@@ -114,7 +114,7 @@ class _SerialSearch:
         self.missing = NOBODY  # the prerequisite that could not be placed
         self.now = self.turn = 0
 
-    def order(self) -> list[int] | None:
+    def find_order(self) -> list[int] | None:
         """Run the search.  Return the order, or None on giving up."""
         invoked, completed, status, ends = self.invoked, self.completed, self.status, self.ends
         starts = [0] * len(ends)  # the length of the order before each turn
@@ -130,18 +130,18 @@ class _SerialSearch:
                 begun += 1
             if status[number] != PLACED:
                 self.callers[number] = NOBODY, NOTHING
-                if not self._place(number):
-                    turn = self._learn()
+                if not self._place_transaction(number):
+                    turn = self._learn_constraint()
                     budget -= len(self.found) - starts[turn] + 1
                     if turn < 0 or budget < 0:
                         return None
-                    self._undo(starts[turn])
+                    self._undo_placements(starts[turn])
                     self.turn = turn
                     continue
             self.turn += 1
         return self.found
 
-    def _place(self, number: int) -> bool:
+    def _place_transaction(self, number: int) -> bool:
         """Place a transaction after placing its prerequisites.  Return False on a conflict."""
         status, current, keys, left = self.status, self.current, self.keys, self.left
         reads, writes = self.reads[number], self.writes[number]
@@ -198,14 +198,14 @@ class _SerialSearch:
             self.missing = other
             return False
         self.callers[other] = number, held
-        if not self._place(other):
+        if not self._place_transaction(other):
             return False
         self.calls.pop()
         return True
 
-    def _learn(self) -> int:
+    def _learn_constraint(self) -> int:
         """Learn an ordering constraint that avoids the last conflict.  Return the turn to backtrack to, or -1 to give up."""
-        choices, because = self._choices()
+        choices, because = self._candidate_constraints()
         known, back = self.known, self.turn
         while not choices:
             if not because:
@@ -214,7 +214,7 @@ class _SerialSearch:
             for pair, _choices, _because in self.learned[last:]:
                 self.earlier[pair[0]].remove(pair[1])
                 del known[pair]
-                back = min(back, self._turn(pair[0]))
+                back = min(back, self._placement_turn(pair[0]))
             pair, choices, more = self.learned[last]
             del self.learned[last:]
             because.discard(pair)
@@ -223,9 +223,9 @@ class _SerialSearch:
         known[writer, number] = len(self.learned)
         self.learned.append(((writer, number), choices, because))
         self.earlier.setdefault(writer, []).append(number)
-        return min(back, self._turn(writer))
+        return min(back, self._placement_turn(writer))
 
-    def _choices(self) -> tuple[list[Pair], set[Pair]]:
+    def _candidate_constraints(self) -> tuple[list[Pair], set[Pair]]:
         """Return the constraints that could resolve the conflict, latest last, and the learned constraints that exclude the others.
 
         The failed recursion leads from a transaction back to itself, or to one that is not invoked yet.
@@ -264,7 +264,7 @@ class _SerialSearch:
         end = self.completed[self.writers[held]]
         return any(self.until[version] > end for version in self.writes[number] if self.keys[version] == self.keys[held])
 
-    def _turn(self, number: int) -> int:
+    def _placement_turn(self, number: int) -> int:
         """Return the turn in which the transaction was placed, or the current turn if it is unplaced."""
         return self.turns[number] if self.status[number] == PLACED else self.turn
 
@@ -286,7 +286,7 @@ class _SerialSearch:
             other = parents[other]
         return True
 
-    def _undo(self, length: int) -> None:
+    def _undo_placements(self, length: int) -> None:
         """Undo placements until the order has `length` transactions."""
         for number in reversed(self.found[length:]):
             self.status[number] = NOT_CALLED

@@ -91,7 +91,7 @@ def strong_anomalies(
             if promise.level in out or promise.level in ruled_out(kinds):
                 continue
             search = None if serial and table is SERIAL else _make_search(commits, promise, commits.counted)
-            possible = search is None or search.possible()
+            possible = search is None or search.is_satisfiable()
             if possible:
                 holding = row
                 break
@@ -101,9 +101,9 @@ def strong_anomalies(
                 refuted = search
         unasked += [promise.level for promise in table[rows:holding]]
         if refuted is not None:
-            broken = _failed_searches(commits, _shrink(refuted), out)
+            broken = _find_failed_searches(commits, _shrink_failed_search(refuted), out)
             kinds += [search.promise.kind for search in broken]
-            anomalies += [explain_refutation(commits, search.promise, _shrink(search)) for search in broken]
+            anomalies += [explain_refutation(commits, search.promise, _shrink_failed_search(search)) for search in broken]
     for levels in (undecided, unasked):
         if "serializable" in levels:
             levels.append("repeatable-read")
@@ -115,21 +115,21 @@ def _make_search(commits: CommitIndex, promise: LevelSpec, numbers: Sequence[int
     return (CommitOrderSearch if promise.order else VisibilitySearch)(commits, promise, numbers)
 
 
-def _failed_searches(commits: CommitIndex, numbers: Sequence[int], out: Collection[str]) -> list[CommitOrderSearch | VisibilitySearch]:
+def _find_failed_searches(commits: CommitIndex, numbers: Sequence[int], out: Collection[str]) -> list[CommitOrderSearch | VisibilitySearch]:
     """Return a failed search for each level that the transactions `numbers` rule out, weakest first.  Skip implied levels."""
     found: list[CommitOrderSearch | VisibilitySearch] = []
     for promise in (*reversed(PARTIAL_ORDERS), *reversed(SNAPSHOTS), *reversed(SERIAL)):
         if promise.level not in out and promise.level not in ruled_out(search.promise.kind for search in found):
             search = _make_search(commits, promise, numbers)
-            if search.possible() is False:
+            if search.is_satisfiable() is False:
                 found.append(search)
     return found
 
 
-def _shrink(search: CommitOrderSearch | VisibilitySearch) -> Sequence[int]:
+def _shrink_failed_search(search: CommitOrderSearch | VisibilitySearch) -> Sequence[int]:
     """Shrink a failed search to a small set of transactions that still violates the level."""
     commits, promise = search.commits, search.promise
-    numbers = search.involved()
+    numbers = search.conflicting_transactions()
     effort = SHRINK_BUDGET
     for number in reversed(numbers):
         effort -= len(numbers)
@@ -137,6 +137,6 @@ def _shrink(search: CommitOrderSearch | VisibilitySearch) -> Sequence[int]:
             break
         if number in numbers:
             fewer = _make_search(commits, promise, [one for one in numbers if one != number])
-            if fewer.possible() is False:
-                numbers = fewer.involved()
+            if fewer.is_satisfiable() is False:
+                numbers = fewer.conflicting_transactions()
     return numbers

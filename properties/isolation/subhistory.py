@@ -25,8 +25,8 @@ class Subhistory(Transactions):
     """A subhistory: the committed transactions in `numbers`, plus the transactions that they read from, without those writers' reads."""
 
     def __init__(self, whole: Transactions, numbers: Iterable[int]) -> None:
-        chosen = {number for number in numbers if whole.committed(number)}
-        seen = {number: whole.observed(number) if whole.operations[number].ok else [] for number in chosen}
+        chosen = {number for number in numbers if whole.is_committed(number)}
+        seen = {number: whole.external_reads(number) if whole.operations[number].ok else [] for number in chosen}
         self._numbers = sorted(chosen.union(writer for reads in seen.values() for _key, writer in reads if writer != INITIAL_WRITER))
         places = {number: place for place, number in enumerate(self._numbers)}
         super().__init__(whole.workload, whole.write, [whole.operations[number] for number in self._numbers])
@@ -39,18 +39,18 @@ class Subhistory(Transactions):
                 if edge & KIND == WW and edge >> SHIFT in places:
                     self.dependencies.add(place, places[edge >> SHIFT], WW)
 
-    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
+    def explain_edge(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain an edge using the whole history."""
-        return self._whole.why(self._numbers[source], self._numbers[target], kind)
+        return self._whole.explain_edge(self._numbers[source], self._numbers[target], kind)
 
-    def layers(self) -> Mapping[Value, Sequence[int]]:
+    def writers_in_append_order(self) -> Mapping[Value, Sequence[int]]:
         """Return the layers of the whole history, restricted to this subhistory."""
         places = self._places
-        return {key: [places[number] for number in row if number in places] for key, row in self._whole.layers().items()}
+        return {key: [places[number] for number in row if number in places] for key, row in self._whole.writers_in_append_order().items()}
 
-    def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
+    def external_reads(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
         """Return the external reads of a chosen transaction, or [] for one that is included only as a writer."""
         if self._numbers[number] not in self._chosen:
             return []
-        reads = self._whole.observed(self._numbers[number], early=early)
+        reads = self._whole.external_reads(self._numbers[number], early=early)
         return [(key, self._places.get(writer, INITIAL_WRITER)) for key, writer in reads]

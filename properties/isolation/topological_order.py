@@ -28,14 +28,14 @@ class TopologicalOrder:
         for source, targets in enumerate(successors):
             for target in targets:
                 self.predecessors[target].append(source)
-        self.events = self._sort(hints)
+        self.events = self._sort_by_hints(hints)
         self.circle = self._find_cycle()
         self.places = [0] * len(successors)
         for place, event in enumerate(self.events):
             self.places[event] = place
         self.steps = 0
 
-    def _sort(self, hints: Row[int]) -> list[int]:
+    def _sort_by_hints(self, hints: Row[int]) -> list[int]:
         waiting = [*map(len, self.predecessors)]
         ready = [(hints[event], event) for event, count in enumerate(waiting) if not count]
         heapify(ready)
@@ -61,7 +61,7 @@ class TopologicalOrder:
             trail[event] = None
         return []
 
-    def way(self, start: int, end: int) -> list[int] | None:
+    def find_path(self, start: int, end: int) -> list[int] | None:
         """Return the events on a path from `start` to `end`, inclusive, or None if there is no path."""
         places, successors = self.places, self.successors
         last = places[end]
@@ -75,14 +75,14 @@ class TopologicalOrder:
                     parents[target] = event
                     if target == end:
                         self.steps += len(found)
-                        return _trace_back(parents, end)
+                        return _reconstruct_path(parents, end)
                     found.append(target)
         self.steps += len(found)
         return None
 
-    def put(self, source: int, target: int) -> list[tuple[int, int]]:
+    def add_edge(self, source: int, target: int) -> list[tuple[int, int]]:
         """Add an edge that closes no cycle.  Return (event, old position) for each event that was repositioned."""
-        moved = self._move(source, target) if self.places[source] > self.places[target] else []
+        moved = self._reorder_for_edge(source, target) if self.places[source] > self.places[target] else []
         self.successors[source].append(target)
         self.predecessors[target].append(source)
         return moved
@@ -95,7 +95,7 @@ class TopologicalOrder:
             else:
                 row.remove(event)
 
-    def _move(self, source: int, target: int) -> list[tuple[int, int]]:
+    def _reorder_for_edge(self, source: int, target: int) -> list[tuple[int, int]]:
         """Move the descendants of `target` after the ancestors of `source`."""
         places, events = self.places, self.events
         first, last = places[target], places[source]
@@ -122,7 +122,7 @@ class TopologicalOrder:
         return before
 
 
-def _trace_back(parents: dict[int, int], end: int) -> list[int]:
+def _reconstruct_path(parents: dict[int, int], end: int) -> list[int]:
     found = [end]
     while parents[end] != end:
         end = parents[end]

@@ -85,35 +85,35 @@ class Transactions(ABC):
         return None
 
     @property
-    def ordered(self) -> bool:
+    def has_complete_version_order(self) -> bool:
         """True if the graph contains the whole observed version order and no two reads contradict each other."""
         return False
 
     @abstractmethod
-    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
+    def explain_edge(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`."""
 
     @abstractmethod
-    def observed(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
+    def external_reads(self, number: int, *, early: bool = False) -> list[tuple[Value, int]]:
         """Return (key, writer) for each external read of an ok transaction, in order.  The writer of an initial value is `BEGINNING`.
 
         If `early` is true, omit reads that follow the transaction's own write to the key.  Garbage reads and aborted reads imply no order,
         so they are always omitted.
         """
 
-    def layers(self) -> Mapping[Value, Sequence[int]]:
+    def writers_in_append_order(self) -> Mapping[Value, Sequence[int]]:
         """Return the writers of each list key in append order.  Reading one append implies seeing all earlier ones.
 
         Registers have no such order, so the default is empty.
         """
         return {}
 
-    def written(self, number: int) -> dict[Value, None]:
+    def written_keys(self, number: int) -> dict[Value, None]:
         """Return the keys that a transaction wrote, as an ordered set."""
         requested: Any = self.operations[number].argument
         return {part[1]: None for part in requested if part[0] == self.write}
 
-    def committed(self, number: int) -> bool:
+    def is_committed(self, number: int) -> bool:
         """Return True if the transaction is known to have committed."""
         return number not in self.aborted and number not in self.pending
 
@@ -121,17 +121,19 @@ class Transactions(ABC):
         """Return the transaction's name in explanations: `T` and its operation id."""
         return f"T{self.operations[number].id}"
 
-    def note(self, kind: str, numbers: Sequence[int], sentence: str, **values: Value) -> None:
+    def record_anomaly(self, kind: str, numbers: Sequence[int], sentence: str, **values: Value) -> None:
         """Record an anomaly that is not a cycle.  `numbers` lists the transactions involved, with the decisive one last.
 
         `sentence` is a format string in which `{0}`, `{1}` are the transactions and named fields are `values`.  It is formatted only for
         the examples that are kept.
         """
-        if self.findings.wants(kind):
+        if self.findings.count_and_want_example(kind):
             around = [values["item"]] if "item" in values else []
             returned = {name: format_txn_value(value, *around) for name, value in values.items()}
             said = sentence.format(*map(self.name, numbers), **returned)
-            self.findings.keep(Anomaly(kind, (f"{said}.",), tuple(self.operations[number].id for number in dict.fromkeys(numbers))))
+            self.findings.store_example(
+                Anomaly(kind, (f"{said}.",), tuple(self.operations[number].id for number in dict.fromkeys(numbers)))
+            )
 
     def refuse_ambiguous(self, keys: Iterable[Value]) -> dict[Value, dict[Value, list[int]]]:
         """Check that no repeated value of `keys` was read.  Return the writers of each value, by key.
@@ -164,18 +166,18 @@ class Transactions(ABC):
             raise AmbiguityError(what, tuple(ambiguous), [self.operations[number].id for number in dict.fromkeys(numbers)])
         return writers
 
-    def malformed(self, operation: Operation) -> SpecificationError:
+    def malformed_error(self, operation: Operation) -> SpecificationError:
         """Return an error that names a malformed transaction and describes its defect."""
         said = f"{self.workload}: operation {operation.id} of process {operation.process}: {self._describe_defect(operation)}"
         return SpecificationError(said).about(operation)
 
-    def unhashable(self) -> SpecificationError | None:
+    def unhashable_error(self) -> SpecificationError | None:
         """Return the error for the first transaction that contains an unhashable key or value, or None."""
         for operation in self.operations:
             try:
                 hash((operation.argument, operation.result))
             except TypeError:
-                return self.malformed(operation)
+                return self.malformed_error(operation)
         return None
 
     def _describe_defect(self, operation: Operation) -> str:

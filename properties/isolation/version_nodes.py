@@ -40,7 +40,7 @@ class VersionNodes:
         """Return the node of a version, or its writer if the version has no node."""
         return self._nodes.get((key, writer), writer)
 
-    def seen(self, key: Hashable, writer: int) -> Sequence[int]:
+    def visible_writers(self, key: Hashable, writer: int) -> Sequence[int]:
         """Return the writers visible to a reader of this version, ending with `writer`."""
         place = self._places.get(key, {}).get(writer)
         return (writer,) if place is None else self._rows[key][: place + 1]

@@ -91,7 +91,9 @@ class VisibilitySearch:
             written = commits.writes[number]
             for key in written:
                 self._writers[key] = self._writers.get(key, 0) | 1 << place
-            changed = {one for one in commits.history.observed(number, early=True) if one[0] in written} if commits.reads[number] else ()
+            changed = (
+                {one for one in commits.history.external_reads(number, early=True) if one[0] in written} if commits.reads[number] else ()
+            )
             for key, writer in dict.fromkeys(commits.reads[number]):
                 if writer == INITIAL_WRITER or writer in places:
                     seen = INITIAL_WRITER if writer == INITIAL_WRITER else places[writer]
@@ -104,17 +106,17 @@ class VisibilitySearch:
         if promise.updates:
             self._reads = [read for read in self._reads if read.updates]
 
-    def possible(self) -> bool | None:
+    def is_satisfiable(self) -> bool | None:
         """Return whether a valid relation exists, or None if the search exceeds its limits."""
-        return self._decide() if len(self.numbers) <= MAX_TRANSACTIONS else None
+        return self._search_from_depth() if len(self.numbers) <= MAX_TRANSACTIONS else None
 
-    def involved(self) -> list[int]:
-        """Return a subset of the transactions that has no valid relation.  Call this after `possible` returns False."""
+    def conflicting_transactions(self) -> list[int]:
+        """Return a subset of the transactions that has no valid relation.  Call this after `is_satisfiable` returns False."""
         return sorted(self.numbers[place] for place in self._refuted.involved)
 
-    def _decide(self, deep: int = 0) -> bool | None:
+    def _search_from_depth(self, deep: int = 0) -> bool | None:
         """Search from the current edges at decision depth `deep`.  On returning False, leave the cause in `_refuted`."""
-        before, length = self._propagate(), len(self._trail)
+        before, length = self._propagate_rules(), len(self._trail)
         if before is None:
             return False
         guessed = self._try_guess(before)
@@ -125,8 +127,8 @@ class VisibilitySearch:
             if self._spent > WORK or deep == MAX_DEPTH:
                 return None
             self._add_edge(edge, None)
-            possible = self._decide(deep + 1)
-            self._undo(length)
+            possible = self._search_from_depth(deep + 1)
+            self._undo_edges(length)
             if possible is not False:
                 return possible
             if edge not in self._refuted.choices:  # the conflict does not depend on this decision
@@ -137,20 +139,20 @@ class VisibilitySearch:
 
     # -- propagation ------------------------------------------------------------------------------------
 
-    def _propagate(self) -> list[int] | None:
+    def _propagate_rules(self) -> list[int] | None:
         """Apply the rules to a fixed point.  Return each transaction's visible set as bits, or None if there is a cycle."""
         while True:
-            closure = self._closure()
+            closure = self._compute_closure()
             if closure is None:
                 return None
             before, after = closure
-            found = dict(self._derive(before, after))
+            found = dict(self._derive_edges(before, after))
             if not found:
                 return before
             for edge, need in found.items():
                 self._add_edge(edge, need)
 
-    def _closure(self) -> tuple[list[int], list[int]] | None:
+    def _compute_closure(self) -> tuple[list[int], list[int]] | None:
         """Return the ancestors and descendants of each transaction as bit sets, or None if there is a cycle."""
         successors = self._successors
         count = len(successors)
@@ -176,7 +178,7 @@ class VisibilitySearch:
                 after[place] |= after[target] | 1 << target
         return before, after
 
-    def _derive(self, before: Sequence[int], after: Sequence[int]) -> Iterator[tuple[Edge, Edge]]:
+    def _derive_edges(self, before: Sequence[int], after: Sequence[int]) -> Iterator[tuple[Edge, Edge]]:
         """Yield each newly derivable edge with its premise, a pair in which the first transaction is visible to the second."""
         for reader, key, writer, updates in self._reads:
             others = self._writers[key] & ~(1 << reader) if key in self._writers else 0
@@ -197,7 +199,7 @@ class VisibilitySearch:
         self._trail.append(edge)
         self._successors[edge[0]].append(edge[1])
 
-    def _undo(self, length: int) -> None:
+    def _undo_edges(self, length: int) -> None:
         while len(self._trail) > length:
             source, target = self._trail.pop()
             self._successors[source].pop()
@@ -208,12 +210,12 @@ class VisibilitySearch:
     def _try_guess(self, before: Sequence[int]) -> Edge | None:
         """Guess the remaining order.  Return None if the guess is valid, or else a guessed edge that contributed to its failure."""
         length = len(self._trail)
-        rows = self._guess()
+        rows = self._guess_writer_order()
         for row in rows.values():
             for edge in pairwise(row):
                 if edge not in self._needs and not before[edge[1]] >> edge[0] & 1:
                     self._add_edge(edge, None)
-        closure = self._closure()
+        closure = self._compute_closure()
         assert closure is not None, "a guess never contradicts the known edges"
         found = None
         for reader, key, writer, _updates in self._reads:
@@ -227,10 +229,10 @@ class VisibilitySearch:
                 path = [*pairwise(passed), *self._shortest_path(other, reader, len(self._trail))]
                 found = next(edge for edge in reversed(path) if edge in self._needs and self._needs[edge][0] >= length)
                 break
-        self._undo(length)
+        self._undo_edges(length)
         return found
 
-    def _guess(self) -> dict[Value, list[int]]:
+    def _guess_writer_order(self) -> dict[Value, list[int]]:
         """Return an order of each key's writers that respects the known edges and otherwise follows real time.
 
         Where possible, a read-modify-write directly follows the writer that it read from.

@@ -64,14 +64,14 @@ class CommitIndex:
         self.history = history
         operations = history.operations
         count = len(operations)
-        self.counting = [history.committed(number) for number in range(count)]
+        self.counting = [history.is_committed(number) for number in range(count)]
         self.counted = [number for number, counts in enumerate(self.counting) if counts]
         self.reads: list[list[tuple[Value, int]]] = [
-            history.observed(number) if counts and operations[number].ok else [] for number, counts in enumerate(self.counting)
+            history.external_reads(number) if counts and operations[number].ok else [] for number, counts in enumerate(self.counting)
         ]
-        self.layers = VersionNodes(history.layers(), chain.from_iterable(self.reads), count)
+        self.layers = VersionNodes(history.writers_in_append_order(), chain.from_iterable(self.reads), count)
         no_keys: dict[Value, None] = {}
-        self.writes = [history.written(number) if counts else no_keys for number, counts in enumerate(self.counting)]
+        self.writes = [history.written_keys(number) if counts else no_keys for number, counts in enumerate(self.counting)]
         self.sessions = [-1] * count
         self.before = [-1] * count
         names: dict[str, int] = {}
@@ -85,7 +85,7 @@ class CommitIndex:
         self.versions = [(number, edge >> SHIFT) for number in range(count) for edge in successors[number] if edge & KIND == WW]
         """The pairs of transactions that a `ww` edge orders."""
 
-    def arbitration(self, *, sessions: bool) -> Arbitration:
+    def build_base_constraints(self, *, sessions: bool) -> Arbitration:
         """Return the constraints on every commit order: reads-from, known version order and, optionally, session order."""
         found = Arbitration(len(self.reads))
         for number, reads in enumerate(self.reads):
@@ -100,18 +100,18 @@ class CommitIndex:
                     found.add(before, number, SESSION)
         return found
 
-    def seen(self, number: int) -> Iterator[tuple[int, int]]:
+    def writers_read_from(self, number: int) -> Iterator[tuple[int, int]]:
         """Yield (read index, writer) for each transaction that `number` read from, with the first read that shows it."""
         met = {INITIAL_WRITER, number}
         for place, (key, writer) in enumerate(self.reads[number]):
-            for other in reversed(self.layers.seen(key, writer)):
+            for other in reversed(self.layers.visible_writers(key, writer)):
                 if other not in met:
                     met.add(other)
                     yield place, other
 
-    def saw(self, number: int, writer: int) -> int | None:
+    def first_read_from(self, number: int, writer: int) -> int | None:
         """Return the index of the first read in which `number` saw `writer`, or None."""
-        return next((place for place, other in self.seen(number) if other == writer), None)
+        return next((place for place, other in self.writers_read_from(number) if other == writer), None)
 
     def predecessors(self) -> list[list[int]]:
         """Return the predecessors of each transaction and then of each version node.
@@ -149,20 +149,20 @@ def weak_anomaly(commits: CommitIndex) -> Anomaly | None:
 
 
 def _is_violated(arbitration: Arbitration) -> bool:
-    return arbitration.vanished is not None or arbitration.circular()
+    return arbitration.vanished is not None or arbitration.has_cycle()
 
 
 def _monotonic_constraints(commits: CommitIndex, *, sessions: bool) -> Arbitration:
     """Return the constraints of monotonic atomic view: after a read from a transaction, later reads see all of its writes."""
-    found = commits.arbitration(sessions=sessions)
+    found = commits.build_base_constraints(sessions=sessions)
     for number, reads in enumerate(commits.reads):
         if len(reads) < 2:
             continue
         places: dict[Value, list[int]] = {}
         for place, (key, _writer) in enumerate(reads):
             places.setdefault(key, []).append(place)
-        changes = {key: _changes(row, reads) for key, row in places.items() if len(row) > 1}
-        for place, seen in commits.seen(number):
+        changes = {key: _next_writer_changes(row, reads) for key, row in places.items() if len(row) > 1}
+        for place, seen in commits.writers_read_from(number):
             for key in _shared_keys(commits.writes[seen], places):
                 # Only the first later read from another writer needs an edge.  The rest follow by transitivity.
                 row = places[key]
@@ -170,11 +170,11 @@ def _monotonic_constraints(commits: CommitIndex, *, sessions: bool) -> Arbitrati
                 if at < len(row) and reads[row[at]][1] == seen:
                     at = changes[key][at] if key in changes else len(row)
                 if at < len(row):
-                    found.overwritten(seen, reads[row[at]][1], number)
+                    found.record_overwrite(seen, reads[row[at]][1], number)
     return found
 
 
-def _changes(row: list[int], reads: list[tuple[Value, int]]) -> list[int]:
+def _next_writer_changes(row: list[int], reads: list[tuple[Value, int]]) -> list[int]:
     """Return, for each read in `row`, the index in `row` of the next read from a different writer."""
     found = [len(row)] * len(row)
     for at in reversed(range(len(row) - 1)):
@@ -185,7 +185,7 @@ def _changes(row: list[int], reads: list[tuple[Value, int]]) -> list[int]:
 
 def _atomic_constraints(commits: CommitIndex) -> Arbitration:
     """Return the constraints of read atomic: a transaction sees all or none of another's writes, and all earlier writes of its session."""
-    found = commits.arbitration(sessions=True)
+    found = commits.build_base_constraints(sessions=True)
     latest: list[dict[Value, int]] = [{} for _ in range(max(commits.sessions, default=-1) + 1)]
     for number, reads in enumerate(commits.reads):
         if commits.sessions[number] < 0:
@@ -198,23 +198,23 @@ def _atomic_constraints(commits: CommitIndex) -> Arbitration:
         for key, several in writers.items():
             for writer in several:
                 if own.get(key, writer) != writer:
-                    found.overwritten(own[key], writer, number)
-        for _place, seen in commits.seen(number):
+                    found.record_overwrite(own[key], writer, number)
+        for _place, seen in commits.writers_read_from(number):
             for key in _shared_keys(commits.writes[seen], writers):
                 for writer in writers[key]:
                     if writer != seen:
-                        found.overwritten(seen, writer, number)
+                        found.record_overwrite(seen, writer, number)
         own.update(dict.fromkeys(commits.writes[number], number))
     return found
 
 
 def _causal_constraints(commits: CommitIndex) -> Arbitration | None:
     """Return the constraints of causal consistency, or None if session and reads-from edges form a cycle."""
-    found = commits.arbitration(sessions=True)
+    found = commits.build_base_constraints(sessions=True)
     marks = ((number, key, number) for number, keys in enumerate(commits.writes) for key in keys)
     node = commits.layers.node
     reads = [[(key, writer, node(key, writer)) for key, writer in row] for row in commits.reads]
-    return found if Visibility(commits.predecessors(), commits.sessions).edges(reads, marks, found) else None
+    return found if Visibility(commits.predecessors(), commits.sessions).add_overwrite_edges(reads, marks, found) else None
 
 
 def _shared_keys(keys: dict[Value, None], others: dict[Value, list[int]]) -> Iterator[Value]:
@@ -230,15 +230,15 @@ def _shared_keys(keys: dict[Value, None], others: dict[Value, list[int]]) -> Ite
 def _build_anomaly(commits: CommitIndex, kind: str, arbitration: Arbitration) -> Anomaly:
     """Build the `Anomaly` for a violated set of constraints."""
     formatter = EdgeFormatter(commits, kind)
-    edges = arbitration.circle()
+    edges = arbitration.find_cycle()
     if edges is None:
         assert arbitration.vanished is not None
         write, reader = arbitration.vanished
-        edges = [*formatter.way(write, reader), (reader, write, reader)]
+        edges = [*formatter.find_visibility_edges(write, reader), (reader, write, reader)]
     operations = commits.history.operations
-    because = [formatter.why(*edge) for edge in edges]
+    because = [formatter.explain_edge(*edge) for edge in edges]
     steps = tuple(
-        Step(operations[source].id, operations[target].id, formatter.kind(source, why), reason.said, reason.key)
+        Step(operations[source].id, operations[target].id, formatter.edge_kind(source, why), reason.said, reason.key)
         for (source, target, why), reason in zip(edges, because, strict=True)
     )
     involved = dict.fromkeys([source for source, _target, _why in edges] + [why for *_ends, why in edges if why >= 0])
@@ -253,20 +253,20 @@ class EdgeFormatter:
         self._commits = commits
         self._kind = kind
 
-    def kind(self, source: int, why: int) -> str:
+    def edge_kind(self, source: int, why: int) -> str:
         """Return the edge's kind as shown to users: process, wr, ww or rw."""
         return {SESSION: "process", READ: "wr", VERSION: "ww"}.get(why, "rw" if why == source else "ww")
 
-    def why(self, source: int, target: int, why: int) -> EdgeExplanation:
+    def explain_edge(self, source: int, target: int, why: int) -> EdgeExplanation:
         """Explain an edge."""
         history = self._commits.history
         one, other = history.name(source), history.name(target)
         if why == SESSION:
             return EdgeExplanation(explain_time_edge(history.operations[source], history.operations[target], PROCESS))
         if why == READ:
-            return history.why(source, target, WR)
+            return history.explain_edge(source, target, WR)
         if why == VERSION:
-            return history.why(source, target, WW)
+            return history.explain_edge(source, target, WW)
         if why == source:  # a read of the initial value
             key = next(key for key, writer in self._commits.reads[why] if writer == INITIAL_WRITER and key in self._commits.writes[target])
             return EdgeExplanation(
@@ -274,17 +274,17 @@ class EdgeFormatter:
                 format_txn_value(key),
             )
         reader = history.name(why)
-        key = self._key(source, target, why)
+        key = self._find_overwritten_key(source, target, why)
         seen, way = self._explain_visibility(source, why)
         said = f"{one} wrote {format_txn_value(key)} before {other} did: {reader} read it as {other} left it, although {seen}"
         return EdgeExplanation(said, format_txn_value(key), tuple(history.operations[number].id for number in (why, *way)))
 
-    def _key(self, write: int, later: int, reader: int) -> Value:
+    def _find_overwritten_key(self, write: int, later: int, reader: int) -> Value:
         """Return the key that `reader` read from `later` although `write` also wrote it."""
         written = self._commits.writes[write]
         shared = [key for key, writer in self._commits.reads[reader] if writer == later and key in written]
         if self._kind.startswith("OTV"):
-            first = self._commits.saw(reader, write) or 0
+            first = self._commits.first_read_from(reader, write) or 0
             after = [key for key, writer in self._commits.reads[reader][first + 1 :] if writer == later and key in written]
             return (after or shared)[0]
         return shared[0]
@@ -292,7 +292,7 @@ class EdgeFormatter:
     def _explain_visibility(self, write: int, reader: int) -> tuple[str, Sequence[int]]:
         """Return why `write` was visible to `reader`, and the transactions that the sentence names on the path."""
         history, commits = self._commits.history, self._commits
-        place = commits.saw(reader, write)
+        place = commits.first_read_from(reader, write)
         if place is not None:
             read = commits.reads[reader][place][0]
             earlier = " before that" if self._kind.startswith("OTV") else ""
@@ -300,22 +300,22 @@ class EdgeFormatter:
         one, other = history.operations[write], history.operations[reader]
         if one.process == other.process:
             return f"{one.who} had run {history.name(write)} before", ()
-        way = self._path(write, reader)
+        way = self._find_visibility_path(write, reader)
         listed = way if len(way) <= 8 else [*way[:4], *way[-3:]]
         names = [history.name(number) for number in listed]
         names[4:4] = ["..."] * (len(listed) < len(way))
         how = "each read from the one before, or followed it in its process"
         return f"{history.name(write)} led to it ({', '.join(names)}: {how})", listed
 
-    def way(self, write: int, reader: int) -> list[Edge]:
+    def find_visibility_edges(self, write: int, reader: int) -> list[Edge]:
         """Return the edges of a path that makes `write` visible to `reader`."""
         commits = self._commits
-        if commits.saw(reader, write) is not None:
+        if commits.first_read_from(reader, write) is not None:
             return [(write, reader, READ)]
-        nodes = self._path(write, reader)
-        return [(one, other, SESSION if commits.saw(other, one) is None else READ) for one, other in pairwise(nodes)]
+        nodes = self._find_visibility_path(write, reader)
+        return [(one, other, SESSION if commits.first_read_from(other, one) is None else READ) for one, other in pairwise(nodes)]
 
-    def _path(self, write: int, reader: int) -> list[int]:
+    def _find_visibility_path(self, write: int, reader: int) -> list[int]:
         """Return the transactions on a path that makes `write` visible to `reader`."""
         commits = self._commits
         way = find_shortest_path(commits.predecessors(), write, reader)

@@ -91,7 +91,7 @@ def parts_of(specification: Specification, operations: Iterable[Operation]) -> d
     Raises:
         SpecificationError: an operation does not fit the specification.
     """
-    return _split(specification, _drop_failed(specification, [*operations]))
+    return _split_into_parts(specification, _drop_failed(specification, [*operations]))
 
 
 def _drop_failed(specification: Specification, everything: Sequence[Operation]) -> Sequence[Operation]:
@@ -116,7 +116,7 @@ def _drop_failed(specification: Specification, everything: Sequence[Operation]) 
     return [operation for operation in everything if operation.id not in dropped]
 
 
-def _split(specification: Specification, operations: Sequence[Operation]) -> dict[Hashable, list[Operation]]:
+def _split_into_parts(specification: Specification, operations: Sequence[Operation]) -> dict[Hashable, list[Operation]]:
     parts: dict[Hashable, list[Operation]] = {}
     for part, operation in zip(map(specification.partition, operations), operations, strict=True):
         if part in parts:
@@ -157,8 +157,8 @@ def analyse(
     judge = guard_specification(specification, operations)
     told = f"{len(operations)} operations by {judge.name}"
     try:
-        with CheckScope(lambda: f"{told}; {progress.told()}{suggest_search_hints(specification)}") as judgement:
-            expired = judgement.asking(expired)
+        with CheckScope(lambda: f"{told}; {progress.describe_progress()}{suggest_search_hints(specification)}") as judgement:
+            expired = judgement.notify_listener_on_poll(expired)
             return _analyse(specification, judge, operations, budget, expired, progress, orders=orders, fast=fast)
     except Interrupted as stop:
         stop.heard = True
@@ -170,9 +170,9 @@ def analyse(
     if progress.refuted is not None:
         part, search = progress.refuted
         return LinearizabilityAnalysis(
-            Status.INVALID, progress.steps, part, reason=why, method=_describe_search(progress.steps), stuck=search.stuck
+            Status.INVALID, progress.steps, part, reason=why, method=_describe_search(progress.steps), stuck=search.stuck_operation
         )
-    return LinearizabilityAnalysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.told()}")
+    return LinearizabilityAnalysis(Status.UNKNOWN, progress.steps, reason=f"{why}: {progress.describe_progress()}")
 
 
 def _analyse(
@@ -191,7 +191,7 @@ def _analyse(
     found = conflict(given, effective, fast=fast)
     if found is not None:
         return _explain_conflict(given, specification, effective, found)
-    parts = _split(specification, effective)
+    parts = _split_into_parts(specification, effective)
     progress.parts, progress.method = len(parts), method(given)
     memory = CacheLimit()
     for part, members in parts.items():
@@ -205,7 +205,7 @@ def _analyse(
     analysis = _take_turns(specification, parts, progress, budget, expired)
     if progress.refuted is not None:
         stretches = progress.stretches
-        impossible = None if stretches is None else stretches.first(2 * EXPLAINING + stretches.steps, expired)
+        impossible = None if stretches is None else stretches.find_first_impassable_return(2 * EXPLAINING + stretches.steps, expired)
         deepest = find_longest_prefix(specification, parts[analysis.part], progress.refuted[1], EXPLAINING, impossible)
         return replace(analysis, deepest=deepest, method=_describe_search(analysis.steps))
     ways = (progress.method if progress.monitored else "", _describe_search(analysis.steps) if progress.searches else "")
@@ -239,7 +239,9 @@ def _explain_conflict(
     refuted = search.run(EXPLAINING)
     assert refuted is not True, f"the monitor that decides {how} and the search contradict each other: please report this"
     # Many pending operations can make even a small history hard.  In that case, report how far the search got.
-    deepest = search.deepest() if refuted is None else find_longest_prefix(judge, found.operations, search, EXPLAINING)
+    deepest = (
+        search.longest_partial_linearization() if refuted is None else find_longest_prefix(judge, found.operations, search, EXPLAINING)
+    )
     return LinearizabilityAnalysis(
         Status.INVALID, search.steps, part, deepest, reason=found.why, method=how, specification=found.specification
     )
@@ -254,15 +256,15 @@ def _take_turns(
 ) -> LinearizabilityAnalysis:
     """Search the parts in round-robin order until one is refuted, all are valid, or a limit is reached."""
     spent = 0
-    undecided = [_Part(part, search, SegmentChecker(specification, parts[part]), FIRST_LOOK) for part, search in progress.searches]
+    undecided = [_UndecidedPart(part, search, SegmentChecker(specification, parts[part]), FIRST_LOOK) for part, search in progress.searches]
     turn = FIRST_TURN
     while undecided:
         remaining = []
         for one in undecided:
             search, stretches = one.search, one.stretches
             if budget is not None and spent >= budget:
-                reason = f"not decided within {budget} steps: {progress.told()}"
-                return LinearizabilityAnalysis(Status.UNKNOWN, spent, one.part, search.deepest(), reason=reason)
+                reason = f"not decided within {budget} steps: {progress.describe_progress()}"
+                return LinearizabilityAnalysis(Status.UNKNOWN, spent, one.part, search.longest_partial_linearization(), reason=reason)
             if expired is not None and expired():
                 raise Interrupted("not decided before the deadline, which depends on the machine")
             before, segment_steps = search.steps, stretches.steps
@@ -272,7 +274,7 @@ def _take_turns(
                 segment_budget = min(search.steps // 2, LONGEST_LOOK)
                 if budget is not None:
                     segment_budget = min(segment_budget, budget - spent - (search.steps - before))
-                if stretches.refute(search.passed, segment_budget, expired):
+                if stretches.refute_around(search.passed_returns, segment_budget, expired):
                     outcome, progress.stretches = False, stretches
             spent += search.steps - before + stretches.steps - segment_steps
             if outcome is False:
@@ -286,7 +288,7 @@ def _take_turns(
 
 
 @dataclass
-class _Part:
+class _UndecidedPart:
     """An undecided part.  Its segments are checked when its search has taken `check_segments_at` steps."""
 
     part: Hashable
@@ -393,10 +395,10 @@ class Linearizable:
             stop.heard = True
             return self._brief_verdict(replace(analysis, stuck=analysis.deepest.stuck, reason=str(stop)))
 
-        def explained(others: Sequence[Operation]) -> bool:
+        def is_linearizable(others: Sequence[Operation]) -> bool:
             return analyse(self.specification, others, EXPLAINING, expired, fast=fast).status is Status.VALID
 
-        hint = false_failure_hint(given, operations, explained)
+        hint = false_failure_hint(given, operations, is_linearizable)
         lines = (*explanation.lines, hint) if hint else explanation.lines
         evidence = Evidence("cannot-be-placed", lines, explanation.operations, explanation.events)
         return Verdict(self.name, Status.INVALID, explanation.reason, evidence)
@@ -421,7 +423,7 @@ class _OnlineMonitor(BatchMonitor):
         self._witness = OnlineLinearization(
             guard_specification(prop.specification), LONGEST if prop.budget is None else min(prop.budget, LONGEST)
         )
-        self._defer_invocations = self._witness.whole
+        self._defer_invocations = self._witness.has_single_part
         self._deferred: dict[int, Invoke] = {}
         """Invocations not yet passed to the witness.  It needs open operations only when it must search for a new order."""
 

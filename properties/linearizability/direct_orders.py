@@ -171,7 +171,7 @@ def _order_queue(specification: Specification, operations: Sequence[Operation]) 
     """Order the operations by a matching of enqueues to dequeues."""
     assert isinstance(specification, FifoQueue)
     pairs = QueueMatcher(specification, operations)
-    return pairs.order() if pairs.search() else None
+    return pairs.linearization() if pairs.search() else None
 
 
 BUILDERS: Mapping[type, Callable[[Specification, Sequence[Operation]], Order | None]] = {

@@ -69,7 +69,7 @@ def explain(
     result_filter = _ResultFilter(specification, [operation for operation, _note in rows])
     ids = {operation.id for operation, _note in rows}
     ended = {operation.id: operation for operation in whole if operation.id in ids}
-    lines = _table([(ended.get(operation.id, operation), remark) for operation, remark in rows], result_filter, places)
+    lines = _format_table([(ended.get(operation.id, operation), remark) for operation, remark in rows], result_filter, places)
     if hidden:
         lines.insert(0, f"(an order of {hidden} earlier operations, then)")
     if len(others) > SHOWN:
@@ -80,7 +80,9 @@ def explain(
         lines.append(f"({note})")
     shown = [*placed, *others[:SHOWN], stuck]
     events = [event for operation in (*placed, stuck) for event in (operation.invoked, operation.completed) if event is not None]
-    return ViolationExplanation(_reason(stuck, result_filter), tuple(lines), tuple(operation.id for operation in shown), tuple(events))
+    return ViolationExplanation(
+        _format_reason(stuck, result_filter), tuple(lines), tuple(operation.id for operation in shown), tuple(events)
+    )
 
 
 def explain_candidates(specification: Specification, deepest: PartialLinearization) -> list[tuple[Operation, str]]:
@@ -110,7 +112,7 @@ def _has_result(operation: Operation) -> bool:
     return operation.result is not None and operation.result != operation.argument
 
 
-def _reason(stuck: Operation, result_filter: _ResultFilter) -> str:
+def _format_reason(stuck: Operation, result_filter: _ResultFilter) -> str:
     if stuck.outcome is Outcome.FAIL:
         return f"{_with_article(stuck.function)} failed, and no order of the operations explains it"
     if not result_filter.should_show(stuck):
@@ -201,12 +203,12 @@ def _format_call(operation: Operation) -> str:
     return f"{operation.function}({'' if operation.argument is None else render(operation.argument)})"
 
 
-def _table(rows: list[tuple[Operation, str]], result_filter: _ResultFilter, places: Places | None) -> list[str]:
+def _format_table(rows: list[tuple[Operation, str]], result_filter: _ResultFilter, places: Places | None) -> list[str]:
     """Format rows as aligned columns, as in `c1 write(3)   0.100 s .. 0.141 s   line 12   ok   note`."""
     operations = [operation for operation, _note in rows]
     cells = [
         (f"{operation.process} {_format_call(operation)}", when, *place, _format_outcome(operation, result_filter), note)
-        for (operation, note), when, place in zip(rows, format_intervals(operations), _places(operations, places), strict=True)
+        for (operation, note), when, place in zip(rows, format_intervals(operations), _format_locations(operations, places), strict=True)
     ]
     return align_columns(cells)
 
@@ -217,7 +219,7 @@ def align_columns(rows: Sequence[Sequence[str]]) -> list[str]:
     return ["   ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
 
 
-def _places(operations: Sequence[Operation], places: Places | None) -> Sequence[tuple[str, ...]]:
+def _format_locations(operations: Sequence[Operation], places: Places | None) -> Sequence[tuple[str, ...]]:
     """Return the location cell of each operation.  Omit the column if the locations are only event numbers."""
     locations = [] if places is None else [*places(operations)]
     return [(place,) for place in locations] if any(not place.startswith("event ") for place in locations) else [()] * len(operations)

@@ -75,7 +75,7 @@ class Part:
 
 
 @dataclass
-class _Budget:
+class _StepBudget:
     """The remaining step budget, which is divided among the remaining parts."""
 
     steps: int
@@ -83,11 +83,11 @@ class _Budget:
     parts: int
     _share: int = field(default=0, init=False)
 
-    def next_part(self) -> None:
+    def start_next_part(self) -> None:
         self._share = max(self.steps // max(self.parts, 1), 1)
         self.parts -= 1
 
-    def spend(self, search: LinearizationSearch) -> bool | None:
+    def run_search(self, search: LinearizationSearch) -> bool | None:
         """Run a search in short slices until it ends, uses up this part's share, or reaches the deadline.  Return its outcome."""
         end = search.steps + self._share
         outcome = search.outcome
@@ -110,10 +110,10 @@ def orders_of(
         SpecificationError: an operation does not fit the specification.
     """
     parts = parts_of(specification, operations)
-    allowance = _Budget(budget, expired, len(parts))
+    allowance = _StepBudget(budget, expired, len(parts))
     found = []
     for name, members in parts.items():
-        allowance.next_part()
+        allowance.start_next_part()
         found.append(_build_part(specification, _display_name(specification, name), members, allowance))
     return found
 
@@ -126,12 +126,12 @@ def _display_name(specification: Specification, name: Hashable) -> Hashable:
     return name
 
 
-def _build_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget) -> Part:
+def _build_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _StepBudget) -> Part:
     monitored = conflict(specification, members)
     if monitored is None:
         return _search_part(specification, name, members, allowance)
     if not monitored.operations:
-        order = _valid_order(specification, members, allowance)
+        order = _find_valid_order(specification, members, allowance)
         if order is not None:
             return Part(name, tuple(members), Status.VALID, (Order(specification, tuple(order)),))
         how = f"decided {method(specification)}, which gives no order, and a search found none within its budget"
@@ -142,11 +142,11 @@ def _build_part(specification: Specification, name: Hashable, members: Sequence[
 
 
 def _search_part(
-    specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget, refuted: bool = False
+    specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _StepBudget, refuted: bool = False
 ) -> Part:
     """Build a `Part` by searching within its share of the budget.  `refuted` means that a specialized checker already refuted it."""
     search = LinearizationSearch(specification, members)
-    outcome = allowance.spend(search)
+    outcome = allowance.run_search(search)
     if outcome:
         order = search.linearization()
         assert order is not None
@@ -155,7 +155,7 @@ def _search_part(
         deepest: PartialLinearization | None = find_longest_prefix(specification, members, search, 100_000)
         status, note = Status.INVALID, ""
     else:
-        deepest = search.deepest()
+        deepest = search.longest_partial_linearization()
         status, note = Status.UNKNOWN, "not decided: this is the longest order found within the budget"
         if refuted:
             status, note = Status.INVALID, f"decided {method(specification)}: this is the longest order found within the budget"
@@ -163,7 +163,7 @@ def _search_part(
     return Part(name, tuple(members), status, orders, note)
 
 
-def _valid_order(specification: Specification, members: Sequence[Operation], allowance: _Budget) -> Sequence[Operation] | None:
+def _find_valid_order(specification: Specification, members: Sequence[Operation], allowance: _StepBudget) -> Sequence[Operation] | None:
     if type(specification) is Independent:
         inner = construct_linearization(specification.each, [specification.inner(operation) for operation in members], allowance.expired)
         outer = {operation.id: operation for operation in members}
@@ -173,21 +173,21 @@ def _valid_order(specification: Specification, members: Sequence[Operation], all
     if order is not None:
         return order
     search = LinearizationSearch(specification, members)
-    return search.linearization() if allowance.spend(search) else None
+    return search.linearization() if allowance.run_search(search) else None
 
 
-def _explain_refuted_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _Budget) -> Part:
+def _explain_refuted_part(specification: Specification, name: Hashable, members: Sequence[Operation], allowance: _StepBudget) -> Part:
     """Build the `Part` for a refuted history from its longest valid prefix and the operation whose return ends that prefix."""
     end = find_first_invalid_event(members, partial(conflict, specification))
     if end is None:
         return _search_part(specification, name, members, allowance, refuted=True)
     stuck = next(one for one in members if one.completed == end)
     prefix = history_prefix(members, end, inclusive=False)
-    order = _valid_order(specification, prefix, allowance)
+    order = _find_valid_order(specification, prefix, allowance)
     if order is None:
         return _search_part(specification, name, members, allowance, refuted=True)
     real = {operation.id: operation for operation in members}
-    order = _without_tail([real[operation.id] for operation in order], stuck)
+    order = _trim_stuck_tail([real[operation.id] for operation in order], stuck)
     state = state_after(specification, order)
     if isinstance(state, Refusal):  # the order assumed a different result for an operation that was open in the prefix
         return _search_part(specification, name, members, allowance, refuted=True)
@@ -197,7 +197,7 @@ def _explain_refuted_part(specification: Specification, name: Hashable, members:
     return Part(name, tuple(members), Status.INVALID, _partial_orders(specification, deepest, allowance.expired))
 
 
-def _without_tail(order: list[Operation], stuck: Operation) -> list[Operation]:
+def _trim_stuck_tail(order: list[Operation], stuck: Operation) -> list[Operation]:
     """Remove `stuck` from the order, and any trailing operations that were still open when it returned."""
     assert stuck.completed is not None
     keep = len(order)
@@ -211,7 +211,7 @@ def _without_tail(order: list[Operation], stuck: Operation) -> list[Operation]:
 
 def _partial_orders(specification: Specification, deepest: PartialLinearization, expired: Expired) -> tuple[Order, ...]:
     """Return the deepest partial order, followed by alternatives that end in different states."""
-    found = [_order(specification, deepest)]
+    found = [_build_order(specification, deepest)]
     ends = {deepest.state}
     for order, state in () if expired() else _alternative_orders(specification, deepest):
         if state in ends:
@@ -219,13 +219,13 @@ def _partial_orders(specification: Specification, deepest: PartialLinearization,
         ends.add(state)
         placed = {operation.id for operation in order}
         open_now = [one for one in (*deepest.placed, *deepest.candidates) if one.id not in placed and one.id != deepest.stuck.id]
-        found.append(_order(specification, PartialLinearization(order, state, deepest.stuck, [deepest.stuck, *open_now])))
+        found.append(_build_order(specification, PartialLinearization(order, state, deepest.stuck, [deepest.stuck, *open_now])))
         if len(found) == WAYS or expired():
             break
     return tuple(found)
 
 
-def _order(specification: Specification, deepest: PartialLinearization) -> Order:
+def _build_order(specification: Specification, deepest: PartialLinearization) -> Order:
     return Order(specification, tuple(deepest.placed), deepest.stuck, tuple(explain_candidates(specification, deepest)))
 
 

@@ -25,7 +25,7 @@ def find_longest_prefix(
     tried first.
     """
     best = refuted
-    low, high = refuted.passed, min(refuted.passed + FARTHEST, refuted.returns)
+    low, high = refuted.passed_returns, min(refuted.passed_returns + FARTHEST, refuted.return_count)
     if impossible is not None and low < impossible:
         high = impossible
         search = LinearizationSearch(specification, operations, goal=high, fast=refuted.fast)
@@ -42,6 +42,6 @@ def find_longest_prefix(
             break
         else:
             high = goal
-    deepest = best.deepest()
+    deepest = best.longest_partial_linearization()
     assert deepest is not None
     return deepest

@@ -64,7 +64,7 @@ class OnlineLinearization:
         self.fate = WitnessStatus.ALIVE
         self._specification = specification
         self._longest = longest
-        self._parts: dict[Hashable, _Order] = {}
+        self._parts: dict[Hashable, _PartLinearization] = {}
         self._part_of: dict[int, Hashable] = {}
 
     def invoke(self, operation: Operation) -> None:
@@ -72,17 +72,17 @@ class OnlineLinearization:
         part = self._specification.partition(operation)
         order = self._parts.get(part)
         if order is None:
-            order = self._parts[part] = _Order(self._specification, self._longest)
+            order = self._parts[part] = _PartLinearization(self._specification, self._longest)
         self._part_of[operation.id] = part
         order.open[operation.id] = operation
 
     @property
-    def whole(self) -> bool:
+    def has_single_part(self) -> bool:
         """Whether the specification uses the default `partition`, so that there is only one part."""
         return getattr(type(self._specification), "partition", None) is Specification.partition
 
     def append(self, invoked: Invoke, completed: Complete) -> bool:
-        """Try to place a completed operation without a search or a prior `invoke`.  Use this only if `whole` is true.
+        """Try to place a completed operation without a search or a prior `invoke`.  Use this only if `has_single_part` is true.
 
         Return False if that fails.  The caller must then call `invoke` and `complete` for the operation.
         """
@@ -90,12 +90,12 @@ class OnlineLinearization:
             return False
         order = self._parts.get(None)
         if order is None:
-            order = self._parts[None] = _Order(self._specification, self._longest)
+            order = self._parts[None] = _PartLinearization(self._specification, self._longest)
         # Most operations are appended and never examined again, so keep the events and build the `Operation` lazily.
         call = call_from_tuple((invoked.function, invoked.argument, completed.result, OK))
         following = self._specification.step(order.states[-1], call)
         if isinstance(following, Refusal):
-            return order.put(operation_of(invoked, completed))
+            return order.try_place(operation_of(invoked, completed))
         order.latest.append((invoked, completed))
         order.states.append(following)
         return True
@@ -117,7 +117,7 @@ class OnlineLinearization:
         return self.fate
 
 
-class _Order:
+class _PartLinearization:
     """The linearization of one part.  `states[i]` is the state before the i-th operation.
 
     `latest` holds the most recent operations as event pairs.  Call `_flush_latest` before reading `_order`.
@@ -149,11 +149,11 @@ class _Order:
             # The operation is dropped, but still report a function that the specification lacks.
             self._specification.step(self._specification.initial, unknown_of(operation))
             return WitnessStatus.ALIVE
-        if self.put(operation):
+        if self.try_place(operation):
             return WitnessStatus.ALIVE
-        return self._reorder(self._earliest(operation), [operation])
+        return self._reorder_suffix(self._earliest_position(operation), [operation])
 
-    def put(self, operation: Operation) -> bool:
+    def try_place(self, operation: Operation) -> bool:
         """Append the operation, or insert a pure one at an earlier point where it fits.  Return False if neither works."""
         self._flush_latest()
         specification, states, call = self._specification, self.states, call_of(operation)
@@ -163,14 +163,14 @@ class _Order:
             states.append(following)
             return True
         if specification.pure(call):
-            for place in range(len(self._order) - 1, self._earliest(operation) - 1, -1):
+            for place in range(len(self._order) - 1, self._earliest_position(operation) - 1, -1):
                 if specification.step(states[place], call) == states[place]:
                     self._order.insert(place, operation)
                     states.insert(place, states[place])
                     return True
         return False
 
-    def _earliest(self, operation: Operation) -> int:
+    def _earliest_position(self, operation: Operation) -> int:
         """Return the operation's earliest possible position: after every operation that completed before it was invoked."""
         order, place = self._order, len(self._order)
         while place > 0:
@@ -185,14 +185,14 @@ class _Order:
         place = next(place for place in range(len(self._order) - 1, -1, -1) if self._order[place].id == operation.id)
         if not counts:
             del self._order[place]
-            return self._reorder(place, [])
+            return self._reorder_suffix(place, [])
         self._order[place] = operation
         if self._specification.step(self.states[place], call_of(operation)) == self.states[place + 1]:
             return WitnessStatus.ALIVE
         # The operation may have to move to an earlier position.
-        return self._reorder(min(place, self._earliest(operation)), [])
+        return self._reorder_suffix(min(place, self._earliest_position(operation)), [])
 
-    def _reorder(self, start: int, added: Sequence[Operation]) -> WitnessStatus:
+    def _reorder_suffix(self, start: int, added: Sequence[Operation]) -> WitnessStatus:
         """Search for a new order of the suffix from `start` and the `added` operations.  Extend the window until one is found."""
         starts = sorted({max(start - more, 0) for more in WINDOWS}, reverse=True)
         for cut in (start, *(other for other in starts if other < start)):
@@ -201,7 +201,7 @@ class _Order:
             members = [*self._order[cut:], *added, *self.open.values()]
             search = LinearizationSearch(SuffixModel(self._specification, self.states[cut]), members)
             if search.run(min(SHORT, self._longest)):
-                self._splice(cut, search, added)
+                self._replace_suffix(cut, search, added)
                 return WitnessStatus.ALIVE
         members = [*self._order, *added, *self.open.values()]
         search = LinearizationSearch(self._specification, members)
@@ -212,10 +212,10 @@ class _Order:
             stop.heard = True
             return WitnessStatus.LOST
         if found:
-            self._splice(0, search, added)
+            self._replace_suffix(0, search, added)
         return {True: WitnessStatus.ALIVE, False: WitnessStatus.REFUTED, None: WitnessStatus.LOST}[found]
 
-    def _splice(self, cut: int, search: LinearizationSearch, added: Sequence[Operation]) -> None:
+    def _replace_suffix(self, cut: int, search: LinearizationSearch, added: Sequence[Operation]) -> None:
         """Replace the order from position `cut` on with the linearization that `search` found."""
         found = search.linearization()
         assert found is not None

@@ -157,7 +157,7 @@ class LinearizationSearch:
         if self.outcome is not None:
             return self.outcome
         if self._may_compile and self.steps >= LONG:
-            self._compile()
+            self._switch_to_compiled()
         if self.continued is not None:
             self.outcome = self.continued.run(budget)
             self.steps = self.continued.steps
@@ -178,7 +178,7 @@ class LinearizationSearch:
                     while rank < total:
                         known = fittings[rank]
                         fitting = known.get(state) if known is not None else None
-                        mask |= self._fit(rank, state) if fitting is None else fitting
+                        mask |= self._mask_matching_pure_calls(rank, state) if fitting is None else fitting
                         bit = bits[rank]
                         steps += 1 + self._compared // COMPARED
                         self._compared %= COMPARED
@@ -225,7 +225,7 @@ class LinearizationSearch:
         self.outcome = rank == total
         return self.outcome
 
-    def _compile(self) -> None:
+    def _switch_to_compiled(self) -> None:
         """Switch to the compiled search if possible.  This is attempted only once."""
         self._may_compile = False
         limits = (FARTHEST, WITNESSES)
@@ -235,11 +235,11 @@ class LinearizationSearch:
             # The compiled search has rebuilt the stack and the cache, so free them here.
             self._stack, self._failed = [], []
 
-    def _fit(self, rank: int, state: int) -> int:
+    def _mask_matching_pure_calls(self, rank: int, state: int) -> int:
         """Return the mask of the open pure calls that leave this state unchanged.  Record those that change it as candidates."""
         known = self._fitting[rank]
         if known is None:
-            self._window.open(rank)
+            self._window.build_open_lists(rank)
             known = self._fitting[rank] = {}
         mask = 0
         for bit, call, number in self._window.reads[rank]:
@@ -274,7 +274,10 @@ class LinearizationSearch:
         window, step = self._window, self._table.step
         known = self._fitting[rank]
         fitting = known.get(after) if known is not None else None
-        if (self._fit(rank, after) if fitting is None else fitting) & ~mask or (rank, after) in self._state_changing_reads:
+        if (self._mask_matching_pure_calls(rank, after) if fitting is None else fitting) & ~mask or (
+            rank,
+            after,
+        ) in self._state_changing_reads:
             return True
         enabled = [entry[3] for entry in window.mutators[rank] if not mask & entry[0]]
         enabled += [entry[3] for entry in window.pending[: window.pending_called[rank]] if not pending & entry[0]]
@@ -296,7 +299,9 @@ class LinearizationSearch:
                     if used & pending == used:
                         return True
         lookaheads = self._lookaheads[rank]
-        conditions = lookaheads[state] if lookaheads is not None and state in lookaheads else self._look_ahead(rank, state)
+        conditions = (
+            lookaheads[state] if lookaheads is not None and state in lookaheads else self._compute_lookahead_conditions(rank, state)
+        )
         return any(not care & (mask ^ helpers) for care, helpers in conditions)
 
     def _cache_failure(self, rank: int, mask: int, state: int, pending: int) -> None:
@@ -312,7 +317,7 @@ class LinearizationSearch:
         else:
             failed.setdefault(key, []).append(pending)
 
-    def _look_ahead(self, rank: int, state: int) -> tuple[Lookahead, ...]:
+    def _compute_lookahead_conditions(self, rank: int, state: int) -> tuple[Lookahead, ...]:
         """Compute and cache a lookahead condition for each upcoming operation that this state refuses.
 
         Only demanding calls are examined: completed reads, and calls that some state has refused.
@@ -363,22 +368,22 @@ class LinearizationSearch:
     # Results
 
     @property
-    def passed(self) -> int:
+    def passed_returns(self) -> int:
         """The number of returns that the best order passes."""
         return max(self._best_choices()[0], 0)
 
     @property
-    def stuck(self) -> Operation | None:
+    def stuck_operation(self) -> Operation | None:
         """The operation of the first return that the best order does not pass, or None if it passes all."""
         window = self._window
-        return self._operations[window.returning[self.passed]] if self.passed < len(window.returning) else None
+        return self._operations[window.returning[self.passed_returns]] if self.passed_returns < len(window.returning) else None
 
     @property
-    def returns(self) -> int:
+    def return_count(self) -> int:
         """The number of completed operations."""
         return len(self._window.returning)
 
-    def deepest(self) -> PartialLinearization | None:
+    def longest_partial_linearization(self) -> PartialLinearization | None:
         """Return the longest partial linearization found, or None if the search placed everything or has not started.
 
         Lookahead makes the search backtrack early, so `longest_prefix.py` may find a longer one.
@@ -386,7 +391,7 @@ class LinearizationSearch:
         window, operations = self._window, self._operations
         if self._best_choices()[0] < 0:
             return None
-        rank, done = self._replay()
+        rank, done = self._replay_best_path()
         if rank == len(window.returning):
             return None
         stuck = window.returning[rank]
@@ -406,9 +411,9 @@ class LinearizationSearch:
         """Return the linearization, or None if none was found.  It contains only the pending operations that it needs."""
         if not self.outcome:
             return None
-        return [self._operations[number] for number in self._replay()[1]]
+        return [self._operations[number] for number in self._replay_best_path()[1]]
 
-    def _replay(self) -> tuple[int, list[int]]:
+    def _replay_best_path(self) -> tuple[int, list[int]]:
         """Replay the best path.  Return the rank that it reaches, and its operation numbers including the reads placed automatically."""
         best, choices = self._best_choices()
         window, table = self._window, self._table
@@ -416,7 +421,7 @@ class LinearizationSearch:
         rank = mask = state = position = 0
         while rank < len(window.returning):
             fitting = self._fitting[rank]
-            fresh = (fitting[state] if fitting is not None and state in fitting else self._fit(rank, state)) & ~mask
+            fresh = (fitting[state] if fitting is not None and state in fitting else self._mask_matching_pure_calls(rank, state)) & ~mask
             placed += [number for bit, _call, number in window.reads[rank] if bit & fresh]
             mask |= fresh
             if mask & window.return_bits[rank]:
@@ -437,7 +442,7 @@ class LinearizationSearch:
     def _best_choices(self) -> tuple[int, list[int]]:
         """Return the number of returns that the best order passes, and the operations chosen in it."""
         if self.continued is not None:
-            return self.continued.best()
+            return self.continued.best_choices()
         rank, _mask, _pending, path = self._best
         choices = []
         while path is not None:

@@ -42,11 +42,11 @@ class SearchProgress:
         """The total number of steps of all searches."""
         return sum(search.steps for _part, search in self.searches)
 
-    def undecided(self) -> tuple[Hashable, LinearizationSearch] | None:
+    def first_undecided_part(self) -> tuple[Hashable, LinearizationSearch] | None:
         """Return the first part whose search has not ended, with that search, or None."""
         return next((each for each in self.searches if each[1].outcome is None), None)
 
-    def told(self) -> str:
+    def describe_progress(self) -> str:
         """Describe how many parts are decided, and how far the first undecided search has got."""
         searched = sum(search.outcome is not None for _part, search in self.searches)
         clauses = []
@@ -54,12 +54,12 @@ class SearchProgress:
             ways = [(self.monitored, self.method), (searched, "by search")]
             how = ", ".join(f"{number} {way}" for number, way in ways if number)
             clauses.append(f"{self.monitored + searched} of {self.parts} parts are decided{f' ({how})' if how else ''}")
-        at = self.undecided()
+        at = self.first_undecided_part()
         if at is not None:
             part, search = at
             of = f"of part {render(part)} " if self.parts > 1 else ""
-            clauses.append(f"{of}{search.passed} of {search.returns} completed operations were placed in order")
-            stuck = search.stuck
+            clauses.append(f"{of}{search.passed_returns} of {search.return_count} completed operations were placed in order")
+            stuck = search.stuck_operation
             if stuck is not None:
                 clauses.append(f"the next to return is {stuck_words(stuck)}")
         return "; ".join(clauses) or "no operation was placed yet"

@@ -50,7 +50,7 @@ class SegmentChecker:
         self._rank = self._high = 0
         """The rank at which the search was stuck, and the rank of the segment's last return."""
 
-    def refute(self, rank: int, budget: int, expired: Callable[[], bool] | None = None) -> bool:
+    def refute_around(self, rank: int, budget: int, expired: Callable[[], bool] | None = None) -> bool:
         """Return True if a segment around the return `rank` proves that the history is not linearizable.
 
         Take at most about `budget` steps, and check `expired` every `TURN` steps.
@@ -65,8 +65,11 @@ class SegmentChecker:
         self._rank, self._high = rank, min(rank + FARTHEST, len(self._returns) - 1)
         return self._refute_up_to(self._high, ends, expired)
 
-    def first(self, budget: int, expired: Callable[[], bool] | None = None) -> int:
-        """Return the rank of the first impassable return, or an upper bound if `budget` runs out.  Call this after `refute` succeeds."""
+    def find_first_impassable_return(self, budget: int, expired: Callable[[], bool] | None = None) -> int:
+        """Return the rank of the first impassable return, or an upper bound if `budget` runs out.
+
+        Call this after `refute_around` succeeds.
+        """
         ends = self.steps + budget
         low = self._rank - 1
         while self._high - low > 1:
@@ -83,7 +86,7 @@ class SegmentChecker:
     def _refute_segment(self, low: int, high: int, ends: int, expired: Callable[[], bool] | None) -> bool:
         """Return True if the returns from `low` to `high` cannot be passed from any state."""
         assert self._states is not None
-        members, optional = self._members(self._returns[low - 1], self._returns[high])
+        members, optional = self._segment_operations(self._returns[low - 1], self._returns[high])
         goal = sum(one.completed is not None and one.completed <= self._returns[high] for one in members)
         for state in self._states:
             search = LinearizationSearch(SuffixModel(self._specification, state, reduces=True), members, goal=goal, optional=optional)
@@ -95,7 +98,7 @@ class SegmentChecker:
                 return False
         return True
 
-    def _members(self, begin: int, end: int) -> tuple[list[Operation], frozenset[int]]:
+    def _segment_operations(self, begin: int, end: int) -> tuple[list[Operation], frozenset[int]]:
         """Return the operations of the segment between two event indices, and the ids of those that are optional."""
         members = []
         optional = []

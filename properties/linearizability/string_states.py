@@ -62,9 +62,9 @@ class Prefixes(Specification):
     def __init__(self, store: Store, calls: Sequence[Call]) -> None:
         self._store = store
         results = [call.result for call in calls if call.function == "get" and call.known]
-        self._texts = _longest({value for value in (store.missing, *results) if isinstance(value, str)})
+        self._texts = _drop_prefixes({value for value in (store.missing, *results) if isinstance(value, str)})
         self._shared = [_common_prefix_length(left, right) for left, right in pairwise(self._texts)]
-        self._result_states = {result: self._encode(result) for result in (store.missing, *results)}
+        self._result_states = {result: self._encode_state(result) for result in (store.missing, *results)}
         self._last: dict[tuple[Value, Place], int] = {}
 
     @property
@@ -83,7 +83,7 @@ class Prefixes(Specification):
         assert isinstance(call.argument, tuple)
         text: Value = call.argument[1]
         if call.function == "put":
-            return self._encode(text)
+            return self._encode_state(text)
         if isinstance(state, Whole) or not isinstance(text, str):
             return self._store.step(state.value if isinstance(state, Whole) else "", call)  # raises the appropriate error
         assert isinstance(state, Place)
@@ -100,7 +100,7 @@ class Prefixes(Specification):
         assert isinstance(state, Place)
         if other.function in ("delete", "put"):
             return self._texts[awaited.text].startswith(text, 0, awaited.length)
-        if state == NOWHERE or state.length > awaited.length or self._first(awaited.text, state.length) != state.text:
+        if state == NOWHERE or state.length > awaited.length or self._first_result_with_prefix(awaited.text, state.length) != state.text:
             return False
         at = (text, awaited)
         if at not in self._last:
@@ -111,7 +111,7 @@ class Prefixes(Specification):
         """Return True for gets."""
         return call.function == "get"
 
-    def _encode(self, value: Value) -> CompactState:
+    def _encode_state(self, value: Value) -> CompactState:
         if not isinstance(value, str):
             return Whole(value)
         number = bisect_left(self._texts, value)
@@ -121,7 +121,7 @@ class Prefixes(Specification):
         """Return the state after appending `text`, or `NOWHERE` if no result continues that way."""
         number, length = state
         if not length:
-            following = self._encode(text)
+            following = self._encode_state(text)
             assert isinstance(following, Place)
             return following
         while not self._texts[number].startswith(text, length):
@@ -130,7 +130,7 @@ class Prefixes(Specification):
             number += 1
         return Place(number, length + len(text))
 
-    def _first(self, number: int, length: int) -> int:
+    def _first_result_with_prefix(self, number: int, length: int) -> int:
         """Return the index of the first result that shares its first `length` characters with result `number`."""
         if not length:
             return 0
@@ -139,7 +139,7 @@ class Prefixes(Specification):
         return number
 
 
-def _longest(texts: Iterable[str]) -> list[str]:
+def _drop_prefixes(texts: Iterable[str]) -> list[str]:
     """Return the strings in sorted order, without those that are prefixes of others."""
     ordered = sorted(texts)
     return [text for text, following in pairwise([*ordered, ""]) if not following or not following.startswith(text)]

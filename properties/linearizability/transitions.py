@@ -38,14 +38,14 @@ class TransitionTable:
         self.requests: list[int] = []  # per call: an id for its function and argument, ignoring the result
         self.skip = -1
         self.specification = specification
-        self.classes = self._intern(operations)
+        self.classes = self._intern_calls(operations)
         self.specification = specification = specification.condensed(self.calls)
         self._reduce = specification.reducer(self.calls)
         initial = specification.initial if self._reduce is None else self._reduce(specification.initial)
         self.states: list[State] = [initial]
         self._numbers: dict[State, int] = {initial: 0}
 
-    def _intern(self, operations: Sequence[Operation]) -> list[int]:
+    def _intern_calls(self, operations: Sequence[Operation]) -> list[int]:
         # Include the types in the keys, because True equals 1 but a specification may treat them differently.
         numbers: dict[tuple[Call, Value, Value], int] = {}
         requests: dict[tuple[str, Value, Value], int] = {}

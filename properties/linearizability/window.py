@@ -36,8 +36,8 @@ class Window:
         returning: The operation that returns at each rank.  `return_bits` has its bit.
         called: The completed operations that were invoked since the previous return.
         pending_called: The number of `pending` operations that were invoked before each return.
-        reads: The open pure operations at each return, filled in by `open`.
-        mutators: The other open operations at each return, filled in by `open`.
+        reads: The open pure operations at each return, filled in by `build_open_lists`.
+        mutators: The other open operations at each return, filled in by `build_open_lists`.
     """
 
     def __init__(
@@ -63,10 +63,10 @@ class Window:
         self._skip = skip
         self._pure = pure
         self._rank: list[int] = [0] * len(operations)
-        self._lay_out()
-        self._place_pending()
+        self._assign_bits()
+        self._index_pending_operations()
 
-    def _lay_out(self) -> None:
+    def _assign_bits(self) -> None:
         """Assign a bit to every completed operation, and list the invocations before each return."""
         returns = sorted(
             (operation.completed, number) for number, operation in enumerate(self.operations) if operation.completed is not None
@@ -92,7 +92,7 @@ class Window:
             free.append(self.bits[number])
         self.width = width
 
-    def _place_pending(self) -> None:
+    def _index_pending_operations(self) -> None:
         """List the pending operations that are not pure, and count how many are invoked before each return."""
         available: dict[int, int] = {}
         for number, operation in enumerate(self.operations):
@@ -110,7 +110,7 @@ class Window:
                 count += 1
             self.pending_called.append(count)
 
-    def open(self, rank: int) -> None:
+    def build_open_lists(self, rank: int) -> None:
         """Build the lists of open operations for every return up to and including `rank`."""
         while len(self.mutators) <= rank:
             at = len(self.mutators)
@@ -127,14 +127,16 @@ class Window:
                 reads = [read for read in reads if read[2] != gone]
                 reads += [(self.bits[number], self.classes[number], number) for number in new_reads]
             if new_mutators or (at and not self._pure[self.classes[gone]]):
-                mutators = self._candidates([entry[4] for entry in mutators if entry[4] != gone and entry[3] != self._skip] + new_mutators)
+                mutators = self._list_candidates(
+                    [entry[4] for entry in mutators if entry[4] != gone and entry[3] != self._skip] + new_mutators
+                )
             due = self.returning[at]
             if self.optional[due]:
                 mutators = [*mutators, (self.bits[due], self.bits[due], 0, self._skip, due)]
             self.reads.append(reads)
             self.mutators.append(mutators)
 
-    def _candidates(self, numbers: list[int]) -> list[Candidate]:
+    def _list_candidates(self, numbers: list[int]) -> list[Candidate]:
         rank, bits, classes = self._rank, self.bits, self.classes
         numbers.sort(key=rank.__getitem__)
         seen: dict[tuple[int, bool], int] = {}

@@ -47,19 +47,19 @@ class Independent(Specification):
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Strip the key from the call and apply it to that key's object."""
-        return self.each.step(state, self._call(call))
+        return self.each.step(state, self._strip_call_key(call))
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Delegate to `each`.  The search only compares calls that have the same key."""
-        return self.each.may_enable(state, self._call(call), self._call(other))
+        return self.each.may_enable(state, self._strip_call_key(call), self._strip_call_key(other))
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State] | None:
         """Delegate to `each`, with the keys stripped."""
-        return self.each.reducer([self._call(call) for call in calls])
+        return self.each.reducer([self._strip_call_key(call) for call in calls])
 
     def condensed(self, calls: Sequence[Call]) -> Specification:
         """Delegate to `each`, with the keys stripped."""
-        return Independent(self.each.condensed([self._call(call) for call in calls]))
+        return Independent(self.each.condensed([self._strip_call_key(call) for call in calls]))
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
         """Delegate to `each`, with the keys stripped."""
@@ -67,7 +67,7 @@ class Independent(Specification):
 
     def partition(self, operation: Operation) -> Hashable:
         """Return the operation's key together with its partition within that key's object."""
-        return self._pair(operation.argument, operation.function)[0], self.each.partition(self.inner(operation))
+        return self._split_key_and_value(operation.argument, operation.function)[0], self.each.partition(self.inner(operation))
 
     def evidence_of_failure(self, operation: Operation) -> bool:
         """Delegate to `each`, with the key stripped."""
@@ -75,17 +75,17 @@ class Independent(Specification):
 
     def pure(self, call: Call) -> bool:
         """Delegate to `each`, with the key stripped."""
-        return self.each.pure(self._call(call))
+        return self.each.pure(self._strip_call_key(call))
 
     def inner(self, operation: Operation) -> Operation:
         """Return the operation with the key stripped from its argument and result."""
-        _key, argument = self._pair(operation.argument, operation.function)
-        return _inner(operation, argument)
+        _key, argument = self._split_key_and_value(operation.argument, operation.function)
+        return _copy_without_key(operation, argument)
 
-    def _call(self, call: Call) -> Call:
-        return call._replace(argument=self._pair(call.argument, call.function)[1], result=_unkeyed_result(call.result))
+    def _strip_call_key(self, call: Call) -> Call:
+        return call._replace(argument=self._split_key_and_value(call.argument, call.function)[1], result=_unkeyed_result(call.result))
 
-    def _pair(self, value: Value, function: str) -> tuple[Value, Value]:
+    def _split_key_and_value(self, value: Value, function: str) -> tuple[Value, Value]:
         if not _is_pair(value):
             raise SpecificationError(f"{self.name}: the argument of {function} is (key, value), not {render(value)}")
         return value[0], value[1]
@@ -105,7 +105,7 @@ def is_keyed_history(operations: Sequence[Operation], asking: AbstractSet[str], 
     if first is None:
         return _cas_is_keyed(operations, initial)
     for one in operations:
-        if problem := _key_problem(one, asking):
+        if problem := _describe_key_problem(one, asking):
             subject = f"operation {one.id} of process {one.process}, {one.called()}, {problem}"
             if one is first:
                 raise SpecificationError(f"{subject}: it must return (key, answer)").about(one)
@@ -124,7 +124,7 @@ def _is_keyed_query(operation: Operation) -> bool:
     return inner is None
 
 
-def _key_problem(operation: Operation, asking: AbstractSet[str]) -> str:
+def _describe_key_problem(operation: Operation, asking: AbstractSet[str]) -> str:
     """Describe how an operation breaks the (key, value) convention.  Return an empty string if it does not."""
     argument, result = operation.argument, operation.result
     if not _is_pair(argument) or (operation.function == "txn" and _is_micro(argument[0])):
@@ -193,7 +193,7 @@ def operations_by_key(name: str, operations: Iterable[Operation]) -> dict[Value,
         if not _is_pair(argument):
             raise SpecificationError(f"{name}: the argument of {operation.function} is (key, value), not {render(argument)}")
         key, value = argument
-        inner = _inner(operation, value)
+        inner = _copy_without_key(operation, value)
         if key in found:
             found[key].append(inner)
         else:
@@ -201,7 +201,7 @@ def operations_by_key(name: str, operations: Iterable[Operation]) -> dict[Value,
     return found
 
 
-def _inner(one: Operation, argument: Value) -> Operation:
+def _copy_without_key(one: Operation, argument: Value) -> Operation:
     """Copy an operation with a new argument and an unkeyed result.  `msgspec.structs.replace` would take three times as long."""
     return Operation(
         one.id, one.process, one.function, argument, one.outcome, _unkeyed_result(one.result), one.error,

@@ -44,7 +44,7 @@ class LedgerEntry(NamedTuple):
     index: int | None  # type: ignore[assignment]
 
 
-class _Entries:
+class _SharedEntries:
     """An append-only list of entries that several states share."""
 
     __slots__ = ("hashes", "issued", "listed", "places")
@@ -66,12 +66,12 @@ class _Entries:
         self.issued.append(self.issued[-1] + (entry.kind == "issue"))
 
 
-class _Log(Sequence[LedgerEntry]):
+class _LedgerState(Sequence[LedgerEntry]):
     """A ledger state: the first `length` items of a shared entry list.  No two entries have the same kind and request."""
 
     __slots__ = ("_entries", "_length")
 
-    def __init__(self, entries: _Entries, length: int) -> None:
+    def __init__(self, entries: _SharedEntries, length: int) -> None:
         self._entries = entries
         self._length = length
 
@@ -88,7 +88,7 @@ class _Log(Sequence[LedgerEntry]):
         return self._entries.hashes[self._length]
 
     def __eq__(self, other: object) -> bool:
-        if not isinstance(other, _Log) or self._length != other._length:
+        if not isinstance(other, _LedgerState) or self._length != other._length:
             return False
         return self._entries is other._entries or (hash(self) == hash(other) and list(self) == list(other))
 
@@ -96,7 +96,7 @@ class _Log(Sequence[LedgerEntry]):
         return render(tuple(self))
 
     @property
-    def issued(self) -> int:
+    def document_count(self) -> int:
         """The number of documents in the log."""
         return self._entries.issued[self._length]
 
@@ -105,17 +105,17 @@ class _Log(Sequence[LedgerEntry]):
         place = self._entries.places.get((kind, request))
         return place if place is not None and place < self._length else None
 
-    def followed_by(self, entry: LedgerEntry) -> _Log:
+    def with_entry(self, entry: LedgerEntry) -> _LedgerState:
         """Return a new log with `entry` appended."""
-        entries = self._entries if len(self._entries.listed) == self._length else _Entries(self)
+        entries = self._entries if len(self._entries.listed) == self._length else _SharedEntries(self)
         entries.add(entry)
-        return _Log(entries, self._length + 1)
+        return _LedgerState(entries, self._length + 1)
 
-    def with_index(self, place: int, index: int) -> _Log:
+    def with_index(self, place: int, index: int) -> _LedgerState:
         """Return a copy of the log in which the entry at `place` has this log index."""
         listed = list(self)
         listed[place] = listed[place]._replace(index=index)
-        return _Log(_Entries(listed), self._length)
+        return _LedgerState(_SharedEntries(listed), self._length)
 
 
 @dataclass(frozen=True)
@@ -129,13 +129,13 @@ class IssuanceLedger(Specification):
     @property
     def initial(self) -> State:
         """The empty log."""
-        return _Log(_Entries(()), 0)
+        return _LedgerState(_SharedEntries(()), 0)
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Apply a call to the log.  The module's docstring lists the functions."""
-        log = _log(state)
+        log = _to_ledger_state(state)
         if call.function == "issue":
-            request = _request(call)
+            request = _request_id(call)
             assert isinstance(call.argument, tuple)
             return _append_entry(log, "issue", request, call.argument[1], call)
         if call.function == "revoke":
@@ -145,13 +145,13 @@ class IssuanceLedger(Specification):
                 return state
             return Refusal("there is no document {} to revoke", call.argument)
         if call.function in ("lookup", "revoked", "audit"):
-            return _observe(log, call) if call.known else state
+            return _step_query(log, call) if call.known else state
         raise UnknownFunctionError(self.name, call.function, "issue", "revoke", "lookup", "revoked", "audit")
 
     def in_hindsight(self, operations: Sequence[Operation]) -> Specification:
         """Return a ledger that accepts documents only in the observed order, or `self` if the history does not determine that order."""
         seen = _observed_order(operations)
-        return self if seen is None else _Hindsight(*seen)
+        return self if seen is None else _HistorySpecificLedger(*seen)
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
         """Return True if `other` issues a document that the audit `call` lists, or issues or revokes the request of any other `call`."""
@@ -159,8 +159,8 @@ class IssuanceLedger(Specification):
             # An observation only fills in a placeholder, which never enables another call.
             return False
         if call.function == "audit":
-            return other.function == "issue" and isinstance(call.result, tuple) and _request(other) in call.result
-        return _request(other) == _request(call)
+            return other.function == "issue" and isinstance(call.result, tuple) and _request_id(other) in call.result
+        return _request_id(other) == _request_id(call)
 
     def pure(self, call: Call) -> bool:
         """Return True for `lookup`, `revoked` and `audit`.  Their only effect is to fill in a log index that was still unknown."""
@@ -168,7 +168,7 @@ class IssuanceLedger(Specification):
 
 
 @dataclass(frozen=True)
-class _Hindsight(IssuanceLedger):
+class _HistorySpecificLedger(IssuanceLedger):
     """A ledger specialized to one history.  `order` lists the observed documents in log order, and `index` holds their known indices."""
 
     order: tuple[Value, ...] = ()
@@ -177,14 +177,14 @@ class _Hindsight(IssuanceLedger):
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Step like the ledger, but accept new documents only in `order`, and ignore the issues of unobserved documents."""
-        log = _log(state)
+        log = _to_ledger_state(state)
         if call.function != "issue" or not isinstance(call.argument, tuple) or len(call.argument) != 2:
             return super().step(state, call)
         request = call.argument[0]
         if log.find("issue", request) is None:
             if request not in self.order:
                 return state
-            following = self.order[log.issued]
+            following = self.order[log.document_count]
             if following != request:
                 return Refusal("{} comes before {} in the log", following, request)
             if request in self.index:
@@ -215,7 +215,7 @@ def _observed_order(operations: Sequence[Operation]) -> tuple[tuple[Value, ...],
             if isinstance(result, tuple) and len(result) > len(longest):
                 longest = result
         elif result is not None:
-            request = _request(call_of(operation))
+            request = _request_id(call_of(operation))
             others[request] = None
             if operation.function in ("issue", "lookup") and isinstance(result, int):
                 index.setdefault(request, result)
@@ -225,7 +225,7 @@ def _observed_order(operations: Sequence[Operation]) -> tuple[tuple[Value, ...],
     return (*longest, *sorted(later, key=index.__getitem__)), index
 
 
-def _request(call: Call) -> Value:
+def _request_id(call: Call) -> Value:
     """Return the request id of a call.
 
     Raises:
@@ -238,15 +238,15 @@ def _request(call: Call) -> Value:
     return call.argument[0]
 
 
-def _log(state: State) -> _Log:
-    """Convert a state, which may be a plain tuple of entries, to a `_Log`."""
-    if isinstance(state, _Log):
+def _to_ledger_state(state: State) -> _LedgerState:
+    """Convert a state, which may be a plain tuple of entries, to a `_LedgerState`."""
+    if isinstance(state, _LedgerState):
         return state
     assert isinstance(state, tuple)
-    return _Log(_Entries(state), len(state))
+    return _LedgerState(_SharedEntries(state), len(state))
 
 
-def _observe(log: _Log, call: Call) -> State | Refusal:
+def _step_query(log: _LedgerState, call: Call) -> State | Refusal:
     if call.function == "audit":
         documents = tuple([entry.request for entry in log if entry.kind == "issue"])
         return log if documents == call.result else Refusal("the log holds {}, not {}", documents, call.result)
@@ -261,15 +261,15 @@ def _observe(log: _Log, call: Call) -> State | Refusal:
     return Refusal("document {} is revoked" if revoked else "document {} is not revoked", call.argument)
 
 
-def _append_entry(log: _Log, kind: str, request: Value, digest: Value, call: Call) -> State | Refusal:
+def _append_entry(log: _LedgerState, kind: str, request: Value, digest: Value, call: Call) -> State | Refusal:
     """Append an entry to the log.  If the entry is already there, check the call against it."""
     position = log.find(kind, request)
     if position is None:
         if not call.known:
-            return log.followed_by(LedgerEntry(kind, request, digest, None))
+            return log.with_entry(LedgerEntry(kind, request, digest, None))
         refusal = _check_index_fits(log, len(log), request, call.result)
         # `_check_index_fits` checked the type
-        return refusal or log.followed_by(LedgerEntry(kind, request, digest, call.result))  # type: ignore[arg-type]
+        return refusal or log.with_entry(LedgerEntry(kind, request, digest, call.result))  # type: ignore[arg-type]
     if log[position].digest != digest:
         if not call.known:
             return log
@@ -277,7 +277,7 @@ def _append_entry(log: _Log, kind: str, request: Value, digest: Value, call: Cal
     return _confirm_index(log, position, call.result) if call.known else log
 
 
-def _confirm_index(log: _Log, position: int, index: Value) -> State | Refusal:
+def _confirm_index(log: _LedgerState, position: int, index: Value) -> State | Refusal:
     """Check that the entry at `position` has this index, and fill the index in if it was unknown."""
     entry = log[position]
     if entry.index is not None:
@@ -285,7 +285,7 @@ def _confirm_index(log: _Log, position: int, index: Value) -> State | Refusal:
     return _check_index_fits(log, position, entry.request, index) or log.with_index(position, index)  # type: ignore[arg-type]  # as above
 
 
-def _check_index_fits(log: _Log, position: int, request: Value, index: Value) -> Refusal | None:
+def _check_index_fits(log: _LedgerState, position: int, request: Value, index: Value) -> Refusal | None:
     """Return a refusal if `index` does not fit between the known indices around `position`, and None otherwise."""
     if not isinstance(index, int):
         return Refusal("{} is in the log, so it has an index", request)

@@ -39,7 +39,7 @@ class OwnedMutex(Specification):
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Acquire a free lock, or release the caller's own.  Any other call is refused, or is a no-op if its outcome is unknown."""
-        client = _client(self, call)
+        client = _extract_client(self, call)
         if call.function == "acquire":
             if state is NOBODY or not call.known:
                 return client if state is NOBODY else state
@@ -51,8 +51,8 @@ class OwnedMutex(Specification):
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases."""
         if call.function == "acquire":
-            return other.function == "release" and _client(self, other) == state
-        return other.function == "acquire" and _client(self, other) == _client(self, call)
+            return other.function == "release" and _extract_client(self, other) == state
+        return other.function == "acquire" and _extract_client(self, other) == _extract_client(self, call)
 
 
 @dataclass(frozen=True)
@@ -84,7 +84,7 @@ class ReentrantMutex(Specification):
         """Apply an acquire or a release, and update the hold count."""
         assert isinstance(state, tuple)
         holder, times = state
-        client = _client(self, call)
+        client = _extract_client(self, call)
         if call.function == "acquire":
             if (holder is NOBODY or holder == client) and (self.limit is None or times < self.limit):
                 return client, times + 1
@@ -101,8 +101,8 @@ class ReentrantMutex(Specification):
         """Return True if `other` is the holder's release and `call` an acquire, or if `other` acquires for the client that `call` releases."""
         assert isinstance(state, tuple)
         if call.function == "acquire":
-            return other.function == "release" and _client(self, other) == state[0]
-        return other.function == "acquire" and _client(self, other) == _client(self, call)
+            return other.function == "release" and _extract_client(self, other) == state[0]
+        return other.function == "acquire" and _extract_client(self, other) == _extract_client(self, call)
 
 
 @dataclass(frozen=True)
@@ -135,7 +135,7 @@ class FencedMutex(Specification):
         """Apply an acquire or a release, and check that tokens increase."""
         assert isinstance(state, tuple)
         holder, times, known, last = state
-        client, token = _client(self, call), _token(call)
+        client, token = _extract_client(self, call), _extract_token(call)
         if call.function == "release":
             if holder != client:
                 return _refuse_release(holder, client) if call.known else state
@@ -157,11 +157,11 @@ class FencedMutex(Specification):
         assert isinstance(state, tuple)
         holder, _times, known, last = state
         if call.function == "acquire":
-            token = _token(call)
+            token = _extract_token(call)
             if token is not None and last is not None and (token < last or (token == last and not (known and self.limit > 1))):
                 return False
-            return other.function == "release" and _client(self, other) == holder
-        return other.function == "acquire" and _client(self, other) == _client(self, call)
+            return other.function == "release" and _extract_client(self, other) == holder
+        return other.function == "acquire" and _extract_client(self, other) == _extract_client(self, call)
 
 
 def fill_in_lock_clients(operations: Sequence[Operation], among: Sequence[Operation] = (), *, keyed: bool = False) -> list[Operation]:
@@ -199,8 +199,8 @@ def _clients_from_results(operations: Sequence[Operation], *, keyed: bool) -> di
         given, result = one.argument, one.result
         if keyed and isinstance(given, tuple) and isinstance(result, tuple):
             given, result = given[-1], result[-1]
-        client = _field(result, "client")
-        if one.ok and isinstance(result, tuple) and client not in (None, result, given) and _field(given, "client") == given:
+        client = _get_map_field(result, "client")
+        if one.ok and isinstance(result, tuple) and client not in (None, result, given) and _get_map_field(given, "client") == given:
             found[one.process] = client
     if found:
         numbers = {int(one.process): one.pending for one in operations if one.process.isdecimal()}
@@ -211,21 +211,21 @@ def _clients_from_results(operations: Sequence[Operation], *, keyed: bool) -> di
     return found
 
 
-def _client(specification: Specification, call: Call) -> Value:
+def _extract_client(specification: Specification, call: Call) -> Value:
     if call.function not in ("acquire", "release"):
         raise UnknownFunctionError(specification.name, call.function, "acquire", "release")
-    client = _field(call.argument, "client")
+    client = _get_map_field(call.argument, "client")
     if client is None:
         raise SpecificationError(f"{specification.name}: the argument of {call.function} must name the client")
     return client
 
 
-def _token(call: Call) -> int | float | None:
-    token = _field(call.result, "fence")
+def _extract_token(call: Call) -> int | float | None:
+    token = _get_map_field(call.result, "fence")
     return token if call.known and isinstance(token, int | float) and not isinstance(token, bool) else None
 
 
-def _field(value: Value, name: str) -> Value:
+def _get_map_field(value: Value, name: str) -> Value:
     """Return the field `name` of a map stored as a tuple of pairs.  Return `value` itself if it is not a map or lacks the field."""
     if isinstance(value, tuple) and all(isinstance(pair, tuple) and len(pair) == 2 for pair in value):
         return next((pair[1] for pair in value if pair[0] == name), value)

@@ -51,7 +51,7 @@ class Register(Specification):
         if function == "write":
             return argument
         if function == "read":
-            return _read(state, result, outcome)
+            return _step_read(state, result, outcome)
         raise UnknownFunctionError(self.name, function, "read", "write")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
@@ -60,7 +60,7 @@ class Register(Specification):
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
         """Replace every value that no read returned with one placeholder."""
-        return _unread_values({call.result for call in calls if call.function == "read" and call.known})
+        return _make_unread_value_reducer({call.result for call in calls if call.function == "read" and call.known})
 
     def pure(self, call: Call) -> bool:
         """Return True for reads."""
@@ -103,7 +103,7 @@ class CasRegister(Specification):
         """Apply a read, a write or a cas.  A cas replaces the value only if it equals the expected one."""
         function, argument, result, outcome = call
         if function == "read":
-            return _read(state, result, outcome)
+            return _step_read(state, result, outcome)
         if function == "write":
             return argument
         if function != "cas":
@@ -119,15 +119,15 @@ class CasRegister(Specification):
         """Return False if `call` is an ok read or cas, and `other` cannot write the value that `call` needs."""
         if call.outcome is not Outcome.OK or call.function == "write":
             return True
-        awaited = call.result if call.function == "read" else _second_last(call.argument)
+        awaited = call.result if call.function == "read" else _second_last_item(call.argument)
         if other.function == "cas":
-            return other.outcome is not Outcome.FAIL and _last(other.argument) == awaited
+            return other.outcome is not Outcome.FAIL and _last_item(other.argument) == awaited
         return other.function == "write" and other.argument == awaited
 
     def reducer(self, calls: Sequence[Call]) -> Callable[[State], State]:
         """Replace every value that no read returned and no cas expected with one placeholder."""
         seen = {call.result for call in calls if call.function == "read" and call.known}
-        return _unread_values(seen | {_second_last(call.argument) for call in calls if call.function == "cas"})
+        return _make_unread_value_reducer(seen | {_second_last_item(call.argument) for call in calls if call.function == "cas"})
 
     def evidence_of_failure(self, operation: Operation) -> bool:
         """Return True for a cas that failed without an error, if `failed_cas_observes` is set."""
@@ -138,19 +138,19 @@ class CasRegister(Specification):
         return call.function == "read" or call.outcome is Outcome.FAIL
 
 
-def _unread_values(seen: AbstractSet[Value]) -> Callable[[State], State]:
+def _make_unread_value_reducer(seen: AbstractSet[Value]) -> Callable[[State], State]:
     return lambda state: state if state in seen else UNREAD
 
 
-def _last(argument: Value) -> Value:
+def _last_item(argument: Value) -> Value:
     return argument[-1] if isinstance(argument, tuple) else None
 
 
-def _second_last(argument: Value) -> Value:
+def _second_last_item(argument: Value) -> Value:
     return argument[-2] if isinstance(argument, tuple) else None
 
 
-def _read(state: State, result: Value, outcome: Outcome) -> State | Refusal:
+def _step_read(state: State, result: Value, outcome: Outcome) -> State | Refusal:
     if outcome is INFO or state == result:
         return state
     return Refusal("the register holds {}, not {}", state, result)

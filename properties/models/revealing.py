@@ -18,7 +18,7 @@ __all__ = [
     "BLIND_WRITES",
     "READING_TRANSACTIONS",
     "UPDATES",
-    "Revealing",
+    "RevealingOperations",
     "contains_read",
     "find_revealing",
     "functions_of",
@@ -34,7 +34,7 @@ READS = frozenset({"r", "read"})
 
 
 @dataclass(frozen=True)
-class Revealing:
+class RevealingOperations:
     """The operations whose results can show a violation.  A search needs one of them to succeed.
 
     Attributes:
@@ -70,13 +70,13 @@ def _has_version(operation: Operation) -> bool:
     return operation.function != "write" or (isinstance(operation.result, tuple) and operation.result != operation.argument)
 
 
-ANY_OPERATION = Revealing()
-READING_TRANSACTIONS = Revealing(condition=_has_read, description="transaction that reads")
+ANY_OPERATION = RevealingOperations()
+READING_TRANSACTIONS = RevealingOperations(condition=_has_read, description="transaction that reads")
 
-_BY_MODEL: dict[type, Revealing] = {
+_BY_MODEL: dict[type, RevealingOperations] = {
     MultiRegister: READING_TRANSACTIONS,
-    Set: Revealing(condition=_has_answer, description="contains, or an add or remove that returns a bool"),
-    VersionedRegister: Revealing(condition=_has_version, description="read or cas, or a write that returns its version"),
+    Set: RevealingOperations(condition=_has_answer, description="contains, or an add or remove that returns a bool"),
+    VersionedRegister: RevealingOperations(condition=_has_version, description="read or cas, or a write that returns its version"),
 }
 """The built-in models for which the function name alone does not decide."""
 
@@ -90,7 +90,7 @@ def functions_of(specification: Specification) -> tuple[str, ...]:
     return ()
 
 
-def find_revealing(specification: Specification) -> Revealing:
+def find_revealing(specification: Specification) -> RevealingOperations:
     """Return the operations of a built-in model whose results depend on its state.  In a user's model, any operation may."""
     if not type(specification).__module__.startswith(f"{__package__}."):
         return ANY_OPERATION
@@ -99,7 +99,7 @@ def find_revealing(specification: Specification) -> Revealing:
     if type(specification) in _BY_MODEL:
         return _BY_MODEL[type(specification)]
     functions = functions_of(specification)
-    return Revealing(tuple(function for function in functions if function not in BLIND_WRITES and function not in UPDATES))
+    return RevealingOperations(tuple(function for function in functions if function not in BLIND_WRITES and function not in UPDATES))
 
 
 def contains_read(transaction: Value) -> bool:

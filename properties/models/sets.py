@@ -41,11 +41,11 @@ class Set(Specification):
                 if call.known:
                     raise SpecificationError(f"{self.name}: contains returns true or false, not {render(call.result)}")
                 return state
-            return state if answer is state else _refusal(state, call)
+            return state if answer is state else _explain_refusal(state, call)
         adding = call.function == "add"
         # The element was present before an add that returned false, and before a remove that returned true.
         if answer is not None and (answer is adding) is state:
-            return _refusal(state, call)
+            return _explain_refusal(state, call)
         return adding
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:  # noqa: ARG002  # part of the protocol
@@ -87,7 +87,7 @@ def answer_of(call: Call | Operation) -> bool | None:
     return None
 
 
-def _refusal(state: State, call: Call) -> Refusal:
+def _explain_refusal(state: State, call: Call) -> Refusal:
     """Explain why a call is illegal, given whether its element is present."""
     there = "is there already" if call.function == "add" else "is there"
     return Refusal("{} " + (there if state else "is not there"), call.argument)

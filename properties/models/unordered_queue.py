@@ -96,10 +96,10 @@ def _adjust_count(bag: Bag, value: Value, by: int) -> Bag:
 
 def _example_value(state: frozenset[Bag]) -> Value:
     """Pick, deterministically, a value that may be in the queue."""
-    return min(_values(state), key=render)
+    return min(_possible_values(state), key=render)
 
 
-def _values(state: frozenset[Bag]) -> Iterator[Value]:
+def _possible_values(state: frozenset[Bag]) -> Iterator[Value]:
     return (value for bag in state for value, _times in bag)
 
 

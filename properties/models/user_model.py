@@ -96,15 +96,15 @@ class Guarded(Specification):
         self._operations = operations
         self._step_count = 0
         # Optional methods fall back to the defaults of `Specification`.
-        self._may_enable = self._method("may_enable")
-        self._reducer = self._method("reducer")
-        self._condensed = self._method("condensed")
-        self._in_hindsight = self._method("in_hindsight")
-        self._partition = self._method("partition")
-        self._evidence_of_failure = self._method("evidence_of_failure")
-        self._pure = self._method("pure")
+        self._may_enable = self._get_wrapped_method("may_enable")
+        self._reducer = self._get_wrapped_method("reducer")
+        self._condensed = self._get_wrapped_method("condensed")
+        self._in_hindsight = self._get_wrapped_method("in_hindsight")
+        self._partition = self._get_wrapped_method("partition")
+        self._evidence_of_failure = self._get_wrapped_method("evidence_of_failure")
+        self._pure = self._get_wrapped_method("pure")
 
-    def _method(self, name: str) -> Callable[..., Any]:
+    def _get_wrapped_method(self, name: str) -> Callable[..., Any]:
         own = getattr(self._inner, name, None)
         return partial(getattr(Specification, name), self._inner) if own is None else own
 
@@ -117,7 +117,7 @@ class Guarded(Specification):
     def initial(self) -> State:
         """The wrapped specification's initial state, checked to be hashable."""
         state: State = self._call_guarded(lambda: self._inner.initial, "initial")
-        return self._hashable(state, "initial is")
+        return self._require_hashable(state, "initial is")
 
     def step(self, state: State, call: Call) -> State | Refusal:
         """Call the wrapped `step` and validate its result.  Repeat a sample of the calls to detect impurity."""
@@ -137,7 +137,7 @@ class Guarded(Specification):
             try:
                 hash(following)
             except (TypeError, RecursionError):
-                self._hashable(following, f"step returned, {self._describe_step(state, call)},", call)
+                self._require_hashable(following, f"step returned, {self._describe_step(state, call)},", call)
         if asked <= ALWAYS or asked % SOMETIMES == 0:
             if isinstance(following, Refusal):
                 self._call_guarded(lambda: str(following), "step", state, call)
@@ -186,7 +186,7 @@ class Guarded(Specification):
         reduce = self._call_guarded(lambda: self._reducer(calls), "reducer")
         if reduce is None:
             return None
-        return lambda state: self._hashable(self._call_guarded(lambda: reduce(state), "reducer", state), "its reducer gave")
+        return lambda state: self._require_hashable(self._call_guarded(lambda: reduce(state), "reducer", state), "its reducer gave")
 
     def condensed(self, calls: Sequence[Call]) -> Specification:
         """Call the wrapped `condensed`, and guard the specification that it returns."""
@@ -201,7 +201,7 @@ class Guarded(Specification):
     def partition(self, operation: Operation) -> Hashable:
         """Call the wrapped `partition`, and check that the result is hashable."""
         part: Hashable = self._call_guarded(lambda: self._partition(operation), f"partition({operation.describe()})")
-        return self._hashable(part, f"partition({operation.describe()}) is")
+        return self._require_hashable(part, f"partition({operation.describe()}) is")
 
     def evidence_of_failure(self, operation: Operation) -> bool:
         """Call the wrapped `evidence_of_failure`."""
@@ -244,7 +244,7 @@ class Guarded(Specification):
         code = getattr(getattr(self._inner, "step", None), "__code__", None)
         return f" ({code.co_filename}:{code.co_firstlineno} in {code.co_name})" if isinstance(code, CodeType) else ""
 
-    def _hashable(self, value: State, what: str, call: Call | None = None) -> State:
+    def _require_hashable(self, value: State, what: str, call: Call | None = None) -> State:
         try:
             hash(value)
         except (TypeError, RecursionError) as error:

@@ -66,12 +66,12 @@ def find_header(head: bytes) -> CsvHeader | None:
         for separator in SEPARATORS:
             cells = next(csv.reader([line], delimiter=separator, skipinitialspace=True), [])
             names = tuple(map(str.strip, cells))
-            if _names_operations(names):
+            if _are_operation_columns(names):
                 return CsvHeader(number, separator, names)
     return None
 
 
-def _names_operations(names: tuple[str, ...]) -> bool:
+def _are_operation_columns(names: tuple[str, ...]) -> bool:
     """Return True if these are the columns of a table of operations, or of their invocations and completions."""
     roles = {role_of(name)[0] for name in names if name}
     if len(names) <= 2 or "f" not in roles:
@@ -89,7 +89,7 @@ class CsvTable:
         self._header = header
         self._path = path
         self._line = 1
-        self._rows = self._read()
+        self._rows = self._read_row()
         self.first = [*islice(self._rows, 1)]
 
     def __iter__(self) -> Iterator[dict[str, object]]:
@@ -104,9 +104,9 @@ class CsvTable:
         """Return a `ReadError` located at the last row read."""
         return ReadError(what, self._path, self._line)
 
-    def _read(self) -> Iterator[dict[str, object]]:
+    def _read_row(self) -> Iterator[dict[str, object]]:
         above, separator, names = self._header
-        rows = csv.reader(self._lines(), delimiter=separator, skipinitialspace=True)
+        rows = csv.reader(self._read_lines(), delimiter=separator, skipinitialspace=True)
         while True:
             begun = rows.line_num + 1
             try:
@@ -126,7 +126,7 @@ class CsvTable:
                 raise self.error(str(wrong)) from None
             yield row
 
-    def _lines(self) -> Iterator[str]:
+    def _read_lines(self) -> Iterator[str]:
         number = 0
         while line := self._file.readline(LONGEST_LINE):
             number += 1

@@ -111,14 +111,14 @@ class EdnReader:
     @property
     def line(self) -> int:
         """The line of the last token read.  Computing it scans the current block."""
-        return _line((self._block, self._lines_before), self._at)
+        return _find_token_line((self._block, self._lines_before), self._at)
 
     @property
-    def idle(self) -> bool:
+    def is_between_elements(self) -> bool:
         """True if the reader is between elements and has buffered nothing, so that the fast path may consume the next lines."""
         return self._idle
 
-    def pass_over(self, lines: int) -> None:
+    def advance_line_count(self, lines: int) -> None:
         """Advance the line count past `lines` lines that the fast path consumed."""
         self._began = True
         self._lines_before += self._block.count("\n") + lines
@@ -133,7 +133,7 @@ class EdnReader:
         prefixes: list[tuple[int, str]] = []
         base, ended = 0, False
         atoms = self._atoms
-        while self._next_block():
+        while self._tokenize_next_block():
             final, block = len(self._tokens) - 1, (self._block, self._lines_before)
             for at, token in enumerate(self._tokens):
                 value = atoms.get(token, MISSING)
@@ -142,7 +142,7 @@ class EdnReader:
                         continue
                     self._at = at
                     if ended and token not in (DISCARD, METADATA):
-                        raise self.error(f"there is something after the end of the history: {_excerpt(token)}")
+                        raise self.error(f"there is something after the end of the history: {_quote_excerpt(token)}")
                     if token in CLOSERS:
                         if self._spread and not self._began and not prefixes and token in ("[", "("):
                             base = 1
@@ -153,31 +153,31 @@ class EdnReader:
                             raise self.error(f"more than {DEEPEST} brackets are nested")
                         continue
                     if token in BRACKETS and token != DISCARD:
-                        value = self._close(token, stack, prefixes)
+                        value = self._close_collection(token, stack, prefixes)
                         if base == 1 and not stack:
                             ended = True
                             continue
                     elif token[0] == "#" and token[:2] != "##":
-                        prefixes.append((len(stack), DISCARD if token == DISCARD else self._tag(token)))
+                        prefixes.append((len(stack), DISCARD if token == DISCARD else self._check_tag(token)))
                         continue
                     elif token == METADATA:
                         prefixes.append((len(stack), DISCARD))
                         continue
                     elif token[0] == METADATA:
-                        self._atom(token[1:])
+                        self._parse_atom(token[1:])
                         continue
                     else:
-                        value = self._atom(token)
+                        value = self._parse_atom(token)
                 elif ended:
                     self._at = at
-                    raise self.error(f"there is something after the end of the history: {_excerpt(token)}")
+                    raise self.error(f"there is something after the end of the history: {_quote_excerpt(token)}")
                 while prefixes and prefixes[-1][0] == len(stack):
                     tag = prefixes.pop()[1]
                     if tag == DISCARD:
                         value = MISSING
                         break
                     if tag == BYTES:
-                        value = self._bytes(value)
+                        value = self._decode_bytes(value)
                 if value is MISSING:
                     continue
                 self._began = self._began or not prefixes
@@ -193,11 +193,11 @@ class EdnReader:
         if stack:
             opener, _items, block, at = stack[-1]
             what = f"the {opener!r} that is opened here is never closed: a bracket is missing, or the file is truncated"
-            raise ReadError(what, self._path, _line(block, at))
+            raise ReadError(what, self._path, _find_token_line(block, at))
         if prefixes:
             raise self.error("the file ends after a tag: it seems to be truncated")
 
-    def _next_block(self) -> bool:
+    def _tokenize_next_block(self) -> bool:
         """Tokenize the next block, and return False at the end of the file.  A token that may be incomplete is carried over."""
         self._lines_before += self._block.count("\n")
         carried, self._carried = self._carried, ""
@@ -215,7 +215,7 @@ class EdnReader:
         self._block = carried + text
         self._tokens = TOKEN.findall(self._block)
         self._at = 0
-        if self._tokens and self._may_continue():
+        if self._tokens and self._last_token_may_continue():
             last = self._tokens[-1]
             if data:
                 # A comment may be long, so carry over only its first character.
@@ -226,19 +226,19 @@ class EdnReader:
                 raise ReadError("the file ends inside a string: it seems to be truncated", self._path, self._lines_before)
         return bool(data or self._tokens)
 
-    def _may_continue(self) -> bool:
+    def _last_token_may_continue(self) -> bool:
         """Return True if the last token reaches the end of the block and may continue in the next."""
         last = self._tokens[-1]
         if last in BRACKETS or not self._block.endswith(last):
             return False
         return last[0] != '"' or WHOLE_STRING.fullmatch(last) is None
 
-    def _close(self, token: str, stack: list[Open], prefixes: list[tuple[int, str]]) -> Form:
+    def _close_collection(self, token: str, stack: list[Open], prefixes: list[tuple[int, str]]) -> Form:
         if not stack:
             raise self.error(f"a {token!r} has no matching opening bracket")
         opener, items, block, at = stack[-1]
         if CLOSERS[opener] != token:
-            raise self.error(f"a {token!r} does not close the {opener!r} of line {_line(block, at)}")
+            raise self.error(f"a {token!r} does not close the {opener!r} of line {_find_token_line(block, at)}")
         if prefixes and prefixes[-1][0] == len(stack):
             raise self.error(f"a tag has no value before {token!r}")
         stack.pop()
@@ -259,21 +259,21 @@ class EdnReader:
         for key in keys:
             if isinstance(key, str):
                 if key in seen:
-                    raise self.error(f"a map has the key {_excerpt(key)} twice")
+                    raise self.error(f"a map has the key {_quote_excerpt(key)} twice")
                 seen[key] = None
 
-    def _bytes(self, value: Form) -> bytes:
+    def _decode_bytes(self, value: Form) -> bytes:
         try:
             return bytes.fromhex(value if isinstance(value, str) else "not a text")
         except ValueError:
             raise self.error(f"{BYTES} must be followed by a string of hexadecimal digits") from None
 
-    def _tag(self, token: str) -> str:
+    def _check_tag(self, token: str) -> str:
         if len(token) < 2 or not SYMBOL.fullmatch(token[1:]):
-            raise self.error(f"{_excerpt(token)} is not a valid tag")
+            raise self.error(f"{_quote_excerpt(token)} is not a valid tag")
         return token
 
-    def _atom(self, token: str) -> Value:
+    def _parse_atom(self, token: str) -> Value:
         try:
             value = atom(token)
         except ValueError as error:
@@ -283,7 +283,7 @@ class EdnReader:
         return value
 
 
-def _line(block: Block, at: int) -> int:
+def _find_token_line(block: Block, at: int) -> int:
     """Return the line of token number `at`, or the block's last line if there is no such token."""
     text, before = block
     match = next(islice(TOKEN.finditer(text), at, None), None)
@@ -320,32 +320,32 @@ def atom(token: str) -> Value:
         if len(token) > 1 and not CONTROL.search(token):
             return token[1:]
     elif first == "\\":
-        return _character(token[1:])
+        return _parse_character(token[1:])
     elif first.isdigit() or (first in "+-" and token[1:2].isdigit()):
         if len(token) > MOST_DIGITS:
             raise ValueError(f"a number has more than {MOST_DIGITS} digits")
         if INTEGER.fullmatch(token):
             return int(token.removesuffix("N"))
         if match := FLOAT.fullmatch(token):
-            return _decimal(token[:-1], match[2]) if match[3] else float(token)
+            return _parse_decimal(token[:-1], match[2]) if match[3] else float(token)
         if match := RATIO.fullmatch(token):
-            return _exact(Fraction(int(match[1]), int(match[2])))
+            return _simplify_ratio(Fraction(int(match[1]), int(match[2])))
         if HEXADECIMAL.fullmatch(token):
             return int(token, 16)
     elif SYMBOL.fullmatch(token):
         return token
-    raise ValueError(f"{_excerpt(token)} is not EDN")
+    raise ValueError(f"{_quote_excerpt(token)} is not EDN")
 
 
-def _decimal(text: str, exponent: str | None) -> Value:
+def _parse_decimal(text: str, exponent: str | None) -> Value:
     """Parse a decimal.  Return a Fraction unless a float is exact, so that different decimals stay different."""
     if exponent is not None and abs(int(exponent[1:])) > LARGEST_EXPONENT:
-        raise ValueError(f"the exponent of {_excerpt(text)} is beyond {LARGEST_EXPONENT}")
+        raise ValueError(f"the exponent of {_quote_excerpt(text)} is beyond {LARGEST_EXPONENT}")
     exact, near = Fraction(text), float(text)
     return near if near not in (float("inf"), float("-inf")) and exact == Fraction(near) else exact
 
 
-def _exact(ratio: Fraction) -> Value:
+def _simplify_ratio(ratio: Fraction) -> Value:
     return ratio.numerator if ratio.denominator == 1 else ratio
 
 
@@ -360,18 +360,18 @@ def parse_values(text: str) -> list[Value]:
     except ReadError as error:
         raise ValueError(error.what) from None
     if not values:
-        raise ValueError(f"{_excerpt(text)} is not a value")
+        raise ValueError(f"{_quote_excerpt(text)} is not a value")
     return values
 
 
-def _character(name: str) -> str:
+def _parse_character(name: str) -> str:
     if len(name) == 1:
         return name
     if name in CHARACTERS:
         return CHARACTERS[name]
     if len(name) == 5 and name[0] == "u" and all(digit in HEXADECIMAL_DIGITS for digit in name[1:]):
         return chr(int(name[1:], 16))
-    raise ValueError(f"there is no character called {_excerpt(name)}")
+    raise ValueError(f"there is no character called {_quote_excerpt(name)}")
 
 
 def _unescape(match: re.Match[str]) -> str:
@@ -379,9 +379,9 @@ def _unescape(match: re.Match[str]) -> str:
     if len(escaped) == 5:
         return chr(int(escaped[1:], 16))
     if escaped not in ESCAPES:
-        raise ValueError(f"a string holds the unknown escape {_excerpt(match.group())}")
+        raise ValueError(f"a string holds the unknown escape {_quote_excerpt(match.group())}")
     return ESCAPES[escaped]
 
 
-def _excerpt(text: str) -> str:
+def _quote_excerpt(text: str) -> str:
     return repr(text if len(text) <= 40 else text[:37] + "...")

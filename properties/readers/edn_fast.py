@@ -5,8 +5,8 @@ all fields at once.  The expression accepts only plain lines: printable ASCII, a
 values as `EdnReader`, which handles all other lines and reports all syntax errors.  Unused fields are not parsed.  Quantifiers are
 possessive, so matching takes linear time on any input.
 
-A recorder also repeats its whitespace exactly.  `Shapes.rows` uses this to split a whole block in one call, at about one microsecond per
-line instead of ten.
+A recorder also repeats its whitespace exactly.  `Shapes.parse_block` uses this to split a whole block in one call, at about one
+microsecond per line instead of ten.
 """
 
 from __future__ import annotations
@@ -99,13 +99,13 @@ class Shapes:
         self._at_once: list[Shape] = []
         self._block: re.Pattern[bytes] | None = None
 
-    def take(self, line: bytes) -> Line | None:
+    def parse_line(self, line: bytes) -> Line | None:
         """Parse a line that holds exactly one operation.  Return None if it needs the full parser.
 
         Raises:
             ValueError: A value is not valid EDN.
         """
-        taken = self._match(line)
+        taken = self._match_shape(line)
         if taken is None:
             return None
         match, order = taken
@@ -113,17 +113,17 @@ class Shapes:
         values, names = self._values, self._names
         one = values.get(value, UNKNOWN)
         return (
-            names.get(process) or self._name(process),
-            names.get(kind) or self._name(kind),
-            names.get(function) or self._name(function),
-            self._value(value) if one is UNKNOWN else one,
-            self._value(key) if key else None,
-            self._value(error) if error else None,
+            names.get(process) or self._parse_name(process),
+            names.get(kind) or self._parse_name(kind),
+            names.get(function) or self._parse_name(function),
+            self._parse_value(value) if one is UNKNOWN else one,
+            self._parse_value(key) if key else None,
+            self._parse_value(error) if error else None,
             int(time) if time else None,
             int(index) if index else None,
         )
 
-    def _match(self, line: bytes) -> tuple[re.Match[bytes], tuple[int, ...]] | None:
+    def _match_shape(self, line: bytes) -> tuple[re.Match[bytes], tuple[int, ...]] | None:
         """Match the line against a known or new shape.  Return the match and the shape's group order."""
         for place, shape in enumerate(self._shapes):
             match = shape.line.fullmatch(line)
@@ -131,10 +131,10 @@ class Shapes:
                 if place > 0:
                     self._shapes.insert(0, self._shapes.pop(place))
                 return match, shape.order
-        return self._learn(line)
+        return self._compile_shape(line)
 
-    def _learn(self, line: bytes) -> tuple[re.Match[bytes], tuple[int, ...]] | None:
-        """Compile a new shape from a plain line, and return its match like `_match`."""
+    def _compile_shape(self, line: bytes) -> tuple[re.Match[bytes], tuple[int, ...]] | None:
+        """Compile a new shape from a plain line, and return its match like `_match_shape`."""
         if len(self._shapes) >= MOST_SHAPES or MAP.fullmatch(line) is None:
             return None
         keys = [key for key, _value in FIELD.findall(line[line.index(b"{") :])]
@@ -151,7 +151,7 @@ class Shapes:
         match = pattern.fullmatch(line)
         if match is None:
             return None
-        shape = Shape(pattern, _exact_pattern(line, keys), order, len(known))
+        shape = Shape(pattern, _build_exact_pattern(line, keys), order, len(known))
         self._shapes.insert(0, shape)
         if shape.block is not None and len(self._at_once) < MOST_AT_ONCE:
             self._at_once.append(shape)
@@ -166,10 +166,10 @@ class Shapes:
         except ValueError:
             return False
 
-    def rows(self, block: bytes) -> Rows | None:
+    def parse_block(self, block: bytes) -> Rows | None:
         """Split a block of newline-terminated lines into columns.  A line that matches no shape gets the kind `OTHER`.
 
-        Return None if no shape is known yet.  Return `NO_ROWS` if a value is invalid, so that `take` reports it at the right line.
+        Return None if no shape is known yet.  Return `NO_ROWS` if a value is invalid, so that `parse_line` reports it at the right line.
         """
         if self._block is None:
             return None
@@ -192,22 +192,22 @@ class Shapes:
                 names(process),
                 bytes(map(KINDS.__getitem__, kind)),
                 names(function),
-                [None] * len(kind) if value is None else values(value, self._value),
-                None if key is None else values(key, self._value),
-                None if error is None else values(error, self._value),
+                [None] * len(kind) if value is None else values(value, self._parse_value),
+                None if key is None else values(key, self._parse_value),
+                None if error is None else values(error, self._parse_value),
                 None if time is None else numbers(time),
                 None if index is None else numbers(index),
             )
         except ValueError:
             return NO_ROWS
 
-    def _name(self, text: bytes) -> str:
+    def _parse_name(self, text: bytes) -> str:
         name = text.decode()
         if len(self._names) < CACHED and len(text) < LONGEST_CACHED:
             self._names[text] = name
         return name
 
-    def _value(self, text: bytes) -> Value:
+    def _parse_value(self, text: bytes) -> Value:
         value = self._values.get(text, UNKNOWN)
         if value is not UNKNOWN:
             return value
@@ -217,7 +217,7 @@ class Shapes:
         return value
 
 
-def _exact_pattern(line: bytes, keys: Sequence[bytes]) -> bytes | None:
+def _build_exact_pattern(line: bytes, keys: Sequence[bytes]) -> bytes | None:
     """Return a pattern with exactly this line's keys and whitespace, or None if its whitespace is irregular."""
     fields = [*FIELD.finditer(line, line.index(b"{"))]
     within = {line[field.end(1) : field.start(2)] for field in fields}
@@ -237,10 +237,10 @@ def plain_value(text: bytes) -> Value:
     """
     if text.isdigit() and len(text) < 19 and (text[0] != 48 or len(text) == 1):
         return int(text)
-    return UNKNOWN if VALUE.fullmatch(text) is None else _plain_value(text.decode())
+    return UNKNOWN if VALUE.fullmatch(text) is None else _parse_plain_value(text.decode())
 
 
-def _plain_value(text: str) -> Value:
+def _parse_plain_value(text: str) -> Value:
     """Parse text that contains only atoms and vectors."""
     stack: list[list[Value]] = [[]]
     for token in TOKEN.findall(text):
@@ -250,12 +250,12 @@ def _plain_value(text: str) -> Value:
             done = tuple(stack.pop())
             stack[-1].append(done)
         else:
-            stack[-1].append(_atom(token))
+            stack[-1].append(_parse_atom(token))
     return stack[0][0]
 
 
 @lru_cache(CACHED)
-def _atom(token: str) -> Value:
+def _parse_atom(token: str) -> Value:
     return NAMED[token] if token in NAMED else atom(token)
 
 

@@ -48,7 +48,7 @@ class TranslationPlan(NamedTuple):
 
 
 @lru_cache(1024)
-def _plan(fields: tuple[str, ...]) -> TranslationPlan:
+def _plan_translation(fields: tuple[str, ...]) -> TranslationPlan:
     foreign = [name for name in fields if not name.startswith(OWN)]
     layout = layout_of({name: None for name in foreign if name not in ("exception", "index")})
     present = set(fields)
@@ -58,18 +58,18 @@ def _plan(fields: tuple[str, ...]) -> TranslationPlan:
     for role in RENAMED:
         if role in present:
             continue
-        field = _field_for(layout, role)
+        field = _field_for_role(layout, role)
         if field is not None:
             names[role] = field
     if "value" not in fields and (value := layout["value"]) is not None:
         names["value"] = value
-    result = _field_for(layout, "result")
+    result = _field_for_role(layout, "result")
     known = {*USUAL, *names.values(), result}
     known.update(layout[role] for role in PARTS)
     return TranslationPlan(layout, names, result, tuple(name for name in foreign if name not in known))
 
 
-def _field_for(layout: FieldLayout, role: str) -> str | None:
+def _field_for_role(layout: FieldLayout, role: str) -> str | None:
     """Return the field for a role.  Several candidates for the time give None instead of an error, because the time is optional."""
     try:
         return layout[role]
@@ -85,7 +85,7 @@ def is_usual(fields: tuple[str, ...]) -> bool:
     Raises:
         ValueError: Two fields could have the same role.
     """
-    plan = _plan(fields)
+    plan = _plan_translation(fields)
     return not plan.names and plan.result is None and not plan.layout.in_parts
 
 
@@ -102,7 +102,7 @@ class EventTranslator:
         self._clock = Clock()
         self._usual: set[tuple[object, ...]] = set()
 
-    def named(self, record: Mapping[Any, object]) -> dict[Value, Value]:
+    def translate_record(self, record: Mapping[Any, object]) -> dict[Value, Value]:
         """Return the record with standard field names and with its contents converted to history values.
 
         Raises:
@@ -113,12 +113,12 @@ class EventTranslator:
         fields: tuple[object, ...] = (*record,)
         if fields in self._usual and self._clock.unit is None and type(record.get("time")) in WHOLE:
             return {name: one if type(one) in ATOMS else value_of(one) for name, one in record.items()}
-        plan = _plan(tuple(name for name in fields if isinstance(name, str)))
+        plan = _plan_translation(tuple(name for name in fields if isinstance(name, str)))
         if USUAL.issuperset(fields) and not plan.names and plan.result is None and not plan.layout.in_parts:
             self._usual.add(fields)
         kind = record.get(plan.names.get("type", "type"))
         for name in plan.others:
-            self._unknown_fields.look(name, record[name], kind)
+            self._unknown_fields.inspect_field(name, record[name], kind)
         form: dict[Value, Value] = {
             name: value_of(one) for name, one in record.items() if isinstance(name, str) and (name in USUAL or name.startswith(OWN))
         }
@@ -131,7 +131,7 @@ class EventTranslator:
         if "time" in plan.names:
             self._add_time(form, plan.names["time"], record)
         elif "time" in form and (type(form["time"]) is not int or self._clock.unit is not None):
-            form["time"] = self._clock.read("time", form["time"], self._recording.latest)
+            form["time"] = self._clock.parse_timestamp("time", form["time"], self._recording.latest_time)
             self._recording.dated = self._clock.unit is not None
         if "value" in plan.names or plan.layout.in_parts or plan.result is not None:
             self._add_value(form, plan, record)
@@ -139,7 +139,7 @@ class EventTranslator:
 
     def _add_time(self, form: dict[Value, Value], name: str, record: Mapping[Any, object]) -> None:
         try:
-            form["time"] = self._clock.read(name, record[name], self._recording.latest)
+            form["time"] = self._clock.parse_timestamp(name, record[name], self._recording.latest_time)
         except ValueError:
             return  # this time is optional, so ignore a bad one
         self._recording.dated = self._clock.unit is not None
@@ -155,13 +155,13 @@ class EventTranslator:
         if plan.result is None or record[plan.result] is None:
             return
         result, told = value_of(record[plan.result]), form.get("value")
-        asked = self._recording.asked(str(form.get("process")))
+        asked = self._recording.open_argument(str(form.get("process")))
         if form.get("type") == "invoke":
-            self._unknown_fields.look(plan.result, record[plan.result], "invoke")
+            self._unknown_fields.inspect_field(plan.result, record[plan.result], "invoke")
         elif told is None or told == asked or (called.lower() not in QUERY_FUNCTIONS and called != TRANSACTION):
             form["value"] = result
         elif told != result:
-            self._unknown_fields.look(plan.result, result, None)
+            self._unknown_fields.inspect_field(plan.result, result, None)
 
 
 def _has_parts(function: str) -> bool:

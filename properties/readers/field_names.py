@@ -185,7 +185,7 @@ class UnknownFields:
             self._harmless[name] = name in self.ignored or plain in METADATA or DURATION.fullmatch(plain) is not None
         return self._harmless[name]
 
-    def look(self, name: str, one: object, kind: object) -> None:
+    def inspect_field(self, name: str, one: object, kind: object) -> None:
         """Inspect value `one` of an unknown field.  `kind` is the record's type, or None for a one-record operation."""
         if one in EMPTY or name in self.found or self.is_harmless(name):
             return
@@ -201,7 +201,7 @@ class UnknownFields:
                 return
         self.found[name] = None
 
-    def refuse(self, path: str, roles: str) -> None:
+    def report_fields(self, path: str, roles: str) -> None:
         """Report the fields found, if any.  The message suggests renaming the first to one of `roles`.
 
         Raises:
@@ -228,7 +228,7 @@ class UnknownEdnFields(UnknownFields):
             self._harmless[name] = name in self.ignored or normalize_field_name(name) not in SIGNIFICANT
         return self._harmless[name]
 
-    def look(self, name: str, one: object, kind: object) -> None:
+    def inspect_field(self, name: str, one: object, kind: object) -> None:
         """Inspect value `one` of an unknown field in a record of type `kind`."""
         if one is None or self.is_harmless(name):
             return
@@ -236,7 +236,7 @@ class UnknownEdnFields(UnknownFields):
         if self._objects.setdefault(name, one) != one if plain in OBJECTS else kind == "ok" and one is (plain in DENYING):
             self.found[name] = None
 
-    def refuse(self, path: str, roles: str) -> None:
+    def report_fields(self, path: str, roles: str) -> None:
         """Report the fields found, if any.
 
         Raises:

@@ -163,8 +163,8 @@ class Times:
         self._fractions = False
         self._unit: int | None = None
 
-    def of(self, record: Mapping[str, object], layout: FieldLayout, role: str) -> float | None:
-        """Return a record's `call` or `return` time in the file's unit, or None.  `nanoseconds` converts it later.
+    def read_time(self, record: Mapping[str, object], layout: FieldLayout, role: str) -> float | None:
+        """Return a record's `call` or `return` time in the file's unit, or None.  `to_nanoseconds` converts it later.
 
         Raises:
             ValueError: The time is invalid or ambiguous, or its unit differs from earlier ones.
@@ -194,12 +194,12 @@ class Times:
         self._unit = UNITS["ns"]
         return parse_iso_date(name, time)
 
-    def settle(self, first: float, last: float, count: int) -> None:
+    def infer_unit(self, first: float, last: float, count: int) -> None:
         """Infer the unit from the range of `count` timestamps, unless it is already known."""
         if not self._unit and not self._fractions:
             self._unit = unit_of(int(first), int(last), count)
 
-    def nanoseconds(self, time: float) -> int:
+    def to_nanoseconds(self, time: float) -> int:
         """Convert a duration to nanoseconds.  Call this only after all times have been read."""
         return int(time * (self._unit or (UNITS["s"] if self._fractions else 1)))
 
@@ -214,7 +214,7 @@ class Clock:
         self.unit: int | None = None
         """Nanoseconds per unit, once known.  Until then integers are returned unchanged."""
 
-    def read(self, name: str, time: object, latest: float) -> int | None:
+    def parse_timestamp(self, name: str, time: object, latest: float) -> int | None:
         """Convert the time in field `name` to nanoseconds.  `latest` is the previous record's time.
 
         Raises:

@@ -72,16 +72,16 @@ def read_history(path: str | Path, told: Told | None = None, *, gaps: bool = Fal
     """
     try:
         with open_stream(path, told) as stream:
-            return _decode(stream, str(path), gaps=gaps, ignored=ignored)
+            return _decode_file(stream, str(path), gaps=gaps, ignored=ignored)
     except OrderError as wrong:
-        raise ReadError(wrong.told(line_of(path, wrong.earlier)), str(path), line_of(path, wrong.later)) from None
+        raise ReadError(wrong.format_message(line_of(path, wrong.earlier)), str(path), line_of(path, wrong.later)) from None
 
 
 def line_of(path: str | Path, number: int) -> int | None:
     """Return the line on which the operation at zero-based position `number` begins, or None if unknown.  Reads the file again."""
     try:
         with open_stream(path) as stream:
-            _decode(stream, str(path), gaps=True, halt=number)
+            _decode_file(stream, str(path), gaps=True, halt=number)
     except ReadError as error:
         return error.line
     return None
@@ -93,11 +93,11 @@ def decode(file: BinaryIO, name: str, *, gaps: bool = False) -> History:
     Raises:
         ReadError: See `read_history`.
     """
-    return _decode(wrap_decompressed(file, name), name, gaps=gaps)
+    return _decode_file(wrap_decompressed(file, name), name, gaps=gaps)
 
 
 @gc_disabled()
-def _decode(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collection[str] = (), halt: int | None = None) -> History:
+def _decode_file(file: io.BufferedReader, name: str, *, gaps: bool, ignored: Collection[str] = (), halt: int | None = None) -> History:
     head = file.peek(SNIFFED)[:SNIFFED]
     if not head.strip():
         raise ReadError("the file begins with 64 kB of whitespace: not a history" if len(head) == SNIFFED else "the file is empty", name)

@@ -50,7 +50,7 @@ def are_spans(records: Iterable[Mapping[str, object]]) -> bool:
     looked_at: list[Mapping[str, object]] = []
     with suppress(ReadError):
         looked_at.extend(records)
-    if not looked_at or any(_type_of(record) == "invoke" for record in looked_at):
+    if not looked_at or any(_get_record_type(record) == "invoke" for record in looked_at):
         return False
     called, returned = ({role_of(name)[0] for record in looked_at for name in record} & {one} for one in ("call", "return"))
     return bool(called) and (bool(returned) or "type" not in looked_at[0])
@@ -69,7 +69,7 @@ class IntervalSource(Protocol):
         """Return a `ReadError` located at the last record."""
 
 
-def _type_of(record: Mapping[str, object]) -> object:
+def _get_record_type(record: Mapping[str, object]) -> object:
     """Return a record's type under any accepted field name, or None."""
     with suppress(ValueError):
         name = layout_of(record)["type"]
@@ -89,10 +89,10 @@ def read_spans(elements: IntervalSource, path: str, *, ignored: Collection[str] 
         for name in ignored:
             element.pop(name, None)
         try:
-            record = _flatten(element)
+            record = _flatten_record(element)
             for name in _fields_without_role((*record,)):
-                strangers.look(name, record[name], _type_of(record))
-            span = _parse_span(record, elements.line, len(spans), times)
+                strangers.inspect_field(name, record[name], _get_record_type(record))
+            span = _parse_interval_record(record, elements.line, len(spans), times)
         except ValueError as wrong:
             raise elements.error(str(wrong)) from None
         if span is not None:
@@ -100,7 +100,7 @@ def read_spans(elements: IntervalSource, path: str, *, ignored: Collection[str] 
     if not spans:
         raise ReadError(NO_OPERATION, path)
     if halt is None:
-        strangers.refuse(path, ROLES)
+        strangers.report_fields(path, ROLES)
     if all(span.returned is None for span in spans):
         raise ReadError("no operation has a return time: put it into a field named return", path)
     told = [span.result is not None or span.argument is not None for span in spans if span.function == "generate"]
@@ -114,15 +114,15 @@ def read_spans(elements: IntervalSource, path: str, *, ignored: Collection[str] 
     if halt is not None and halt < len(spans):
         raise ReadError("here begins the operation that was looked for", path, spans[halt].line)
     recording, start = Recording(), spans[0].called
-    times.settle(start, max(span.called if span.returned is None else span.returned for span in spans), 2 * len(spans))
-    for time, ends, place, process in _events(spans, path):
+    times.infer_unit(start, max(span.called if span.returned is None else span.returned for span in spans), 2 * len(spans))
+    for time, ends, place, process in _intervals_to_events(spans, path):
         span = spans[place]
         kind, value = (span.ending, span.result) if ends else ("invoke", span.argument)
         try:
-            recording.add(process, kind, span.function, value, span.key, span.error if ends else None, times.nanoseconds(time - start))
+            recording.add(process, kind, span.function, value, span.key, span.error if ends else None, times.to_nanoseconds(time - start))
         except ValueError as wrong:
             raise ReadError(str(wrong), path, span.line) from None
-    return recording.history(path)
+    return recording.build_history(path)
 
 
 @lru_cache(1024)
@@ -131,7 +131,7 @@ def _fields_without_role(fields: tuple[str, ...]) -> tuple[str, ...]:
     return tuple(name for name in fields if role_of(name)[0] is None)
 
 
-def _flatten(record: dict[str, object]) -> dict[str, object]:
+def _flatten_record(record: dict[str, object]) -> dict[str, object]:
     """Flatten nested input and output objects into the record, if the input names the function.
 
     Porcupine's Go structs look like this: `{"Input": {"Op": "put", "Key": "x", "Value": 1}, "Output": {"Value": ""}}`.
@@ -150,7 +150,7 @@ def _flatten(record: dict[str, object]) -> dict[str, object]:
     return inner | {"result": told}
 
 
-def _events(spans: Sequence[IntervalRecord], path: str) -> Iterator[tuple[float, bool, int, str]]:
+def _intervals_to_events(spans: Sequence[IntervalRecord], path: str) -> Iterator[tuple[float, bool, int, str]]:
     """Yield (time, is a return, index into `spans`, process name) for each event, in order.
 
     Within an instant calls precede returns, except for one process that returns and calls again in that instant.
@@ -187,7 +187,7 @@ def _events(spans: Sequence[IntervalRecord], path: str) -> Iterator[tuple[float,
         yield time, ends, place, names[place]
 
 
-def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Times) -> IntervalRecord | None:
+def _parse_interval_record(record: Mapping[Any, object], line: int, number: int, times: Times) -> IntervalRecord | None:
     """Parse one record.  Return None for a record of the nemesis.
 
     Raises:
@@ -197,7 +197,7 @@ def _parse_span(record: Mapping[Any, object], line: int, number: int, times: Tim
     process = record.get(layout["process"])
     if process == NEMESIS:
         return None
-    called, returned = times.of(record, layout, "call"), times.of(record, layout, "return")
+    called, returned = times.read_time(record, layout, "call"), times.read_time(record, layout, "return")
     function, value, result = record.get(layout["f"]), record.get(layout["value"]), record.get(layout["result"])
     ending, error = parse_outcome(record, layout)
     if called is None:

@@ -63,7 +63,7 @@ class Feed:
         self.at = 0
         self.rows: Rows | None = None
 
-    def more(self) -> bool:
+    def has_more_lines(self) -> bool:
         """Refill the buffer if it is used up, and return True if a line is available."""
         if self.at == len(self.lines):
             block = self._rest + self._file.read(BLOCK)
@@ -81,11 +81,11 @@ class Feed:
                 self.lines = [block[start:end] for start, end in pairwise(ends)]
         return bool(self.lines)
 
-    def hand_back(self) -> None:
+    def defer_line_to_reader(self) -> None:
         """Leave the next line to `EdnReader`, and restart the count of lines that it has read."""
         self._handed = -1
 
-    def ends(self, since: int) -> int:
+    def count_line_ends(self, since: int) -> int:
         """Count the real line ends among the pseudo-lines taken since index `since`."""
         return sum(line[-1:] == b"\n" for line in self.lines[since : self.at]) if self._beside else self.at - since
 
@@ -94,7 +94,7 @@ class Feed:
         self._handed += 1
         self.by_line = self.by_line and self._handed <= MAX_MISSES
         if self.by_line:
-            if not self.more():
+            if not self.has_more_lines():
                 return b""
             self.at += 1
             return self.lines[self.at - 1]
@@ -113,7 +113,7 @@ def read_edn(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored:
     head = file.peek(SNIFF_BYTES)[:SNIFF_BYTES]
     strangers = UnknownEdnFields(ignored)
     events = EventTranslator(recording, strangers, lenient=True)
-    refuse_other_keys(_first_records(head, path), path)
+    refuse_other_keys(_read_first_records(head, path), path)
     feed = Feed(file)
     vector = VECTOR.match(head)
     reader = EdnReader(feed, path, spread=vector is None or vector[1] is not None)
@@ -121,57 +121,57 @@ def read_edn(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored:
     shapes = Shapes(ignored)
     misses = 0
     while True:
-        if feed.by_line and reader.idle:
+        if feed.by_line and reader.is_between_elements:
             misses = 0 if _take_plain_lines(feed, reader, shapes, recording) else misses + 1
             feed.by_line = feed.by_line and misses < MAX_MISSES
         form = next(elements, None)
         if form is None:
             break
         _take_form(form, reader, events, recording)
-    if not recording.operations:
+    if not recording.operation_count:
         raise ReadError(NO_OPERATION, path)
-    refuse_other_names(recording.silent, _first_records(head, path), path)
-    strangers.refuse(path, "key")
-    return recording.history(path)
+    refuse_other_names(recording.silent, _read_first_records(head, path), path)
+    strangers.report_fields(path, "key")
+    return recording.build_history(path)
 
 
-def _first_records(head: bytes, path: str) -> Iterator[dict[Value, Value]]:
+def _read_first_records(head: bytes, path: str) -> Iterator[dict[Value, Value]]:
     """Yield the maps at the start of a file, with both their original and their standard field names."""
     events = EventTranslator(Recording(), UnknownEdnFields(), lenient=True)
     for form in EdnReader(io.BytesIO(head), path):
         if isinstance(form, dict):
-            yield form | events.named(form)
+            yield form | events.translate_record(form)
 
 
 def _take_plain_lines(feed: Feed, reader: EdnReader, shapes: Shapes, recording: Recording) -> int:
     """Parse lines on the fast path until one is not plain.  Return the number of lines consumed."""
     passed = ended = 0
     try:
-        while feed.more():
+        while feed.has_more_lines():
             since = feed.at
             if feed.rows is None:
-                feed.rows = shapes.rows(feed.block)
-            if feed.rows is not None and (plain := feed.rows.plain(since)) > since:
+                feed.rows = shapes.parse_block(feed.block)
+            if feed.rows is not None and (plain := feed.rows.end_of_plain_rows(since)) > since:
                 feed.at = recording.extend(feed.rows, since, plain)
                 if feed.at < plain:
                     # The bulk path stopped early, so parse the rest of this block line by line.
                     feed.rows = NO_ROWS
             else:
-                operation = shapes.take(feed.lines[since])
+                operation = shapes.parse_line(feed.lines[since])
                 if operation is None or recording.dated:
-                    feed.hand_back()
+                    feed.defer_line_to_reader()
                     break
                 recording.add(*operation)
                 feed.at += 1
             passed += feed.at - since
-            ended += feed.ends(since)
+            ended += feed.count_line_ends(since)
     except ReadError:
         raise
     except ValueError as wrong:
-        reader.pass_over(ended)
+        reader.advance_line_count(ended)
         raise reader.error(str(wrong)) from None
     if passed:
-        reader.pass_over(ended)
+        reader.advance_line_count(ended)
     return passed
 
 
@@ -183,7 +183,7 @@ def _take_form(form: Form | None, reader: EdnReader, events: EventTranslator, re
     if "process" not in form and "type" not in form and _has_field(form.items(), "valid?"):
         raise reader.error("these are the results of a check, not a history: use the history.edn in the same folder")
     try:
-        add_operation_map(events.named(form), recording)
+        add_operation_map(events.translate_record(form), recording)
     except ValueError as wrong:
         raise reader.error(str(wrong)) from None
 
@@ -205,7 +205,7 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
     if type(process) is int:
         process = str(process)
     elif process is None and isinstance(kind, str) and isinstance(function, str | None):
-        process = recording.name_one(kind, function, form.get("value"), form.get("key"))
+        process = recording.assign_synthetic_process(kind, function, form.get("value"), form.get("key"))
     if not isinstance(process, str):
         raise ValueError("an operation needs a :process, a number or a name")  # noqa: TRY004  # callers catch ValueError
     if not isinstance(kind, str):
@@ -222,7 +222,7 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
         error = merge_error(error, exception)
     value = form.get("value")
     if own is None and process == NEMESIS:
-        recording.disturb(kind, function, value, error, time, index, form.get(HOST), form.get(DETAIL))
+        recording.add_incident(kind, function, value, error, time, index, form.get(HOST), form.get(DETAIL))
     elif (name := ARGUMENT if kind == "invoke" else RESULT) in form:
         recording.add(process, kind, function, value, form.get("key"), error, time, index, form[name])
     else:

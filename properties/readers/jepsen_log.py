@@ -116,16 +116,16 @@ def read_log(file: BinaryIO, path: str, *, halt: int | None = None) -> History:
         calls: Sequence[Call] = CALL.findall(text)
         if odd := odd or _needs_line_parser(text, calls):
             _take_lines(recording, block, path, lines)
-        elif wrong := _take(recording, calls):
+        elif wrong := _add_operations(recording, calls):
             place, what = wrong
             found = next(islice(CALL.finditer(text), place, None))
             raise ReadError(what, path, lines + text.count(b"\n", 1, found.end()))
         lines += block.count(b"\n")
         if last and CUT_LINE.search(last) and not CALL.search(b"\n" + last) and not _parse_line(last, logged=_is_logged(block)):
             raise ReadError(CUT, path, lines)
-    if not recording.operations:
+    if not recording.operation_count:
         raise ReadError(NO_OPERATION, path)
-    return recording.history(path)
+    return recording.build_history(path)
 
 
 def _needs_line_parser(text: bytes, calls: Sequence[Call]) -> bool:
@@ -152,24 +152,24 @@ def _take_lines(recording: Recording, block: bytes, path: str, before: int) -> N
         elif LIKE.search(line):
             what = CUT if place == block.count(b"\n") else "this looks like an operation, but its process, function or value is missing"
             raise ReadError(what, path, before + place)
-    if wrong := _take(recording, calls):
+    if wrong := _add_operations(recording, calls):
         place, what = wrong
         cut = places[place] == before + block.count(b"\n") and not any(calls[place][3:])
         raise ReadError(CUT if cut else what, path, places[place])
 
 
-def _take(recording: Recording, calls: Sequence[Call]) -> tuple[int, str] | None:
+def _add_operations(recording: Recording, calls: Sequence[Call]) -> tuple[int, str] | None:
     """Add these operations.  Return the index and error message of the first invalid one, or None."""
-    rows = _rows(calls)
+    rows = _matches_to_rows(calls)
     at = 0
     while at < len(calls):
-        plain = rows.plain(at)
+        plain = rows.end_of_plain_rows(at)
         if plain > at:
             at = recording.extend(rows, at, plain)
             if at == len(calls):
                 break
         try:
-            _take_one(recording, *calls[at])
+            _add_one_operation(recording, *calls[at])
         except UnicodeDecodeError:
             return at, "this is not UTF-8 text"
         except ValueError as wrong:
@@ -178,8 +178,8 @@ def _take(recording: Recording, calls: Sequence[Call]) -> tuple[int, str] | None
     return None
 
 
-def _rows(calls: Sequence[Call]) -> Rows:
-    """Convert matches to columns.  Those that need `_take_one` get the kind `OTHER`."""
+def _matches_to_rows(calls: Sequence[Call]) -> Rows:
+    """Convert matches to columns.  Those that need `_add_one_operation` get the kind `OTHER`."""
     if not calls:
         return NO_ROWS
     processes, kinds, functions, said, rest = zip(*calls, strict=True)
@@ -198,7 +198,7 @@ def _rows(calls: Sequence[Call]) -> Rows:
         return NO_ROWS
 
 
-def _take_one(recording: Recording, process: bytes, kind: bytes, function: bytes, plain: bytes, rest: bytes) -> None:
+def _add_one_operation(recording: Recording, process: bytes, kind: bytes, function: bytes, plain: bytes, rest: bytes) -> None:
     """Add one operation of any form.
 
     Raises:
@@ -206,9 +206,9 @@ def _take_one(recording: Recording, process: bytes, kind: bytes, function: bytes
     """
     said = (plain or rest).decode() or "nil"
     if process == NEMESIS:
-        recording.disturb(kind.decode(), function.decode(), _nemesis_value(said))
+        recording.add_incident(kind.decode(), function.decode(), _parse_nemesis_value(said))
         return
-    value, reason = _value_and_reason(said)
+    value, reason = _split_value_and_reason(said)
     name = None if function == UNNAMED else function.decode()
     if kind in (b"fail", b"info"):
         recording.add(process.decode(), kind.decode(), name, None if said[0] == ":" else value, error=reason)
@@ -216,7 +216,7 @@ def _take_one(recording: Recording, process: bytes, kind: bytes, function: bytes
         recording.add(process.decode(), kind.decode(), name, value)
 
 
-def _value_and_reason(text: str) -> tuple[Value, str | None]:
+def _split_value_and_reason(text: str) -> tuple[Value, str | None]:
     """Split the end of a line into the value and an optional reason.  A leading keyword is the default reason.
 
     Raises:
@@ -229,7 +229,7 @@ def _value_and_reason(text: str) -> tuple[Value, str | None]:
     return values[0], reason.removeprefix(":") or None
 
 
-def _nemesis_value(text: str) -> Value:
+def _parse_nemesis_value(text: str) -> Value:
     """Parse the value of a nemesis operation.  Return the raw text if it is not a single EDN value."""
     said = text.partition("\t")[0]
     try:

@@ -73,7 +73,7 @@ def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored
     line = file.readline(LONGEST_LINE)
     try:
         decoded = msgspec.json.decode(line)
-        whole = isinstance(decoded, dict) and not _wrapper_field(decoded)
+        whole = isinstance(decoded, dict) and not _find_wrapper_field(decoded)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
         whole = False
     if not whole:
@@ -81,7 +81,7 @@ def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored
     recording, strangers = Recording(gaps=gaps, halt=halt), UnknownFields(ignored)
     refuse_other_keys(_with_standard_names(first, ignored), path)
     Lines(recording, strangers, path).read(line, file)
-    return _finish(recording, strangers, first, path)
+    return _finish_history(recording, strangers, first, path)
 
 
 def read_records(
@@ -97,21 +97,21 @@ def read_records(
     events = EventTranslator(recording, strangers)
     for element in records:
         try:
-            add_operation_map(events.named(element), recording)
+            add_operation_map(events.translate_record(element), recording)
         except ValueError as wrong:
-            inner = _wrapper_field(element)
+            inner = _find_wrapper_field(element)
             what = f"this is not an operation; if the field {inner} lists them, save only that list" if inner else str(wrong)
             raise records.error(what) from None
-    return _finish(recording, strangers, first, path)
+    return _finish_history(recording, strangers, first, path)
 
 
-def _finish(recording: Recording, strangers: UnknownFields, first: Sequence[dict[str, object]], path: str) -> History:
+def _finish_history(recording: Recording, strangers: UnknownFields, first: Sequence[dict[str, object]], path: str) -> History:
     """Return the history, after checking that it is not empty and that no significant field was skipped."""
-    if not recording.operations:
+    if not recording.operation_count:
         raise ReadError(NO_OPERATION, path)
     refuse_other_names(recording.silent, _with_standard_names(first, strangers.ignored), path)
-    strangers.refuse(path, ROLES)
-    return recording.history(path)
+    strangers.report_fields(path, ROLES)
+    return recording.build_history(path)
 
 
 def _read_until_error(elements: Iterable[dict[str, object]]) -> Iterator[dict[str, object]]:
@@ -124,7 +124,7 @@ def _with_standard_names(elements: Iterable[dict[str, object]], ignored: Collect
     """Yield the records without ignored fields, and with both their original and their standard field names."""
     events = EventTranslator(Recording(), UnknownFields(ignored))
     for element in elements:
-        yield {name: one for name, one in element.items() if name not in ignored} | events.named(element)
+        yield {name: one for name, one in element.items() if name not in ignored} | events.translate_record(element)
 
 
 class Plain(msgspec.Struct, gc=False, forbid_unknown_fields=True):
@@ -162,9 +162,9 @@ class Lines:
         block, number = first, 0
         while block:
             lines = io.BytesIO(block).readlines()
-            rows, at = self.rows(block, lines), 0
+            rows, at = self.parse_block(block, lines), 0
             while at < len(lines):
-                plain = rows.plain(at)
+                plain = rows.end_of_plain_rows(at)
                 if plain <= at:
                     at += 1
                     self._take_line(lines[at - 1], number + at)
@@ -177,13 +177,13 @@ class Lines:
             if block[-1:] != b"\n":
                 block += file.readline(LONGEST_LINE)
 
-    def rows(self, block: bytes, lines: Sequence[bytes]) -> Rows:
+    def parse_block(self, block: bytes, lines: Sequence[bytes]) -> Rows:
         """Decode a block into columns, marking lines that need individual parsing as `OTHER`.  Return `NO_ROWS` if all lines need it."""
         if ESCAPED_OR_OURS.search(block) or not self._unknown_fields.ignored.isdisjoint(PLAIN):
             return NO_ROWS
         try:
             plain = self._decode_lines(lines)
-            times, indices = _numbers([one.time for one in plain]), _numbers([one.index for one in plain])
+            times, indices = _numbers_or_none([one.time for one in plain]), _numbers_or_none([one.index for one in plain])
         except (ValueError, RecursionError):  # includes msgspec's errors
             return NO_ROWS
         names = {process: str(process) for process in dict.fromkeys(one.process for one in plain)}
@@ -198,8 +198,8 @@ class Lines:
             bytes(kinds),
             [one.f for one in plain],
             [one.value for one in plain],
-            _column([one.key for one in plain]),
-            _column([one.error for one in plain]),
+            _column_or_none([one.key for one in plain]),
+            _column_or_none([one.error for one in plain]),
             times,
             indices,
         )
@@ -214,10 +214,10 @@ class Lines:
             try:
                 return [*map(self._decode, lines)]
             except msgspec.ValidationError as error:
-                if "unknown field" not in str(error) or not self._learn(lines):
+                if "unknown field" not in str(error) or not self._extend_decoder(lines):
                     raise
 
-    def _learn(self, lines: Sequence[bytes]) -> bool:
+    def _extend_decoder(self, lines: Sequence[bytes]) -> bool:
         """Extend the decoder with the new fields in these lines.  Return False if there are none or too many."""
         shapes = {(*msgspec.json.decode(line),): None for line in lines if line.strip()}
         names = dict.fromkeys(chain.from_iterable(shapes))
@@ -243,7 +243,7 @@ class Lines:
         if len(line) >= LONGEST_LINE:
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", self._path, number)
         try:
-            add_operation_map(self._events.named(_map_of(msgspec.json.decode(line))), self._recording)
+            add_operation_map(self._events.translate_record(_require_object(msgspec.json.decode(line))), self._recording)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             if line.strip():
                 raise ReadError(_describe_error(line, error), self._path, number) from None
@@ -253,7 +253,7 @@ class Lines:
             raise ReadError(str(error), self._path, number) from None
 
 
-def _map_of(element: object) -> dict[str, object]:
+def _require_object(element: object) -> dict[str, object]:
     if not isinstance(element, dict):
         raise ValueError("an operation is a map with process, type, f and value, but this is not a map")  # noqa: TRY004  # callers catch ValueError
     return element
@@ -262,12 +262,12 @@ def _map_of(element: object) -> dict[str, object]:
 PLAIN = frozenset(field.encode_name for field in msgspec.structs.fields(Plain))
 
 
-def _column(column: list[Value]) -> list[Value] | None:
+def _column_or_none(column: list[Value]) -> list[Value] | None:
     """Return the column, or None if all its entries are None."""
     return None if column.count(None) == len(column) else column
 
 
-def _numbers(column: list[int | None]) -> list[int] | None:
+def _numbers_or_none(column: list[int | None]) -> list[int] | None:
     """Return the column, or None if all its entries are None.
 
     Raises:
@@ -295,7 +295,7 @@ def _describe_error(line: bytes, error: Exception) -> str:
     return f"{error}" if line[-1:] == b"\n" else "the file ends here: it seems to be truncated"
 
 
-def _wrapper_field(element: Mapping[str, object]) -> str | None:
+def _find_wrapper_field(element: Mapping[str, object]) -> str | None:
     """Return the field that holds a list of objects, if this object is a wrapper and not an operation."""
     if "process" in element or "type" in element:
         return None

@@ -41,16 +41,16 @@ class Elements:
         self._file = file
         self._path = path
         self._decoder = codecs.getincrementaldecoder("utf-8")("strict")
-        self._scan = json.JSONDecoder(parse_constant=_constant).raw_decode
+        self._scan = json.JSONDecoder(parse_constant=_reject_json_constant).raw_decode
         self._lines = 1
         self._at = self._began = self._counted = 0
         self._text = ""
         self._more = True
-        self._append(first)
+        self._append_to_buffer(first)
 
     def __iter__(self) -> Iterator[dict[str, object]]:
         in_array = begun = ended = False
-        while self._skip():
+        while self._skip_to_next_element():
             character = self._text[self._at]
             if ended:
                 raise self.error("there is something after the end of the history")
@@ -64,7 +64,7 @@ class Elements:
                 raise self.error(f"an operation is a map with process, type, f and value, but this starts with {character!r}")
             else:
                 begun = True
-                yield self._element()
+                yield self._decode_element()
         if in_array and not ended:
             raise self.error("the array has no end: the file seems to be truncated")
 
@@ -80,24 +80,24 @@ class Elements:
         """Return a `ReadError` located at the last element, or at offset `at` of the buffer."""
         return ReadError(what, self._path, self.line + (0 if at is None else self._text.count("\n", self._began, at)))
 
-    def _skip(self) -> bool:
+    def _skip_to_next_element(self) -> bool:
         """Advance to the next element.  Return False at the end of the file."""
         while True:
             match = BETWEEN.match(self._text, self._at)
             self._at = self._began = match.end() if match else self._at
             if self._at < len(self._text):
                 return True
-            if not self._read():
+            if not self._read_more_text():
                 return False
 
-    def _element(self) -> dict[str, object]:
+    def _decode_element(self) -> dict[str, object]:
         """Decode the object at the current position."""
         while True:
             try:
                 made, self._at = self._scan(self._text, self._at)
             except json.JSONDecodeError as error:
                 cut = error.msg.startswith("Unterminated string") or error.pos >= len(self._text) - ENDS_OF_LONGEST_ATOM
-                if not cut or len(self._text) - self._at > LONGEST_LINE or not self._read():
+                if not cut or len(self._text) - self._at > LONGEST_LINE or not self._read_more_text():
                     ended = cut and not self._more
                     what = "the file ends here: it seems to be truncated" if ended else f"this is not JSON: {error.msg}"
                     raise self.error(what, error.pos) from None
@@ -109,7 +109,7 @@ class Elements:
                 assert isinstance(made, dict)
                 return made
 
-    def _read(self) -> bool:
+    def _read_more_text(self) -> bool:
         """Read more text.  Return False at the end of the file."""
         if not self._more:
             return False
@@ -118,10 +118,10 @@ class Elements:
         self._lines += self._text.count("\n", self._counted, self._at)
         self._text = self._text[self._at :]
         self._at = self._began = self._counted = 0
-        self._append(data)
+        self._append_to_buffer(data)
         return True
 
-    def _append(self, data: bytes) -> None:
+    def _append_to_buffer(self, data: bytes) -> None:
         self._more = bool(data)
         try:
             self._text += self._decoder.decode(data, final=not data)
@@ -130,7 +130,7 @@ class Elements:
             raise ReadError("this is not UTF-8 text", self._path, line) from error
 
 
-def _constant(name: str) -> float:
+def _reject_json_constant(name: str) -> float:
     raise ValueError(f"{name} is not valid JSON")
 
 

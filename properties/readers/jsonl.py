@@ -66,7 +66,7 @@ def encode_history(history: Iterable[Event]) -> bytes:
     lines = [encoder.encode(header)]
     for event in events:
         try:
-            lines.append(encoder.encode(_plain_event(event)))
+            lines.append(encoder.encode(_event_to_fields(event)))
         except HistoryError as error:
             raise HistoryError(f"event {event.index}: {error}") from None
     return b"\n".join([*lines, b""])
@@ -115,7 +115,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
     Raises:
         ReadError: A line is invalid, the version is too new, events are missing, or the events are inconsistent.
     """
-    expected = _header(file, path).events
+    expected = _read_header(file, path).events
     decoder = msgspec.json.Decoder(Event)
     columns = Columns(indices=array("q"), numbers=[])
     rules = HistoryValidator()
@@ -127,7 +127,7 @@ def decode_history(file: BinaryIO, path: str, *, halt: int | None = None) -> His
             raise ReadError(f"the line is longer than {LONGEST_LINE} bytes", path, number)
         try:
             event = _restore_values(decoder.decode(line))
-            rules.follow(event)
+            rules.validate_event(event)
             if isinstance(event, Invoke) and len(columns.functions) == halt:
                 break
             _append_event(event, columns, slots)
@@ -184,7 +184,7 @@ OUTCOMES = ", ".join(outcome.value for outcome in Outcome)
 ENDINGS = {Outcome.OK: OK, Outcome.FAIL: FAIL, Outcome.INFO: INFO}
 
 
-def _header(file: BinaryIO, path: str) -> Header:
+def _read_header(file: BinaryIO, path: str) -> Header:
     line = file.readline(LONGEST_HEADER)
     try:
         header = msgspec.json.decode(line, type=Header)
@@ -198,7 +198,7 @@ def _header(file: BinaryIO, path: str) -> Header:
     return header
 
 
-def _plain_event(event: Event) -> dict[str, object]:
+def _event_to_fields(event: Event) -> dict[str, object]:
     fields: dict[str, object] = {"type": type(event).__struct_config__.tag}
     for name in event.__struct_fields__:
         value = getattr(event, name)
@@ -235,24 +235,24 @@ def to_json_value(value: Value) -> object:
 def _restore_values(event: Event) -> Event:
     """Return the event with its JSON arrays and tagged objects converted back to history values."""
     if isinstance(event, Invoke):
-        return msgspec.structs.replace(event, argument=_value(event.argument)) if _compound(event.argument) else event
+        return msgspec.structs.replace(event, argument=_decode_value(event.argument)) if _is_compound(event.argument) else event
     if isinstance(event, Complete):
-        return msgspec.structs.replace(event, result=_value(event.result)) if _compound(event.result) else event
+        return msgspec.structs.replace(event, result=_decode_value(event.result)) if _is_compound(event.result) else event
     if isinstance(event, Observe):
-        return msgspec.structs.replace(event, values={key: _value(item) for key, item in event.values.items()})
+        return msgspec.structs.replace(event, values={key: _decode_value(item) for key, item in event.values.items()})
     assert isinstance(event, Incident)
-    return msgspec.structs.replace(event, detail={key: _value(item) for key, item in event.detail.items()})
+    return msgspec.structs.replace(event, detail={key: _decode_value(item) for key, item in event.detail.items()})
 
 
-def _compound(value: Value) -> bool:
+def _is_compound(value: Value) -> bool:
     return isinstance(value, list | dict)
 
 
-def _value(value: object, depth: int = 0) -> Value:
+def _decode_value(value: object, depth: int = 0) -> Value:
     if depth > DEEPEST:
         raise ValueError(f"more than {DEEPEST} brackets are nested")
     if isinstance(value, list):
-        return tuple(_value(item, depth + 1) for item in value)
+        return tuple(_decode_value(item, depth + 1) for item in value)
     if isinstance(value, dict):
         if len(value) == 1:
             ((name, text),) = value.items()
@@ -262,25 +262,25 @@ def _value(value: object, depth: int = 0) -> Value:
     return value
 
 
-def _integer(text: str) -> int:
+def _parse_integer(text: str) -> int:
     if len(text) > 1000:
         raise ValueError("an integer has more than 1000 digits")
     return int(text)
 
 
-def _float(text: str) -> float:
+def _parse_float(text: str) -> float:
     if text not in ("inf", "-inf", "nan"):
         raise ValueError("$float must be inf, -inf or nan")
     return float(text)
 
 
-def _ratio(text: str) -> Fraction:
+def _parse_ratio(text: str) -> Fraction:
     numerator, slash, denominator = text.partition("/")
     if not slash:
-        return Fraction(_integer(numerator))
-    if not _integer(denominator):
+        return Fraction(_parse_integer(numerator))
+    if not _parse_integer(denominator):
         raise ValueError("a ratio's denominator cannot be 0")
-    return Fraction(_integer(numerator), _integer(denominator))
+    return Fraction(_parse_integer(numerator), _parse_integer(denominator))
 
 
-TAGGED = {"$bytes": bytes.fromhex, "$float": _float, "$int": _integer, "$ratio": _ratio}
+TAGGED = {"$bytes": bytes.fromhex, "$float": _parse_float, "$int": _parse_integer, "$ratio": _parse_ratio}

@@ -50,7 +50,7 @@ def lines_of(path: str | Path, numbers: Iterable[int], count: int) -> dict[int, 
                 here = block.count(word) if word else 0
                 while wanted and wanted[0] < operations + here:
                     number, *wanted = wanted
-                    found[number] = lines + _line_within(block, word, number - operations)
+                    found[number] = lines + _count_newlines_before(block, word, number - operations)
                 operations += here
                 lines += block.count(b"\n")
                 size += len(block)
@@ -63,7 +63,7 @@ def lines_of(path: str | Path, numbers: Iterable[int], count: int) -> dict[int, 
     return found if operations == count <= lines else {}
 
 
-def _line_within(block: bytes, word: bytes, number: int) -> int:
+def _count_newlines_before(block: bytes, word: bytes, number: int) -> int:
     """Count the newlines before occurrence `number` of `word`, counting from zero."""
     place = -1
     for _ in range(number + 1):

@@ -44,15 +44,15 @@ class CleanedStream(io.RawIOBase):
             block = self._held + more
             if not block:
                 return 0
-            end = len(block) if len(more) < size or len(block) > LONGEST_STRING else _safe_end(block)
-            self._ready, self._held = memoryview(_clean(block[:end])), block[end:]
+            end = len(block) if len(more) < size or len(block) > LONGEST_STRING else _find_safe_split(block)
+            self._ready, self._held = memoryview(_remove_paste_artefacts(block[:end])), block[end:]
         view = memoryview(buffer)  # type: ignore[arg-type]  # any buffer
         count = min(len(view), len(self._ready))
         view[:count], self._ready = self._ready[:count], self._ready[count:]
         return count
 
 
-def _safe_end(block: bytes) -> int:
+def _find_safe_split(block: bytes) -> int:
     """Return the last position at which a block can be split without splitting a string, a character or a control sequence."""
     line = block.rfind(b"\n") + 1
     if line > len(block) // 2:
@@ -62,7 +62,7 @@ def _safe_end(block: bytes) -> int:
     return line + (tail.rfind(b'"') if tail.count(b'"') % 2 else len(tail))
 
 
-def _clean(block: bytes) -> bytes:
+def _remove_paste_artefacts(block: bytes) -> bytes:
     if b"\n" not in block:  # some programs end lines with a carriage return alone
         block = block.replace(b"\r", b"\n")
     if b"\x1b" in block:

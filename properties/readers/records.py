@@ -90,21 +90,21 @@ class Recording:
         self._columns = Columns(NANOSECONDS, times=cast("array[float]", array("q")))
 
     @property
-    def operations(self) -> int:
+    def operation_count(self) -> int:
         """The number of operations so far."""
         return len(self._columns.functions)
 
     @property
-    def latest(self) -> float:
+    def latest_time(self) -> float:
         """The time of the last record, or 0 if there is none."""
         return self._columns.times[-1] if self._columns.times else 0
 
-    def asked(self, process: str) -> Value:
+    def open_argument(self, process: str) -> Value:
         """Return the argument of the process's open operation, or None."""
         slot = self._open.get(process)
         return None if slot is None else self._columns.arguments[slot]
 
-    def name_one(self, kind: str, function: str | None, value: Value, key: Value = None) -> str | None:
+    def assign_synthetic_process(self, kind: str, function: str | None, value: Value, key: Value = None) -> str | None:
         """Return a synthetic process name for a record that has no process.
 
         Return None if the record needs a real one: other records have a process, the function belongs to a lock, or no invocation matches.
@@ -112,14 +112,14 @@ class Recording:
         Raises:
             ValueError: Several open operations match this completion.
         """
-        if self._nameless.count < self.operations or function in OWNED:
+        if self._nameless.count < self.operation_count or function in OWNED:
             return None
         function, value = function or TRANSACTION, (key, value)
         if kind == "invoke":
-            return self._nameless.invoke(function, value)
-        if function == TRANSACTION and self._uninvoked == self.operations:
-            return self._nameless.new()
-        return self._nameless.end(function, value)
+            return self._nameless.record_invocation(function, value)
+        if function == TRANSACTION and self._uninvoked == self.operation_count:
+            return self._nameless.new_name()
+        return self._nameless.match_completion(function, value)
 
     def add(
         self,
@@ -162,7 +162,9 @@ class Recording:
                 )
             if self._uninvoked:
                 raise ValueError("this is the first invocation, but completions precede it: the beginning of the history is missing")
-            self._open[process] = slot = self._begin(process, function, argument_of(function, key, value) if own is ABSENT else own)
+            self._open[process] = slot = self._begin_operation(
+                process, function, argument_of(function, key, value) if own is ABSENT else own
+            )
             columns.kinds.append(INVOKE)
             if own is not ABSENT:
                 self._explicit_arguments.add(slot)
@@ -173,9 +175,9 @@ class Recording:
             open_slot = self._open.pop(process, None)
             if open_slot is None and function == DRAIN:
                 open_slot, value = self._draining.pop(process, None), None  # its dequeues already hold the drained values
-            if open_slot is None and function == TRANSACTION and self._uninvoked == self.operations:
+            if open_slot is None and function == TRANSACTION and self._uninvoked == self.operation_count:
                 self._uninvoked += 1
-                open_slot = self._begin(process, function, argument_of(function, key, value))
+                open_slot = self._begin_operation(process, function, argument_of(function, key, value))
             if open_slot is None:
                 raise ValueError(f"process {word(process)} ends {a(function)} ({kind}) that was never invoked, or has already ended")
             slot = open_slot
@@ -195,7 +197,7 @@ class Recording:
         columns.slots.append(slot)
         columns.times.append(time)
 
-    def _begin(self, process: str, function: str, argument: Value) -> int:
+    def _begin_operation(self, process: str, function: str, argument: Value) -> int:
         """Append a new operation and return its slot."""
         columns = self._columns
         slot = len(columns.functions)
@@ -296,7 +298,7 @@ class Recording:
                 if error is not None and kind != INVOKE:
                     columns.errors[slot] = error if isinstance(error, str) else render(error)
 
-    def disturb(
+    def add_incident(
         self,
         kind: str,
         function: Value,
@@ -318,14 +320,14 @@ class Recording:
             said = {"value": value, "error": error, "type": None if kind == "info" else kind}
             details: Mapping[str, Value] = {name: one for name, one in said.items() if one is not None}
         else:
-            details = _mapping(detail)
+            details = _detail_to_mapping(detail)
         columns = self._columns
         columns.kinds.append(OTHER)
         columns.slots.append(len(columns.others))
         columns.times.append(TIMELESS if time is None else time)
         columns.others.append(Incident(0, 0.0, self._intern_function(function), None if host is None else str(host), details))
 
-    def history(self, path: str) -> History:
+    def build_history(self, path: str) -> History:
         """Finish and return the history.  `path` is the file's name for error messages.
 
         Raises:
@@ -337,7 +339,7 @@ class Recording:
             fill_in(columns, self._functions, self._explicit_arguments)
         except ValueError as wrong:
             raise ReadError(str(wrong), path) from None
-        self._settle_times()
+        self._convert_times_to_nanoseconds()
         if self._uninvoked:
             insert_invocations(columns)
         if self.closed and not self._numbered and len(set(columns.times)) > 1:  # constant timestamps carry no information
@@ -352,12 +354,12 @@ class Recording:
                     now = int(time)
                 elif time != now:
                     times[place] = now
-        for place in _places_of_others(columns.kinds):
+        for place in _find_other_kind_rows(columns.kinds):
             slot = columns.slots[place]
             columns.others[slot] = msgspec.structs.replace(columns.others[slot], index=place, time=times[place] / NANOSECONDS)
         return ColumnHistory(columns)
 
-    def _settle_times(self) -> None:
+    def _convert_times_to_nanoseconds(self) -> None:
         """Infer the unit of integer timestamps and convert them to nanoseconds."""
         times = self._columns.times
         if self.dated or not times or TIMELESS < times[0] < FIRST_YEAR:
@@ -398,7 +400,7 @@ class Recording:
 
     def _name_process(self, process: str) -> str:
         """Assign a unique name to a process that is new or continues after an `info`."""
-        name, incarnation = _printable(process, "the name of a process"), self._incarnations.get(process, 1)
+        name, incarnation = _require_printable(process, "the name of a process"), self._incarnations.get(process, 1)
         while name in self._taken:
             incarnation += 1
             name = f"{process}/{incarnation}"
@@ -409,7 +411,7 @@ class Recording:
 
     def _intern_function(self, function: str) -> str:
         """Validate and intern a function name."""
-        return self._functions.setdefault(function, _printable(function, "the name of a function"))
+        return self._functions.setdefault(function, _require_printable(function, "the name of a function"))
 
     def _infer_function(self, value: Value) -> str:
         """Return `txn` for a record without a function whose value looks like a transaction, as in Elle's histories."""
@@ -418,14 +420,14 @@ class Recording:
         raise ValueError("an operation needs an :f, the function that was called")
 
 
-def _printable(name: str, what: str) -> str:
+def _require_printable(name: str, what: str) -> str:
     """Return the name, or raise `ValueError` if it is empty or unprintable.  Reports print names without escaping."""
     if not name.isprintable() or not name:
         raise ValueError(f"{what} cannot be {render(name)}: it is empty, or holds characters that cannot be printed")
     return name
 
 
-def _mapping(detail: Value) -> Mapping[str, Value]:
+def _detail_to_mapping(detail: Value) -> Mapping[str, Value]:
     """Convert an incident's detail, which may be a tuple of pairs, to a mapping."""
     if isinstance(detail, dict):
         return detail
@@ -434,7 +436,7 @@ def _mapping(detail: Value) -> Mapping[str, Value]:
     raise ValueError(f"{DETAIL} must be a map, not {render(detail)}")
 
 
-def _places_of_others(kinds: bytearray) -> list[int]:
+def _find_other_kind_rows(kinds: bytearray) -> list[int]:
     places, place = [], kinds.find(OTHER)
     while place >= 0:
         places.append(place)

@@ -59,12 +59,12 @@ def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -
     if columns.keyed or not STORED.isdisjoint(map(str.lower, called)):
         silent |= {name for name, given in zip(functions, arguments, strict=True) if given is not None and is_missing(name, given)}
     for function in sorted(silent & giving):
-        _fill(columns, function, [slot for slot, name in enumerate(functions) if name == function and slot not in told])
+        _fill_missing_arguments(columns, function, [slot for slot, name in enumerate(functions) if name == function and slot not in told])
     if not ASKED_BY_KEY.isdisjoint(map(str.lower, silent)):
-        _name_keys(columns)
+        _recover_keys(columns)
 
 
-def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
+def _fill_missing_arguments(columns: Columns, function: str, slots: Sequence[int]) -> None:
     """Fill in the missing arguments of one function's operations."""
     arguments, results = columns.arguments, columns.results
     missing, given = [], []
@@ -82,7 +82,7 @@ def _fill(columns: Columns, function: str, slots: Sequence[int]) -> None:
     if not late:
         return
     for slot in given:
-        if results[slot] is not None and not _echoes(results[slot], arguments[slot]):
+        if results[slot] is not None and not _result_repeats_argument(results[slot], arguments[slot]):
             return  # other calls return something different from their argument, so these results are real results too
     _refuse_ambiguous(columns, function, late, any_given=bool(given))
     if len(late) < len(missing):
@@ -126,7 +126,7 @@ def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) ->
         raise ValueError(f"{who} {what}: record the argument in the invocation")
 
 
-def _name_keys(columns: Columns) -> None:
+def _recover_keys(columns: Columns) -> None:
     """Recover the keys of gets and deletes that name them only in the completion (`nil -> ["x" 1]`), if the puts have keys."""
     functions, arguments, results = columns.functions, columns.arguments, columns.results
     if not any(name.lower() in STORED and _is_pair(given) for name, given in zip(functions, arguments, strict=True)):
@@ -144,7 +144,7 @@ def _as_invoked(part: Value) -> Value:
     return (*part[:2], None) if isinstance(part, tuple) and len(part) == 3 and part[0] == "r" else part
 
 
-def _echoes(result: Value, argument: Value) -> bool:
+def _result_repeats_argument(result: Value, argument: Value) -> bool:
     """Return True if the result only repeats the argument or its value part."""
     return equal_with_types(result, argument) or (
         isinstance(argument, tuple) and len(argument) == 2 and equal_with_types(result, argument[1])

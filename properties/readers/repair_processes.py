@@ -24,24 +24,24 @@ class SyntheticProcesses:
         self.count = 0
         self._open: dict[str, tuple[str, Value]] = {}
 
-    def new(self) -> str:
+    def new_name(self) -> str:
         """Return a new, unique name."""
         self.count += 1
         return f"unnamed {self.count}"
 
-    def invoke(self, function: str, value: Value) -> str:
+    def record_invocation(self, function: str, value: Value) -> str:
         """Record an invocation and return its process name."""
-        name = self.new()
+        name = self.new_name()
         self._open[name] = function, value
         return name
 
-    def end(self, function: str, value: Value) -> str | None:
+    def match_completion(self, function: str, value: Value) -> str | None:
         """Return the process of the open invocation that matches this completion, or None.  Cost: linear in the open operations.
 
         Raises:
             ValueError: Several invocations match.
         """
-        fitting = [name for name, (called, given) in self._open.items() if called == function and _may_become(given, value)]
+        fitting = [name for name, (called, given) in self._open.items() if called == function and _matches_completed_value(given, value)]
         if len(fitting) > 1:
             many = f"{len(fitting)} open operations match this completion"
             raise ValueError(f"{many}, so each {function} needs a process: add a process field to its records")
@@ -51,10 +51,10 @@ class SyntheticProcesses:
         return fitting[0]
 
 
-def _may_become(given: Value, value: Value) -> bool:
+def _matches_completed_value(given: Value, value: Value) -> bool:
     """Return True if the invoked value `given` matches the completed `value`.  A nil on either side matches anything."""
     if given is None or value is None or given == value:
         return True
     if not isinstance(given, tuple) or not isinstance(value, tuple) or len(given) != len(value):
         return False
-    return all(map(_may_become, given, value))
+    return all(map(_matches_completed_value, given, value))

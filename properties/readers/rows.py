@@ -37,7 +37,7 @@ class Rows:
     times: list[int] | None = None
     indices: list[int] | None = None
 
-    def plain(self, start: int) -> int:
+    def end_of_plain_rows(self, start: int) -> int:
         """Return the index of the first row of kind `OTHER` from `start` on, or the number of rows."""
         end = self.kinds.find(OTHER, start)
         return len(self.kinds) if end < 0 else end

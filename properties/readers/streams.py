@@ -82,7 +82,7 @@ def wrap_decompressed(file: io.RawIOBase | BinaryIO, name: str, told: Told | Non
     stream: io.BufferedReader = io.BufferedReader(packed, BLOCK)
     packing = _detect_compression(stream.peek(8))
     if packing:
-        stream = io.BufferedReader(_DecompressedStream(_decompressor(packing, stream), packed, packing, name), BLOCK)
+        stream = io.BufferedReader(_DecompressedStream(_make_decompressor(packing, stream), packed, packing, name), BLOCK)
     head = stream.peek(TAR_OFFSET + len(TAR_MAGIC))
     if inner := _detect_compression(head):
         raise ReadError(f"this file is compressed twice ({inner} inside {packing}): decompress it first", name)
@@ -102,15 +102,15 @@ def _detect_compression(head: bytes) -> str:
     return next((packing for magic, packing in PACKINGS.items() if head.startswith(magic)), "")
 
 
-def _decompressor(packing: str, stream: io.BufferedReader) -> Callable[[int], bytes]:
+def _make_decompressor(packing: str, stream: io.BufferedReader) -> Callable[[int], bytes]:
     """Return a function that reads decompressed bytes, and returns b"" at the end."""
     if packing == "gzip":
         return gzip.GzipFile(fileobj=stream, mode="rb").read1
     if packing == "bzip2":
         return bz2.BZ2File(stream).read1
     if packing == "xz":
-        return _Xz(stream).read
-    return _Zstd(stream).read
+        return _XzReader(stream).read
+    return _ZstdReader(stream).read
 
 
 class _CountingReader(io.RawIOBase):
@@ -151,7 +151,7 @@ class _DecompressedStream(io.RawIOBase):
         view = memoryview(buffer)  # type: ignore[arg-type]  # any buffer
         filled = 0
         while filled < len(view):
-            data = self._next(len(view) - filled)
+            data = self._read_decompressed(len(view) - filled)
             if not data:
                 break
             view[filled : filled + len(data)] = data
@@ -162,7 +162,7 @@ class _DecompressedStream(io.RawIOBase):
             raise ReadError(f"this {self._packing} file unpacks to more than {grown}: unpack it yourself, if it is a history", self._name)
         return filled
 
-    def _next(self, size: int) -> bytes:
+    def _read_decompressed(self, size: int) -> bytes:
         try:
             return self._read(size)
         except EOFError:
@@ -173,7 +173,7 @@ class _DecompressedStream(io.RawIOBase):
             raise ReadError(f"the {self._packing} file is damaged: {error}", self._name) from None
 
 
-class _Xz:
+class _XzReader:
     """An xz reader with a memory limit, which `lzma.LZMAFile` does not offer."""
 
     def __init__(self, stream: io.BufferedReader) -> None:
@@ -202,7 +202,7 @@ class _Xz:
                 return data
 
 
-class _Zstd:
+class _ZstdReader:
     """A zstd reader that detects truncation, which the library's `stream_reader` does not."""
 
     PIECE = 1 << 10
@@ -226,11 +226,11 @@ class _Zstd:
                 if self._begun:
                     raise EOFError
                 return b""
-            self._feed(rest)
+            self._decompress_input(rest)
         data, self._ready = self._ready[:size], self._ready[size:]
         return data
 
-    def _feed(self, rest: bytes) -> None:
+    def _decompress_input(self, rest: bytes) -> None:
         parts = []
         try:
             while rest:

@@ -50,9 +50,9 @@ class OrderError(ReadError):
         self.later = later
         self._names = [f"{word(columns.functions[slot])} of process {word(columns.processes[slot])}" for slot in (earlier, later)]
         self._times = [f"{time / columns.unit:.6g} s" for time in times]
-        super().__init__(self.told(None), path)
+        super().__init__(self.format_message(None), path)
 
-    def told(self, line: int | None) -> str:
+    def format_message(self, line: int | None) -> str:
         """Return the message, mentioning the `line` of the earlier operation if it is known."""
         (earlier, later), (began, ended) = self._names, self._times
         where = "" if line is None else f" (line {line})"

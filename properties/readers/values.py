@@ -62,15 +62,15 @@ def has_partial_result(value: Value, argument: Value) -> bool:
 
 def merge_error(error: Value, exception: Value) -> Value:
     """Combine Jepsen's `:error` and `:exception` fields into one error: the exception's class and the message."""
-    via = _field(exception, "via")
-    kind = _field(via[0], "type") if isinstance(via, tuple) and via else None
+    via = _get_map_field(exception, "via")
+    kind = _get_map_field(via[0], "type") if isinstance(via, tuple) and via else None
     if not isinstance(kind, str):
         return exception if error is None else error
-    said = _field(via[0], "message") if error is None and isinstance(via, tuple) else error
+    said = _get_map_field(via[0], "message") if error is None and isinstance(via, tuple) else error
     return kind if said is None else f"{kind}: {said if isinstance(said, str) else render(said)}"
 
 
-def _field(value: Value, name: str) -> Value:
+def _get_map_field(value: Value, name: str) -> Value:
     """Look up `name` in a map that is represented as a tuple of pairs."""
     if not isinstance(value, tuple):
         return None

@@ -46,12 +46,12 @@ class CausalReverse(Workload):
         findings = Findings(self.name, "causal-reverse", "unexpected", "aborted-read")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown("nothing was ever read")
+            return self._unknown_verdict("nothing was ever read")
         keyed = _is_keyed(operations)
-        parts = _by_key(operations) if keyed else {None: operations}
+        parts = _group_by_key(operations) if keyed else {None: operations}
         for part in parts.values():
             _KeyHistory(part, keyed=keyed).judge(findings)
-        return findings.verdict() if findings else self._valid(f"{count_noun(len(reads), 'read')} consistent with real time")
+        return findings.verdict() if findings else self._valid_verdict(f"{count_noun(len(reads), 'read')} consistent with real time")
 
 
 def _is_keyed(operations: Sequence[Operation]) -> bool:
@@ -60,7 +60,7 @@ def _is_keyed(operations: Sequence[Operation]) -> bool:
     Raises:
         SpecificationError: One read names a key but another operation does not.
     """
-    if any(one.function == "read" and _names_key(one) for one in operations):
+    if any(one.function == "read" and _read_has_key(one) for one in operations):
         for one in operations:
             _check_key(one)
         return True
@@ -77,7 +77,7 @@ def _is_keyed(operations: Sequence[Operation]) -> bool:
     return True
 
 
-def _names_key(read: Operation) -> bool:
+def _read_has_key(read: Operation) -> bool:
     """Return True if the read's argument is `(key, None)`."""
     return isinstance(read.argument, tuple) and len(read.argument) == 2 and read.argument[1] is None
 
@@ -93,10 +93,10 @@ def _check_key(one: Operation) -> None:
         raise malformed_error(CausalReverse.__name__, one, f"read returns its key and a collection of elements, not {render(told)}")
 
 
-def _by_key(operations: Sequence[Operation]) -> Mapping[Value, list[Operation]]:
+def _group_by_key(operations: Sequence[Operation]) -> Mapping[Value, list[Operation]]:
     parts: dict[Value, list[Operation]] = {}
     for one in operations:
-        pair = one.argument if one.function == "write" or _names_key(one) else one.result
+        pair = one.argument if one.function == "write" or _read_has_key(one) else one.result
         if isinstance(pair, tuple):
             parts.setdefault(pair[0], []).append(one)
     return parts
@@ -128,7 +128,7 @@ class _KeyHistory:
     def _strip_key(self, value: Value) -> Value:
         return value[1] if self._is_keyed and isinstance(value, tuple) else value
 
-    def _elements(self, read: Operation) -> tuple[Value, ...]:
+    def _read_elements(self, read: Operation) -> tuple[Value, ...]:
         if self._is_keyed:
             read = msgspec.structs.replace(read, result=self._strip_key(read.result))
         return result_elements(CausalReverse.__name__, read)
@@ -136,12 +136,12 @@ class _KeyHistory:
     def judge(self, findings: Findings) -> None:
         """Record the violations of each read in `findings`."""
         for read in self._reads:
-            shown = dict.fromkeys(self._elements(read))
+            shown = dict.fromkeys(self._read_elements(read))
             last: Operation | None = None
             for value in shown:
                 write = self._first.get(value)
                 if write is None or write.invoked > (read.completed or 0):
-                    self._note_unexpected(value, read, findings)
+                    self._record_unexpected(value, read, findings)
                 elif last is None or write.invoked > last.invoked:
                     last = write
             if last is None:
@@ -150,19 +150,19 @@ class _KeyHistory:
             rank, none = self._rank, len(self._ends)
             if sum(rank.get(value, none) < due for value in shown) < due:
                 missing = next(one for one in self._acknowledged if self._strip_key(one.argument) not in shown)
-                findings.note("causal-reverse", partial(_describe_reversal, read, last, missing), missing, last, read)
+                findings.record_violation("causal-reverse", partial(_describe_reversal, read, last, missing), missing, last, read)
 
-    def _note_unexpected(self, value: Value, read: Operation, findings: Findings) -> None:
+    def _record_unexpected(self, value: Value, read: Operation, findings: Findings) -> None:
         failed = self._failed.get(value)
         if failed is not None:
-            findings.note(
+            findings.record_violation(
                 "aborted-read",
                 lambda: f"{describe_completion(read)} shows {render(value)}, which {describe_completion(failed)} did not write",
                 failed,
                 read,
             )
         else:
-            findings.note(
+            findings.record_violation(
                 "unexpected", lambda: f"{describe_completion(read)} shows {render(value)}, which had not been written by then", read
             )
 

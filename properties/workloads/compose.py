@@ -16,7 +16,7 @@ SEVERITY = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
 
 @runtime_checkable
-class _Judge(Protocol):
+class _JudgingProperty(Protocol):
     def judge(self, operations: Iterable[Operation]) -> Verdict: ...
 
 
@@ -90,7 +90,7 @@ class Compose:
         given = [*operations]
         verdicts = []
         for prop in self.properties:
-            if not isinstance(prop, _Judge):
+            if not isinstance(prop, _JudgingProperty):
                 raise SpecificationError(f"{prop.name} looks at the events of a run, so it cannot check a list of operations")
             verdicts.append(prop.judge(given))
         return composed(verdicts)

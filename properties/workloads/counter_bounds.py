@@ -49,7 +49,7 @@ class CounterBounds(Workload):
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         if not any(one.function == "read" and one.outcome is OK for one in operations):
-            return self._unknown("the counter was never read")
+            return self._unknown_verdict("the counter was never read")
         findings = Findings(self.name, "below-bounds", "above-bounds")
         counter = Counter()
         reads = 0
@@ -58,7 +58,7 @@ class CounterBounds(Workload):
         sure: dict[int, tuple[int, int]] = {}
         for beginning, one in events(operations):
             if one.function != "read":
-                amount = self._amount(counter, one)
+                amount = self._parse_amount(counter, one)
                 if beginning:
                     most, least = (most + amount, least) if amount > 0 else (most, least + amount)
                 else:
@@ -69,22 +69,22 @@ class CounterBounds(Workload):
             else:
                 reads += 1
                 before = sure.pop(one.id)
-                self._compare(one, least + before[0], most + before[1], findings, taken=least != self.initial)
+                self._check_read_bounds(one, least + before[0], most + before[1], findings, taken=least != self.initial)
         if findings:
             return findings.verdict()
-        return self._valid(f"{count_noun(reads, 'read')} within the bounds")
+        return self._valid_verdict(f"{count_noun(reads, 'read')} within the bounds")
 
-    def _compare(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
+    def _check_read_bounds(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
         """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""
         value = as_integer(read.result)
         if value is None:
             raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
         if value < low:
-            findings.note("below-bounds", partial(_describe_too_low, read, low, taken=taken), read)
+            findings.record_violation("below-bounds", partial(_describe_too_low, read, low, taken=taken), read)
         elif value > high:
-            findings.note("above-bounds", partial(_describe_too_high, read, high), read)
+            findings.record_violation("above-bounds", partial(_describe_too_high, read, high), read)
 
-    def _amount(self, counter: Counter, operation: Operation) -> int:
+    def _parse_amount(self, counter: Counter, operation: Operation) -> int:
         amount = as_integer(counter.amount(operation.function, operation.argument))
         if amount is None:
             raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")

@@ -50,9 +50,9 @@ class CounterFinal(Workload):
         changes = [one for one in happened if one.function != "read"]
         reads = _final_reads(happened, changes)
         if not reads:
-            return self._unknown("no process ended with a read that began after the last change")
-        total = self.initial + sum(self._amount(one) for one in changes if one.outcome is OK)
-        uncertain = [self._amount(one) for one in changes if one.pending]
+            return self._unknown_verdict("no process ended with a read that began after the last change")
+        total = self.initial + sum(self._parse_amount(one) for one in changes if one.outcome is OK)
+        uncertain = [self._parse_amount(one) for one in changes if one.pending]
         low = total + sum(min(amount, 0) for amount in uncertain)
         high = total + sum(max(amount, 0) for amount in uncertain)
         possible = -1  # bit n is set if `low + n` is a possible sum; in a range that is too wide, all bits are
@@ -66,12 +66,12 @@ class CounterFinal(Workload):
             if value is None:
                 raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
             if not low <= value <= high or not possible >> (value - low) & 1:
-                findings.note("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
+                findings.record_violation("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
         if findings:
             return findings.verdict()
-        return self._valid(f"{count_noun(len(reads), 'read')} of the correct sum")
+        return self._valid_verdict(f"{count_noun(len(reads), 'read')} of the correct sum")
 
-    def _amount(self, operation: Operation) -> int:
+    def _parse_amount(self, operation: Operation) -> int:
         amount = as_integer(Counter().amount(operation.function, operation.argument))
         if amount is None:
             raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")

@@ -27,16 +27,16 @@ class Findings:
         self.counts = dict.fromkeys(kinds, 0)
         self._examples: dict[str, list[tuple[str, tuple[Operation, ...], Sequence[str]]]] = {kind: [] for kind in kinds}
 
-    def note(self, kind: str, sentence: Callable[[], str], *operations: Operation, lines: Sequence[str] = ()) -> None:
+    def record_violation(self, kind: str, sentence: Callable[[], str], *operations: Operation, lines: Sequence[str] = ()) -> None:
         """Record a violation and the operations involved, with the decisive one last.
 
         `sentence` is called only for the first few violations.  `lines`, if given, replaces the table of operations.
         """
         self.counts[kind] += 1
-        if self.wants(kind):
+        if self.wants_example(kind):
             self._examples[kind].append((sentence(), tuple({one.id: one for one in operations}.values()), lines))
 
-    def wants(self, kind: str) -> bool:
+    def wants_example(self, kind: str) -> bool:
         """Return True if the next violation of this kind will be described and not only counted."""
         return len(self._examples[kind]) < MAX_DESCRIBED
 
@@ -49,7 +49,7 @@ class Findings:
         kind = found[0]
         examples = self._examples[kind]
         sentence, operations, instead = examples[0]
-        lines = [*(instead or _table(operations)), *(one for one, _operations, _instead in examples[1:])]
+        lines = [*(instead or _format_table(operations)), *(one for one, _operations, _instead in examples[1:])]
         more = self.counts[kind] - len(examples)
         lines += [f"and {more} more of this kind"] if more else []
         lines += [f"also {other}, {count_noun(self.counts[other], 'time')}: {self._examples[other][0][0]}" for other in found[1:]]
@@ -58,7 +58,7 @@ class Findings:
         return Verdict(self.name, Status.INVALID, f"{kind}: {sentence}{others}", evidence)
 
 
-def _table(operations: Sequence[Operation]) -> list[str]:
+def _format_table(operations: Sequence[Operation]) -> list[str]:
     """Format operations as aligned rows in invocation order, such as `c1 read()   4 s .. 5.2 s   -> (17,)`."""
     rows = []
     ordered = sorted(operations, key=lambda one: one.invoked)
@@ -71,16 +71,18 @@ def _table(operations: Sequence[Operation]) -> list[str]:
 def describe_completion(operation: Operation) -> str:
     """Describe an operation with its completion, such as `c3's add (operation 12, ok at 4.2 s)`."""
     how = "outcome unknown" if operation.outcome is INFO else operation.outcome.value
-    return f"{operation.who}'s {operation.function} (operation {operation.id}, {how}{_at(operation, operation.completed_at)})"
+    return (
+        f"{operation.who}'s {operation.function} (operation {operation.id}, {how}{_format_time_suffix(operation, operation.completed_at)})"
+    )
 
 
 def describe_invocation(operation: Operation) -> str:
     """Describe an operation with its invocation, such as `c1's read (operation 40, begun at 9 s)`."""
-    when = _at(operation, operation.invoked_at)
+    when = _format_time_suffix(operation, operation.invoked_at)
     return f"{operation.who}'s {operation.function} (operation {operation.id}{', begun' + when if when else ''})"
 
 
-def _at(operation: Operation, time: float | None) -> str:
+def _format_time_suffix(operation: Operation, time: float | None) -> str:
     if time is None or not has_timestamps([operation]):
         return ""
     # same precision as `format_intervals`

@@ -74,14 +74,14 @@ class ByKey:
             keys = [key for key, verdict in verdicts.items() if verdict.status is status]
             if keys:
                 parts.sort(key=lambda part: part.name != keys[0])
-                return self._summarize(keys, len(verdicts), verdicts[keys[0]]), parts
+                return self._summarize_verdicts(keys, len(verdicts), verdicts[keys[0]]), parts
         if not verdicts:
             return Verdict(self.name, Status.VALID, "there are no operations to judge"), ()
         key, first = next(iter(verdicts.items()))
         reason = f"each of {count_noun(len(verdicts), 'key')} by itself; key {render(key)}: {first.reason}"
         return Verdict(self.name, Status.VALID, reason), parts
 
-    def _summarize(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:
+    def _summarize_verdicts(self, keys: list[Value], count: int, verdict: Verdict) -> Verdict:
         """Return the first key's verdict, extended with the number of other `keys` that have the same status."""
         others = f" (and so are {len(keys) - 1} more of {count} keys)" if len(keys) > 1 else ""
         reason = f"key {render(keys[0])} is {verdict.status.value}: {verdict.reason}{others}"

@@ -100,21 +100,21 @@ class Lease(Workload):
     def _check_operations(self, operations: Sequence[Operation], clients: Mapping[str, str] = {}) -> Verdict:
         findings = Findings(self.name, *KINDS)
         timed = any(one.completed_at for one in operations)
-        leases: dict[Value, _Lease] = {}
+        leases: dict[Value, _LeaseState] = {}
         grants = endless = 0
-        begun: dict[int, tuple[_Call, _Token | None, _Token | None]] = {}
+        begun: dict[int, tuple[_LeaseCall, _GreatestToken | None, _GreatestToken | None]] = {}
         for beginning, one in events(operations):
             if beginning:
-                call = self._call(one, clients.get(one.process, one.process))
+                call = self._parse_call(one, clients.get(one.process, one.process))
                 lease = leases.get(call.lease)
                 if lease is None:
-                    lease = leases[call.lease] = _Lease()
+                    lease = leases[call.lease] = _LeaseState()
                 if one.outcome is OK:
                     begun[one.id] = call, lease.given, lease.written
                 if one.function == "release":
                     lease.begin_release(call.client)
                 elif one.function != "write":
-                    lease.begin_grant(call.client, self._until(one, call))
+                    lease.begin_grant(call.client, self._held_until(one, call))
                 continue
             call, given, written = begun.pop(one.id)
             lease = leases[call.lease]
@@ -124,45 +124,49 @@ class Lease(Workload):
                 lease.write(one, call, (written, given) if self.strict else (written,), findings)
             else:
                 grants += 1
-                until = self._until(one, call) if timed else None
+                until = self._held_until(one, call) if timed else None
                 endless += until is None
-                lease.give(one, call, given, until, findings)
+                lease.complete_grant(one, call, given, until, findings)
         if findings:
             return findings.verdict()
         tokens = any(lease.given or lease.written for lease in leases.values())
         if grants and endless == grants:
             why = "how long it lasts (set duration for all grants)" if timed else "when, as the history has no times"
             if not tokens:
-                return self._unknown(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
-            return self._unknown(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
+                return self._unknown_verdict(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
+            return self._unknown_verdict(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
         some = f" ({endless} of them without an end, which were not compared)" if endless else ""
         rising = "; tokens rise and old ones are refused" if tokens else ""
-        return self._valid(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
+        return self._valid_verdict(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
 
-    def _call(self, one: Operation, process: str) -> _Call:
+    def _parse_call(self, one: Operation, process: str) -> _LeaseCall:
         argument, result = one.argument, one.result if one.outcome is OK else None
         if one.function == "write" and isinstance(argument, tuple) and argument and type(argument[0]) is int:
-            return _Call(None, None, argument[0], None, None)
+            return _LeaseCall(None, None, argument[0], None, None)
         asked = as_mapping(argument) or {}
         if one.function == "write":
-            token = _first(asked, TOKEN) if asked else argument[0] if isinstance(argument, tuple) and argument else argument
-            return _Call(None, _first(asked, LEASE) if asked else None, self._number(one, token), None, None)
+            token = _first_present_field(asked, TOKEN) if asked else argument[0] if isinstance(argument, tuple) and argument else argument
+            return _LeaseCall(None, _first_present_field(asked, LEASE) if asked else None, self._require_number(one, token), None, None)
         told = as_mapping(result) or {}
         client = asked.get("client") if asked else argument
         duration: Value = None
         if told:
-            token, expires, duration = _first(told, TOKEN), _first(told, EXPIRES), _first(told, DURATION)
+            token, expires, duration = (
+                _first_present_field(told, TOKEN),
+                _first_present_field(told, EXPIRES),
+                _first_present_field(told, DURATION),
+            )
         else:
             token, expires = result if isinstance(result, tuple) and len(result) == 2 else (result, None)
-        return _Call(
+        return _LeaseCall(
             process if client is None else client,
-            _first(asked, LEASE),
-            self._number(one, token),
-            self._number(one, expires),
-            self._number(one, _first(asked, DURATION) if duration is None else duration),
+            _first_present_field(asked, LEASE),
+            self._require_number(one, token),
+            self._require_number(one, expires),
+            self._require_number(one, _first_present_field(asked, DURATION) if duration is None else duration),
         )
 
-    def _number(self, one: Operation, value: Value) -> float | None:
+    def _require_number(self, one: Operation, value: Value) -> float | None:
         if value is None or type(value) is int:
             return value
         if isinstance(value, str) and value.isdecimal():  # JSON often encodes large integers as strings
@@ -173,7 +177,7 @@ class Lease(Workload):
             raise malformed_error(self.name, one, f"tokens and times must be numbers, not {render(value)}")
         return value
 
-    def _until(self, one: Operation, call: _Call) -> float | None:
+    def _held_until(self, one: Operation, call: _LeaseCall) -> float | None:
         """Return the time until which the lease is certainly held unless released, or None if no expiry is known."""
         duration = self.duration if call.duration is None else call.duration
         ends = [one.invoked_at + duration] if duration is not None else []
@@ -181,7 +185,7 @@ class Lease(Workload):
         return min(ends) - self.bound if ends else None
 
 
-class _Call(NamedTuple):
+class _LeaseCall(NamedTuple):
     client: Value
     lease: Value
     token: float | None
@@ -189,7 +193,7 @@ class _Call(NamedTuple):
     duration: float | None
 
 
-class _Token(NamedTuple):
+class _GreatestToken(NamedTuple):
     """The greatest token so far, with its operation and client."""
 
     token: float
@@ -198,11 +202,11 @@ class _Token(NamedTuple):
 
 
 @dataclass
-class _Lease:
+class _LeaseState:
     """The state of one lease while the history is replayed."""
 
-    given: _Token | None = None
-    written: _Token | None = None
+    given: _GreatestToken | None = None
+    written: _GreatestToken | None = None
     _holders: dict[Value, tuple[float, Operation]] = field(default_factory=dict)
     _ends: list[tuple[float, int, Value]] = field(default_factory=list)
     _owners: dict[float, tuple[Value, Operation]] = field(default_factory=dict)
@@ -229,10 +233,12 @@ class _Lease:
         self._releasing[client] -= 1
         self._released[client] = one
 
-    def give(self, one: Operation, call: _Call, before: _Token | None, until: float | None, findings: Findings) -> None:
+    def complete_grant(
+        self, one: Operation, call: _LeaseCall, before: _GreatestToken | None, until: float | None, findings: Findings
+    ) -> None:
         """Handle a successful acquire or renew.  `before` is the greatest token granted before its invocation."""
         if call.token is not None:
-            self._compare(one, call, call.token, before, findings)
+            self._check_token_order(one, call, call.token, before, findings)
         now = one.completed_at
         # A concurrent release may have ended this grant.
         released = self._released.get(call.client)
@@ -245,11 +251,13 @@ class _Lease:
                 del self._holders[client]
         for client, (end, other) in islice(self._holders.items(), COMPARED):
             if client != call.client and end > now:
-                findings.note("overlapping-leases", partial(_describe_overlap, other, client, end, one, call.client), other, one)
+                findings.record_violation(
+                    "overlapping-leases", partial(_describe_overlap, other, client, end, one, call.client), other, one
+                )
         self._holders[call.client] = until, one
         heappush(self._ends, (until, one.id, call.client))
 
-    def _compare(self, one: Operation, call: _Call, token: float, before: _Token | None, findings: Findings) -> None:
+    def _check_token_order(self, one: Operation, call: _LeaseCall, token: float, before: _GreatestToken | None, findings: Findings) -> None:
         owner, first = self._owners.setdefault(token, (call.client, one))
         if owner != call.client:
             told = partial(
@@ -260,7 +268,7 @@ class _Lease:
                 call.client,
                 describe_completion(one),
             )
-            findings.note("token-reused", told, first, one)
+            findings.record_violation("token-reused", told, first, one)
         elif before is not None and (token < before.token or (token == before.token and not self._may_keep_token(one, call, before))):
             told = partial(
                 "{} got token {}, and {} had got {} before".format,
@@ -269,18 +277,18 @@ class _Lease:
                 describe_completion(before.operation),
                 before.token,
             )
-            findings.note("token-not-rising", told, before.operation, one)
+            findings.record_violation("token-not-rising", told, before.operation, one)
         if self.given is None or token > self.given.token:
-            self.given = _Token(token, one, call.client)
+            self.given = _GreatestToken(token, one, call.client)
 
-    def _may_keep_token(self, one: Operation, call: _Call, before: _Token) -> bool:
+    def _may_keep_token(self, one: Operation, call: _LeaseCall, before: _GreatestToken) -> bool:
         """Return True if the client may get the token `before` again: it owns the token and has not certainly released it."""
         released = self._released.get(call.client)
         if before.client != call.client or released is None:
             return before.client == call.client
         return released.invoked < (before.operation.completed or 0) or (released.completed or 0) > one.invoked
 
-    def write(self, one: Operation, call: _Call, before: Sequence[_Token | None], findings: Findings) -> None:
+    def write(self, one: Operation, call: _LeaseCall, before: Sequence[_GreatestToken | None], findings: Findings) -> None:
         """Handle a successful write.  `before` holds the greatest tokens known at its invocation."""
         if call.token is None:
             return
@@ -290,12 +298,12 @@ class _Lease:
             told = partial(
                 "{} was accepted with token {}, after {} with {}".format, describe_completion(one), call.token, then, newer.token
             )
-            findings.note("stale-token", told, newer.operation, one)
+            findings.record_violation("stale-token", told, newer.operation, one)
         if self.written is None or call.token > self.written.token:
-            self.written = _Token(call.token, one, None)
+            self.written = _GreatestToken(call.token, one, None)
 
 
-def _first(fields: Mapping[Value, Value], names: Sequence[str]) -> Value:
+def _first_present_field(fields: Mapping[Value, Value], names: Sequence[str]) -> Value:
     """Return the value of the first of `names` that is in `fields`, or None."""
     return next((fields[name] for name in names if name in fields), None) if fields else None
 

@@ -20,7 +20,7 @@ from itertools import groupby, pairwise
 from typing import Any, ClassVar, TypeAlias
 
 from ..history import FAIL, OK, Operation, Value, render
-from ..models.revealing import READING_TRANSACTIONS, Revealing
+from ..models.revealing import READING_TRANSACTIONS, RevealingOperations
 from ..specification import SpecificationError
 from ..verdict import Verdict
 from .findings import Findings, count_noun, describe_completion
@@ -49,7 +49,7 @@ class LongFork(Workload):
     functions: ClassVar[frozenset[str]] = frozenset({"txn"})
     lasting: ClassVar[frozenset[str]] = frozenset({"long-fork", "unexpected", "aborted-read"})
 
-    def _find_revealing(self) -> Revealing:
+    def _find_revealing(self) -> RevealingOperations:
         return replace(READING_TRANSACTIONS, functions=("txn",))
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
@@ -66,10 +66,10 @@ class LongFork(Workload):
                 reads += 1
                 self._add_read(one, groups, values, early)
                 continue
-            written = self._write(one)
+            written = self._parse_write(one)
             if written is None:
                 if one.outcome is OK:
-                    raise self._malformed_read(one)
+                    raise self._malformed_read_error(one)
             elif one.outcome is FAIL:
                 failed.setdefault(written, one)
             else:
@@ -83,17 +83,17 @@ class LongFork(Workload):
             if key in again and values[key] != value:
                 write = again[key].get(value, write)
             self._check_written(read, key, value, write, failed, findings)
-        enough = _compare(groups, findings)
+        enough = _record_forks(groups, findings)
         if findings:
             return findings.verdict()
         for key, others in again.items():
             both = f"{describe_completion(writes[key])} and {describe_completion(next(iter(others.values())))}"
-            return self._unknown(f"{render(key)} is written twice, by {both}: a read does not say which came first")
+            return self._unknown_verdict(f"{render(key)} is written twice, by {both}: a read does not say which came first")
         if not enough:
-            return self._unknown(f"reads are of too many overlapping groups of keys to compare them all ({COMPARED} keys compared)")
+            return self._unknown_verdict(f"reads are of too many overlapping groups of keys to compare them all ({COMPARED} keys compared)")
         if not reads:
-            return self._unknown("nothing was ever read")
-        return self._valid(f"{count_noun(reads, 'read')} that agree on an order of the writes")
+            return self._unknown_verdict("nothing was ever read")
+        return self._valid_verdict(f"{count_noun(reads, 'read')} that agree on an order of the writes")
 
     def _add_read(
         self, read: Operation, groups: dict[Keys, States], values: dict[Value, Value], early: list[tuple[Operation, Value, Value]]
@@ -104,21 +104,21 @@ class LongFork(Workload):
         try:
             for function, key, value in told:
                 if function != "r":
-                    raise self._malformed_read(read)
+                    raise self._malformed_read_error(read)
                 if value is not None:
                     shown |= bit
                     if values.get(key) != value:
                         early.append((read, key, value))
                 bit <<= 1
         except (TypeError, ValueError):
-            raise self._malformed_read(read) from None
+            raise self._malformed_read_error(read) from None
         if 0 < shown < bit - 1:
             groups.setdefault(tuple([part[1] for part in told]), {}).setdefault(shown, read)
 
-    def _malformed_read(self, read: Operation) -> SpecificationError:
+    def _malformed_read_error(self, read: Operation) -> SpecificationError:
         return malformed_error(self.name, read, "a read returns its micro-operations with what they read")
 
-    def _write(self, operation: Operation) -> tuple[Value, Value] | None:
+    def _parse_write(self, operation: Operation) -> tuple[Value, Value] | None:
         """Return the key and value of a write, or None for a read.
 
         Raises:
@@ -150,14 +150,16 @@ class LongFork(Workload):
             return
         what, culprit = f"{render(key)} = {render(value)}", failed.get((key, value))
         if culprit is not None:
-            findings.note(
+            findings.record_violation(
                 "aborted-read",
                 lambda: f"{describe_completion(read)} shows {what}, which {describe_completion(culprit)} did not write",
                 culprit,
                 read,
             )
         else:
-            findings.note("unexpected", lambda: f"{describe_completion(read)} shows {what}, which had not been written by then", read)
+            findings.record_violation(
+                "unexpected", lambda: f"{describe_completion(read)} shows {what}, which had not been written by then", read
+            )
 
 
 Keys: TypeAlias = tuple[Value, ...]
@@ -167,7 +169,7 @@ States: TypeAlias = dict[int, Operation]
 """Maps a bit set of visible keys to the first read that saw exactly those keys."""
 
 
-class _Group:
+class _ReadGroup:
     """The reads of one set of keys.
 
     `reads` holds one read per distinct result, sorted by the number of visible keys.  `first` maps each key to its rank, which is the index
@@ -180,20 +182,22 @@ class _Group:
         self.reads = [states[shown] for shown in self._shown]
         self.first: dict[Value, int] = {}
 
-    def rank(self, findings: Findings) -> None:
+    def rank_keys(self, findings: Findings) -> None:
         """Rank the keys, and record forks between the group's reads."""
         for number, shown in enumerate(self._shown):
             for key in self._keys_in(shown):
                 self.first.setdefault(key, number)
         for (small, one), (large, other) in pairwise(zip(self._shown, self.reads, strict=True)):
             if alone := small & ~large:
-                findings.note("long-fork", partial(_fork_text, one, other, self._keys_in(alone), self._keys_in(large & ~small)), one, other)
+                findings.record_violation(
+                    "long-fork", partial(_describe_fork, one, other, self._keys_in(alone), self._keys_in(large & ~small)), one, other
+                )
 
     def _keys_in(self, shown: int) -> list[Value]:
         return [key for place, key in enumerate(self.keys) if shown >> place & 1]
 
 
-def _compare(groups: dict[Keys, States], findings: Findings) -> bool:
+def _record_forks(groups: dict[Keys, States], findings: Findings) -> bool:
     """Record forks within each group and, if none was found, between groups that share keys.
 
     Return False if the comparison limit is exceeded.
@@ -201,13 +205,13 @@ def _compare(groups: dict[Keys, States], findings: Findings) -> bool:
     if _are_disjoint(groups):
         for keys, states in groups.items():
             if len(states) > 1:
-                _Group(keys, states).rank(findings)
+                _ReadGroup(keys, states).rank_keys(findings)
         return True
     groups = _merge_groups(groups)
-    several = [_Group(keys, states) for keys, states in groups.items() if len(keys) > 1]
+    several = [_ReadGroup(keys, states) for keys, states in groups.items() if len(keys) > 1]
     for group in several:
-        group.rank(findings)
-    return bool(findings) or _are_disjoint(groups) or _compare_pairs(several, findings)
+        group.rank_keys(findings)
+    return bool(findings) or _are_disjoint(groups) or _compare_overlapping_groups(several, findings)
 
 
 def _are_disjoint(groups: dict[Keys, States]) -> bool:
@@ -230,7 +234,7 @@ def _merge_groups(groups: dict[Keys, States]) -> dict[Keys, States]:
     return found
 
 
-def _compare_pairs(groups: Sequence[_Group], findings: Findings) -> bool:
+def _compare_overlapping_groups(groups: Sequence[_ReadGroup], findings: Findings) -> bool:
     """Record forks between groups that share keys.  Return False if the comparison limit is exceeded."""
     having: dict[Value, list[int]] = {}
     for number, group in enumerate(groups):
@@ -252,7 +256,7 @@ def _compare_pairs(groups: Sequence[_Group], findings: Findings) -> bool:
     return True
 
 
-def _compare_groups(one: _Group, other: _Group, keys: AbstractSet[Value], findings: Findings) -> None:
+def _compare_groups(one: _ReadGroup, other: _ReadGroup, keys: AbstractSet[Value], findings: Findings) -> None:
     """Record a fork if the two groups rank two of their shared `keys` in opposite orders."""
     late = len(one.reads), len(other.reads)
     ranked = sorted((one.first.get(key, late[0]), other.first.get(key, late[1]), repr(key), key) for key in keys)
@@ -262,7 +266,7 @@ def _compare_groups(one: _Group, other: _Group, keys: AbstractSet[Value], findin
         if highest is not None and alike[0][1] < highest[1]:
             # One group sees the first key without the second, and the other group sees the reverse.
             first, second = one.reads[highest[0]], other.reads[alike[0][1]]
-            findings.note("long-fork", partial(_fork_text, first, second, [highest[3]], [alike[0][3]]), first, second)
+            findings.record_violation("long-fork", partial(_describe_fork, first, second, [highest[3]], [alike[0][3]]), first, second)
             return
         if highest is None or alike[-1][1] > highest[1]:
             highest = alike[-1]
@@ -272,6 +276,6 @@ def _is_read(told: Any) -> bool:
     return told.__class__ is tuple and bool(told) and told[0].__class__ is tuple and bool(told[0]) and told[0][0] == "r"
 
 
-def _fork_text(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
+def _describe_fork(one: Operation, other: Operation, first: Iterable[Value], second: Iterable[Value]) -> str:
     x, y = (min(map(render, keys)) for keys in (first, second))
     return f"{describe_completion(one)} shows {x} and not {y}, and {describe_completion(other)} shows {y} and not {x}"

@@ -29,19 +29,19 @@ class ElementLoss:
     seen: Sequence[int]
     gone: int
 
-    def lost(self) -> str:
+    def describe_lost(self) -> str:
         """Describe an element that never reappeared."""
         later = len(self.reads) - self.gone - 1
         return self._describe_until_lost() + (f" and from the {count_noun(later, 'read')} after it" if later else "")
 
-    def stale(self) -> str:
+    def describe_stale(self) -> str:
         """Describe an element that was missing from one read but present in a later one."""
         if not bisect_left(self.seen, self.gone):
             gone, later = describe_invocation(self.reads[self.gone]), describe_invocation(self.reads[self._find_reappearance()])
             return f"element {render(self.element)} {self._describe_add()}, but is missing from {gone}, and first seen by {later}"
         return f"{self._describe_until_lost()}, and seen again by {describe_invocation(self.reads[self._find_reappearance()])}"
 
-    def operations(self) -> list[Operation]:
+    def evidence_operations(self) -> list[Operation]:
         """Return the operations that show the loss: the add, the reads that saw the element around the gap, and the first miss."""
         add, gone = self.add, self.reads[self.gone]
         before = self.seen[: bisect_left(self.seen, self.gone)]
@@ -89,11 +89,11 @@ def note_lost(
     findings: Findings,
 ) -> None:
     """Record an acknowledged element that the `final` read misses.  `shown(read)` returns a read's elements."""
-    if not findings.wants("lost"):
-        findings.note("lost", str)  # only counted
+    if not findings.wants_example("lost"):
+        findings.record_violation("lost", str)  # only counted
         return
     reads = reads[: reads.index(final) + 1]
     seen = [number for number, read in enumerate(reads) if element in shown(read)]
     known = bisect_right([read.invoked for read in reads], add.completed or 0)
     loss = ElementLoss(element, add, reads, seen, max(known, seen[-1] + 1 if seen else 0))
-    findings.note("lost", loss.lost, *loss.operations())
+    findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations())

@@ -71,14 +71,14 @@ class Monotonic(Workload):
         findings = Findings(self.name, "nonmonotonic", "duplicate", "aborted-read", "lost")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown("nothing was ever read")
+            return self._unknown_verdict("nothing was ever read")
         adds = [one for one in operations if one.function == "add"]
         bare = self._has_bare_values(adds, reads)
         failed = _index_failed_adds(adds, bare)
         final = max(reads, key=lambda one: one.completed or 0)
         there: set[int] = set()
         for read in reads:
-            stamps, values, groups = self._columns(read, result_elements(self.name, read))
+            stamps, values, groups = self._split_into_columns(read, result_elements(self.name, read))
             if groups or not _is_increasing(stamps, values):
                 rows = zip(stamps, values, groups or repeat(None, len(stamps)), strict=True)
                 self._check_order(read, [_Row(*row) for row in rows], findings)
@@ -87,30 +87,32 @@ class Monotonic(Workload):
             for shown in values if failed else ():
                 add, other = failed.get(shown, (None, 0))
                 if add is not None and (read.completed or 0) < other:
-                    findings.note("aborted-read", partial(_describe_aborted, read, shown, add), add, read)
+                    findings.record_violation("aborted-read", partial(_describe_aborted, read, shown, add), add, read)
         added = 0
         for one in adds:
             if one.completed is not None and one.ok and one.completed < final.invoked:
                 value = _added_value(one, bare)
                 added += value is not None
                 if value is not None and value not in there:
-                    note_lost(value, one, reads, final, self._values, findings)
+                    note_lost(value, one, reads, final, self._read_values, findings)
         if findings:
             return findings.verdict()
-        return self._valid(f"{count_noun(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows")
+        return self._valid_verdict(
+            f"{count_noun(len(reads), 'read')} in the order of timestamps, the last with all {added} acknowledged rows"
+        )
 
     def _has_bare_values(self, adds: Sequence[Operation], reads: Sequence[Operation]) -> bool:
         """Return True if a bare number passed to `add` is the row's value, and not something else such as a sequence number."""
         for one in adds:
             given = as_integer(one.argument)
-            if given is not None and one.ok and _any_value(one.result) not in (None, given):
+            if given is not None and one.ok and _row_or_integer_value(one.result) not in (None, given):
                 return False
         return all(as_integer(row) is not None for read in reads for row in result_elements(self.name, read)[:1])
 
-    def _values(self, read: Operation) -> list[int]:
-        return self._columns(read, result_elements(self.name, read))[1]
+    def _read_values(self, read: Operation) -> list[int]:
+        return self._split_into_columns(read, result_elements(self.name, read))[1]
 
-    def _columns(self, read: Operation, rows: Sequence[Value]) -> tuple[list[int | Decimal], list[int], list[Value]]:
+    def _split_into_columns(self, read: Operation, rows: Sequence[Value]) -> tuple[list[int | Decimal], list[int], list[Value]]:
         """Return the rows' timestamps, values and, if `by` is set, groups."""
         stamps: list[int | Decimal] = []
         values: list[int] = []
@@ -125,14 +127,14 @@ class Monotonic(Workload):
                         stamps.append(stamp)
                         values.append(value)
                         continue
-            found = self._row(read, place, row)
+            found = self._parse_row(read, place, row)
             stamps.append(found.timestamp)
             values.append(found.value)
             if self.by is not None:
                 groups.append(found.group)
         return stamps, values, groups
 
-    def _row(self, read: Operation, place: int, row: Value) -> _Row:
+    def _parse_row(self, read: Operation, place: int, row: Value) -> _Row:
         if (value := as_integer(row)) is not None:
             return _Row(place, value, None)
         timestamp = group = None
@@ -142,7 +144,7 @@ class Monotonic(Workload):
             value = as_integer(fields["val"] if "val" in fields else fields.get("value"))
             timestamp = next((fields[name] for name in TIMESTAMP if name in fields), None)
             group = None if self.by is None else fields.get(self.by)
-        stamp = _timestamp(timestamp)
+        stamp = _parse_timestamp(timestamp)
         if value is None or stamp is None:
             raise malformed_error(self.name, read, f"{render(row)} is not a row: it needs an integer value and a timestamp (val and sts)")
         return _Row(stamp, value, group)
@@ -155,13 +157,13 @@ class Monotonic(Workload):
             groups.setdefault(row.group, []).append(row)
             other = values.setdefault(row.value, row)
             if other is not row:
-                findings.note("duplicate", partial(_describe_duplicate, read, other, row), read)
+                findings.record_violation("duplicate", partial(_describe_duplicate, read, other, row), read)
         for group in groups.values():
             group.sort(key=lambda row: row[:2])
             # Values with equal timestamps are sorted, so comparing neighbours is enough.
             for earlier, later in pairwise(group):
                 if later.value < earlier.value:
-                    findings.note("nonmonotonic", partial(_describe_decrease, read, earlier, later), read)
+                    findings.record_violation("nonmonotonic", partial(_describe_decrease, read, earlier, later), read)
 
 
 def _index_failed_adds(adds: Sequence[Operation], bare: bool) -> dict[int, tuple[Operation, int]]:
@@ -188,15 +190,15 @@ def _added_value(add: Operation, bare: bool) -> int | None:
         return given
     # A result that differs from the argument may be a timestamp or a row count.
     returned = as_integer(add.result)
-    return returned if _any_value(add.argument) in (None, returned) else None
+    return returned if _row_or_integer_value(add.argument) in (None, returned) else None
 
 
 def _argument_value(add: Operation, bare: bool) -> int | None:
     """Return the value of the row passed to an add, or None if the argument is not a row."""
-    return _any_value(add.argument) if bare else _row_value(add.argument)
+    return _row_or_integer_value(add.argument) if bare else _row_value(add.argument)
 
 
-def _any_value(value: Value) -> int | None:
+def _row_or_integer_value(value: Value) -> int | None:
     """Return the value of a row or a bare integer, or None."""
     return number if (number := as_integer(value)) is not None else _row_value(value)
 
@@ -216,7 +218,7 @@ def _is_increasing(stamps: Sequence[int | Decimal], values: Sequence[int]) -> bo
     return all(map(lt, values, islice(values, 1, None)))
 
 
-def _timestamp(value: Value) -> int | Decimal | None:
+def _parse_timestamp(value: Value) -> int | Decimal | None:
     if isinstance(value, bool) or not isinstance(value, int | float | str | Fraction):
         return None
     if isinstance(value, int):

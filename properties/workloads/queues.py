@@ -56,17 +56,17 @@ class TotalQueue(Workload):
             drained = drained or any(one.outcome is FAIL and "empty" in (one.error or "").lower() for one in operations)
             doubt = "" if drained else " (nothing here shows that the queue was ever empty; it is taken to have been drained)"
             for enqueue in missing:
-                findings.note("lost", partial(self._describe_loss, enqueue, operations, takes, doubt), enqueue)
+                findings.record_violation("lost", partial(self._describe_loss, enqueue, operations, takes, doubt), enqueue)
         if findings:
             return findings.verdict()
         if missing:
-            return self._unknown(
+            return self._unknown_verdict(
                 f"{count_noun(len(missing), 'acknowledged element')} never came out, and {excuse}: {_list_missing(missing)}"
             )
         if not any(one.function == "enqueue" for one in operations):
-            return self._valid("nothing was enqueued, and nothing came out")
+            return self._valid_verdict("nothing was enqueued, and nothing came out")
         again = f", {count_noun(repeated, 'element')} more than once, which is allowed without exactly_once" if repeated else ""
-        return self._valid(f"every acknowledged element came out{again}")
+        return self._valid_verdict(f"every acknowledged element came out{again}")
 
     def _check_dequeues(self, operations: Sequence[Operation], takes: Sequence[Operation], findings: Findings) -> int:
         """Record invalid dequeues.  Return the number of duplicated elements if duplicates are allowed."""
@@ -83,15 +83,15 @@ class TotalQueue(Workload):
                 else:
                     put[following.argument] += 1
                 following = next(enqueues, None)
-            for value in self._elements(take):
+            for value in self._dequeued_elements(take):
                 taken[value] += 1
                 if taken[value] <= put[value]:
                     continue
                 if put[value] == 0:
-                    self._note_unexpected(value, take, failed.get(value), findings)
+                    self._record_unexpected(value, take, failed.get(value), findings)
                 elif self.exactly_once:
-                    before = self._operations_on(value, operations, takes, take) if findings.wants("duplicate") else ()
-                    self._note_duplicate(value, before, take, taken[value], findings)
+                    before = self._operations_on_value(value, operations, takes, take) if findings.wants_example("duplicate") else ()
+                    self._record_duplicate(value, before, take, taken[value], findings)
                 else:
                     repeated[value] = None
         return len(repeated)
@@ -106,22 +106,22 @@ class TotalQueue(Workload):
                 continue
             while at and (takes[at - 1].completed or 0) > enqueue.invoked:
                 at -= 1
-                out.update(self._elements(takes[at]))
+                out.update(self._dequeued_elements(takes[at]))
             if out[enqueue.argument]:
                 out[enqueue.argument] -= 1
             else:
                 missing.append(enqueue)
         return missing[::-1]
 
-    def _elements(self, operation: Operation) -> tuple[Value, ...]:
+    def _dequeued_elements(self, operation: Operation) -> tuple[Value, ...]:
         if operation.function == "drain":
             return result_elements(self.name, operation)
         return () if operation.result is None else (operation.result,)
 
     @staticmethod
-    def _note_unexpected(value: Value, dequeue: Operation, failed: Operation | None, findings: Findings) -> None:
+    def _record_unexpected(value: Value, dequeue: Operation, failed: Operation | None, findings: Findings) -> None:
         if failed is not None:
-            findings.note(
+            findings.record_violation(
                 "aborted-read",
                 lambda: (
                     f"element {render(value)} came out with {describe_completion(dequeue)}, but "
@@ -131,23 +131,25 @@ class TotalQueue(Workload):
                 dequeue,
             )
         else:
-            findings.note(
+            findings.record_violation(
                 "unexpected",
                 lambda: f"element {render(value)} came out with {describe_completion(dequeue)}, but had not been enqueued by then",
                 dequeue,
             )
 
-    def _operations_on(self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation) -> list[Operation]:
+    def _operations_on_value(
+        self, value: Value, operations: Sequence[Operation], takes: Sequence[Operation], last: Operation
+    ) -> list[Operation]:
         """Return the enqueues and earlier dequeues of `value`, up to the dequeue `last`."""
         enqueues = (one for one in operations if one.function == "enqueue" and one.invoked < (last.completed or 0))
         put = [one for one in enqueues if one.argument == value and one.outcome is not FAIL]
-        return [*put, *(take for take in takes[: takes.index(last)] if value in self._elements(take))]
+        return [*put, *(take for take in takes[: takes.index(last)] if value in self._dequeued_elements(take))]
 
     @staticmethod
-    def _note_duplicate(value: Value, before: Sequence[Operation], dequeue: Operation, taken: int, findings: Findings) -> None:
+    def _record_duplicate(value: Value, before: Sequence[Operation], dequeue: Operation, taken: int, findings: Findings) -> None:
         put = [one for one in before if one.function == "enqueue"]
         most = "at most " if any(one.pending for one in put) else ""
-        findings.note(
+        findings.record_violation(
             "duplicate",
             lambda: (
                 f"element {render(value)} came out {count_noun(taken, 'time')}, last with {describe_completion(dequeue)}, "
@@ -161,7 +163,7 @@ class TotalQueue(Workload):
         """Describe a lost element, counting only enqueues and dequeues since `enqueue` began."""
         value, since = enqueue.argument, enqueue.invoked
         put = sum(one.function == "enqueue" and one.ok and one.argument == value and one.invoked >= since for one in operations)
-        came = [take.completed or 0 for take in takes for element in self._elements(take) if element == value]
+        came = [take.completed or 0 for take in takes for element in self._dequeued_elements(take) if element == value]
         after = sum(end > since for end in came)
         if not after:
             never = "did not come out after that" if came else "never came out"

@@ -41,12 +41,12 @@ class SequentialInserts(Workload):
             found = self._extract_values(read)
             missed = next((place for place in range(1, len(found)) if found[place] is None and found[place - 1] is not None), None)
             if missed is not None:
-                findings.note("insert-missed", partial(_describe_miss, read, found[missed - 1]), read)
+                findings.record_violation("insert-missed", partial(_describe_miss, read, found[missed - 1]), read)
         if findings:
             return findings.verdict()
         if not reads:
-            return self._unknown("nothing was ever read")
-        return self._valid(f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier")
+            return self._unknown_verdict("nothing was ever read")
+        return self._valid_verdict(f"{count_noun(len(reads), 'read')}, none of which found a key but missed one that was inserted earlier")
 
     def _extract_values(self, read: Operation) -> tuple[Value, ...]:
         result = read.result

@@ -38,7 +38,7 @@ REMOVES = frozenset({"clear", "del", "delete", "discard", "pop", "rem", "remove"
 """Functions that remove elements, which a grow-only set does not support."""
 
 
-class _Adds:
+class _AddIndex:
     """An index of adds by element: the first invocation that did not fail, the first acknowledged add, and a failed add."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
@@ -58,14 +58,14 @@ class _Adds:
                 if completed < (earlier.completed or 0):
                     self.acknowledged[element] = one
 
-    def judge(self, read: Operation, element: Value, findings: Findings) -> None:
+    def check_element_was_added(self, read: Operation, element: Value, findings: Findings) -> None:
         """Record a violation if `read` contains `element` although no add of it could have taken effect yet."""
         assert read.completed is not None
         if self.began.get(element, NEVER) < read.completed:
             return
         failed = self.failed.get(element)
         if failed is not None:
-            findings.note(
+            findings.record_violation(
                 "aborted-read",
                 lambda: f"element {render(element)} is in {describe_completion(read)}, but {describe_completion(failed)} did not add it",
                 failed,
@@ -73,14 +73,16 @@ class _Adds:
             )
         else:
             when = "only added later" if element in self.began else "never added"
-            findings.note("unexpected", lambda: f"element {render(element)} is in {describe_completion(read)} and was {when}", read)
+            findings.record_violation(
+                "unexpected", lambda: f"element {render(element)} is in {describe_completion(read)} and was {when}", read
+            )
 
 
-def _note_repeated(read: Operation, elements: Sequence[Value], findings: Findings) -> None:
+def _record_repeated_elements(read: Operation, elements: Sequence[Value], findings: Findings) -> None:
     """Record each element that a read contains more than once."""
     for element, times in Counter(elements).items():
         if times > 1:
-            findings.note(
+            findings.record_violation(
                 "duplicate", partial("element {} is {} times in {}".format, render(element), times, describe_completion(read)), read
             )
 
@@ -102,13 +104,13 @@ class SetFinal(Workload):
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown("the set was never read, so its contents are unknown")
+            return self._unknown_verdict("the set was never read, so its contents are unknown")
         final = max(reads, key=lambda one: one.completed or 0)
         assert final.completed is not None
         shown = result_elements(self.name, final)
         there = set(shown)
         findings = Findings(self.name, "lost", "unexpected", "aborted-read", "duplicate")
-        adds = _Adds(operations)
+        adds = _AddIndex(operations)
         late = 0
         for element, add in adds.acknowledged.items():
             if element in there:
@@ -118,13 +120,13 @@ class SetFinal(Workload):
                 continue
             note_lost(element, add, reads, final, partial(result_elements, self.name), findings)
         if len(there) < len(shown):
-            _note_repeated(final, shown, findings)
+            _record_repeated_elements(final, shown, findings)
         for element in dict.fromkeys(shown):
-            adds.judge(final, element, findings)
+            adds.check_element_was_added(final, element, findings)
         if findings:
             return findings.verdict()
         besides = f"; {count_noun(late, 'add')} ended only after the final read had begun" if late else ""
-        return self._valid(f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}")
+        return self._valid_verdict(f"the final read holds all {count_noun(len(adds.acknowledged) - late, 'acknowledged element')}{besides}")
 
 
 @dataclass(frozen=True)
@@ -152,10 +154,10 @@ class SetFull(Workload):
         findings = Findings(self.name, "lost", "duplicate", "unexpected", "aborted-read", "stale")
         reads = [one for one in operations if one.function == "read" and one.ok]
         if not reads:
-            return self._unknown("the set was never read, so its contents are unknown")
-        adds = _Adds(operations)
+            return self._unknown_verdict("the set was never read, so its contents are unknown")
+        adds = _AddIndex(operations)
         shown = self._index_reads(reads, adds, findings)
-        unseen = _Sightings((), NEVER, len(reads) - 1)
+        unseen = _ElementReads((), NEVER, len(reads) - 1)
         begins = [one.invoked for one in reads]
         stable = stale = unread = 0
         for element in adds.began:
@@ -169,49 +171,49 @@ class SetFull(Workload):
             last = seen[-1] if seen else -1
             if missing > last:
                 loss = ElementLoss(element, add, reads, seen, max(first, last + 1))
-                findings.note("lost", loss.lost, *loss.operations())
+                findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations())
             elif last > missing:
                 stable += 1
                 if missing >= 0:
                     stale += 1
                     if self.linearizable:
                         loss = ElementLoss(element, add, reads, seen, first_without(seen, first))
-                        findings.note("stale", loss.stale, *loss.operations())
+                        findings.record_violation("stale", loss.describe_stale, *loss.evidence_operations())
             else:
                 unread += 1
         if findings:
             return findings.verdict()
         never = f"{count_noun(unread, 'element')} never read after being known" if unread else ""
         if not stable:
-            return self._unknown(f"no element was read after it was known to be there{f': {never}' if never else ''}")
+            return self._unknown_verdict(f"no element was read after it was known to be there{f': {never}' if never else ''}")
         notes = [f"{count_noun(stale, 'element')} missing from a read for a while, which is allowed"] if stale else []
         notes += [never] if never else []
-        return self._valid(f"{count_noun(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
+        return self._valid_verdict(f"{count_noun(stable, 'element')} stayed once known{''.join(f'; {note}' for note in notes)}")
 
-    def _index_reads(self, reads: Sequence[Operation], adds: _Adds, findings: Findings) -> Mapping[Value, _Sightings]:
+    def _index_reads(self, reads: Sequence[Operation], adds: _AddIndex, findings: Findings) -> Mapping[Value, _ElementReads]:
         """Return the reads that contain each element, and record duplicate and impossible elements."""
         collections = [result_elements(self.name, read) for read in reads]
         times: Counter[Value] = Counter()
         for read, elements in zip(reads, collections, strict=True):
             distinct = dict.fromkeys(elements)
             if len(distinct) < len(elements):
-                _note_repeated(read, elements, findings)
+                _record_repeated_elements(read, elements, findings)
             times.update(distinct.keys())
-        shown: dict[Value, _Sightings] = {}
+        shown: dict[Value, _ElementReads] = {}
         known = NEVER
         for number in reversed(range(len(reads))):
             known = min(known, reads[number].completed or NEVER)
-            shown.update(dict.fromkeys(collections[number], _Sightings(range(number, len(reads)), known, number - 1)))
+            shown.update(dict.fromkeys(collections[number], _ElementReads(range(number, len(reads)), known, number - 1)))
         began = adds.began
         others = [one for one, seen in shown.items() if times[one] < len(seen.reads) or began.get(one, NEVER) >= seen.known]
         if others:
             odd: dict[Value, list[int]] = {element: [] for element in others}
-            _look_up(odd, reads, collections, adds, findings)
+            _match_reads_to_elements(odd, reads, collections, adds, findings)
             shown.update((element, _summarize_reads(seen, reads)) for element, seen in odd.items())
         return shown
 
 
-class _Sightings(NamedTuple):
+class _ElementReads(NamedTuple):
     """The indices, in invocation order, of the reads that contain an element.
 
     `known` is the earliest completion among them.  `missing` is the last read without the element, or -1.
@@ -222,11 +224,11 @@ class _Sightings(NamedTuple):
     missing: int
 
 
-def _look_up(
+def _match_reads_to_elements(
     elements: Mapping[Value, list[int]],
     reads: Sequence[Operation],
     collections: Sequence[Sequence[Value]],
-    adds: _Adds,
+    adds: _AddIndex,
     findings: Findings,
 ) -> None:
     """Append to each entry of `elements` the reads that validly contain it, and record the invalid ones."""
@@ -239,13 +241,13 @@ def _look_up(
             if adds.began.get(element, NEVER) < read.completed:
                 seen.append(number)
             else:
-                adds.judge(read, element, findings)
+                adds.check_element_was_added(read, element, findings)
 
 
-def _summarize_reads(seen: Sequence[int], reads: Sequence[Operation]) -> _Sightings:
+def _summarize_reads(seen: Sequence[int], reads: Sequence[Operation]) -> _ElementReads:
     missing = len(reads) - 1
     for number in reversed(seen):
         if number != missing:
             break
         missing -= 1
-    return _Sightings(seen, min((reads[number].completed or NEVER for number in seen), default=NEVER), missing)
+    return _ElementReads(seen, min((reads[number].completed or NEVER for number in seen), default=NEVER), missing)

@@ -68,9 +68,9 @@ class Stats(Workload):
         findings = Findings(self.name, "never-ok")
         for function, by_end in counts.items():
             if not by_end[OK] and function not in self.hopeless:
-                findings.note("never-ok", partial(_describe_never_ok, function, by_end), first[function])
+                findings.record_violation("never-ok", partial(_describe_never_ok, function, by_end), first[function])
         summary = "; ".join(f"{function}: {_format_outcomes(by_end)}" for function, by_end in [*counts.items()][:LISTED])
-        return findings.verdict() if findings else self._valid(f"{count_noun(len(operations), 'operation')}: {summary}")
+        return findings.verdict() if findings else self._valid_verdict(f"{count_noun(len(operations), 'operation')}: {summary}")
 
 
 def _format_outcomes(by_end: dict[Outcome, int]) -> str:
@@ -115,15 +115,15 @@ class UnhandledErrors(Workload):
                 findings = Findings(self.name, *(f"error:{kind}" for kind, _examples in unexpected))
                 for kind, examples in unexpected:
                     for example in examples:
-                        findings.note(f"error:{kind}", example.describe, example)
+                        findings.record_violation(f"error:{kind}", example.describe, example)
                 return findings.verdict()
         if not ordered:
-            return self._valid("no operation ended with an error of unknown consequence")
+            return self._valid_verdict("no operation ended with an error of unknown consequence")
         summary = "; ".join(
             f"{kind} {count_noun(len(examples), 'time')}, as {examples[0].describe()}" for kind, examples in ordered[:LISTED]
         )
         more = f"; and {len(ordered) - LISTED} more kinds" if len(ordered) > LISTED else ""
-        return self._valid(f"operations of unknown outcome ended with {summary}{more}")
+        return self._valid_verdict(f"operations of unknown outcome ended with {summary}{more}")
 
 
 CLASS = re.compile(r"\s*:?(?P<alone>[A-Za-z_][\w.$/-]*)(?:$|:$|:\s)|[(\[{][\s(\[{:'\"]*(?P<inside>[A-Za-z_][\w.$/-]*)")

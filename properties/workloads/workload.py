@@ -15,7 +15,7 @@ from typing import ClassVar
 from .._support.batch_monitor import BatchMonitor
 from .._support.gc_control import gc_disabled
 from ..history import FAIL, OK, Operation
-from ..models.revealing import Revealing
+from ..models.revealing import RevealingOperations
 from ..models.user_model import check_outcome_types
 from ..specification import SpecificationError
 from ..verdict import Monitor, Status, Verdict
@@ -50,8 +50,8 @@ class Workload(ABC):
         """Return a new monitor that checks the history each time its length doubles."""
         return BatchMonitor(self, growth=2, for_good=self._is_permanent, revealing=self._find_revealing())
 
-    def _find_revealing(self) -> Revealing:
-        return Revealing(self.revealing)
+    def _find_revealing(self) -> RevealingOperations:
+        return RevealingOperations(self.revealing)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the workload.
@@ -92,10 +92,10 @@ class Workload(ABC):
     def _is_permanent(self, verdict: Verdict) -> bool:
         return verdict.evidence is not None and verdict.evidence.kind in self.lasting
 
-    def _valid(self, reason: str) -> Verdict:
+    def _valid_verdict(self, reason: str) -> Verdict:
         return Verdict(self.name, Status.VALID, reason)
 
-    def _unknown(self, reason: str) -> Verdict:
+    def _unknown_verdict(self, reason: str) -> Verdict:
         return Verdict(self.name, Status.UNKNOWN, reason)
 
 

@@ -51,7 +51,7 @@ def export_edn(history: History) -> Export:
     Raises:
         ExportError: A value has an unsupported type.
     """
-    return _with_notes(history, [*map(_edn_row, _rows(history))])
+    return _build_export(history, [*map(_format_edn_row, _history_to_rows(history))])
 
 
 def export_json(history: History) -> Export:
@@ -62,33 +62,33 @@ def export_json(history: History) -> Export:
     """
     encode = msgspec.json.Encoder().encode
     parts, before = [], b"["
-    for row in _rows(history):
+    for row in _history_to_rows(history):
         try:
-            parts.append(before + encode({name: _plain(value) for name, value in row.items()}))
+            parts.append(before + encode({name: _to_plain_json(value) for name, value in row.items()}))
         except (HistoryError, UnicodeEncodeError) as error:
             raise ExportError(f"event {row['index']}: {error}") from None
         before = b",\n"
-    return _with_notes(history, [*parts, b"]\n" if parts else b"[]\n"])
+    return _build_export(history, [*parts, b"]\n" if parts else b"[]\n"])
 
 
-def _plain(value: Value) -> object:
+def _to_plain_json(value: Value) -> object:
     return {key: to_json_value(one) for key, one in value.items()} if isinstance(value, Mapping) else to_json_value(value)
 
 
-def _with_notes(history: History, parts: list[bytes]) -> Export:
+def _build_export(history: History, parts: list[bytes]) -> Export:
     notes = common_loss_notes(history) + renumbering_notes(number_processes(history))
-    if still_open := len(_missing_ends(history)):
+    if still_open := len(_build_missing_completions(history)):
         notes.append(f"operations that never ended end with an unknown outcome there ({still_open})")
-    if any(_nanoseconds(event.time) / NANOSECONDS != event.time for event in history):
+    if any(_to_nanoseconds(event.time) / NANOSECONDS != event.time for event in history):
         notes.append("times are rounded to nanoseconds")
     return Export(parts, tuple(notes))
 
 
-def _nanoseconds(time: float) -> int:
+def _to_nanoseconds(time: float) -> int:
     return round(time * NANOSECONDS)
 
 
-def _missing_ends(history: History) -> list[Complete]:
+def _build_missing_completions(history: History) -> list[Complete]:
     """Return an `info` completion, at the time of the last event, for each operation that is still open."""
     begun: dict[int, Invoke] = {}
     index, time = 0, 0.0
@@ -101,12 +101,12 @@ def _missing_ends(history: History) -> list[Complete]:
     return [Complete(index + 1 + place, time, one.process, one.operation, Outcome.INFO) for place, one in enumerate(begun.values())]
 
 
-def _rows(history: History) -> Iterator[dict[str, Value]]:
+def _history_to_rows(history: History) -> Iterator[dict[str, Value]]:
     """Yield the Jepsen fields of each event.  Observations are skipped."""
     numbers = number_processes(history)
     index = 0
-    for event in chain(history, _missing_ends(history)):
-        row: dict[str, Value] = {"index": index, "time": _nanoseconds(event.time)}
+    for event in chain(history, _build_missing_completions(history)):
+        row: dict[str, Value] = {"index": index, "time": _to_nanoseconds(event.time)}
         if isinstance(event, Invoke):
             row |= {"type": "invoke", "process": numbers[event.process], "f": event.function}
             row |= _value_fields(event.function, event.argument, event.argument)
@@ -155,33 +155,33 @@ def _incident_fields(incident: Incident) -> dict[str, Value]:
     return told
 
 
-def _edn_row(row: Mapping[str, Value]) -> bytes:
+def _format_edn_row(row: Mapping[str, Value]) -> bytes:
     micro = row["f"] in TRANSACTIONS
-    return b"{" + b", ".join(_edn_field(name, value, micro=micro) for name, value in row.items()) + b"}\n"
+    return b"{" + b", ".join(_format_edn_field(name, value, micro=micro) for name, value in row.items()) + b"}\n"
 
 
-def _edn_field(name: str, value: Value, *, micro: bool) -> bytes:
+def _format_edn_field(name: str, value: Value, *, micro: bool) -> bytes:
     if name in KEYWORDS or value == NEMESIS:
-        text = _keyword(str(value))
+        text = _format_keyword(str(value))
     elif micro and name in ("value", ARGUMENT, RESULT) and isinstance(value, tuple):
-        text = _transaction(value)
+        text = _format_transaction(value)
     else:
         text = edn_text(value)
     return f":{name} {text}".encode()
 
 
-def _keyword(name: str) -> str:
+def _format_keyword(name: str) -> str:
     return f":{name}" if KEYWORD.fullmatch(name) else edn_text(name)
 
 
-def _transaction(value: tuple[Value, ...]) -> str:
+def _format_transaction(value: tuple[Value, ...]) -> str:
     """Format a transaction with keywords as function names, as Elle requires: `[:append "x" 1]`."""
-    return f"[{' '.join(_micro_operation(one) for one in value)}]"
+    return f"[{' '.join(_format_micro_operation(one) for one in value)}]"
 
 
-def _micro_operation(one: Value) -> str:
+def _format_micro_operation(one: Value) -> str:
     if isinstance(one, tuple) and len(one) in (2, 3) and isinstance(one[0], str):
-        return f"[{' '.join((_keyword(one[0]), *map(edn_text, one[1:])))}]"
+        return f"[{' '.join((_format_keyword(one[0]), *map(edn_text, one[1:])))}]"
     return edn_text(one)
 
 
@@ -196,7 +196,7 @@ def edn_text(value: Value) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, str):
-        return f'"{ESCAPED.sub(_escape, value)}"'
+        return f'"{ESCAPED.sub(_escape_character, value)}"'
     if isinstance(value, int) and abs(value) < 10**MOST_DIGITS:
         return f"{int(value)}N" if abs(value) >= 1 << 63 else f"{int(value)}"
     if isinstance(value, float):
@@ -214,6 +214,6 @@ def edn_text(value: Value) -> str:
     raise ExportError(f"{render(value)} ({type(value).__name__}) is not a supported history value, so it cannot be written")
 
 
-def _escape(match: re.Match[str]) -> str:
+def _escape_character(match: re.Match[str]) -> str:
     character = match.group()
     return ESCAPES.get(character) or f"\\u{ord(character):04x}"

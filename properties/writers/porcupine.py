@@ -42,11 +42,11 @@ def export_porcupine(history: History) -> Export:
     """
     functions = sorted({operation.function for operation in history.operations})
     if REGISTER.issuperset(functions):
-        line = _log_line
+        line = _format_log_line
     elif STORE.issuperset(functions):
-        line = _store_line
+        line = _format_store_line
     else:
-        raise _no_model(functions)
+        raise _no_model_error(functions)
     unanswered = {one.id for one in history.operations if one.function in ("read", "get") and not one.ok}
     failed = {one.id for one in history.operations if one.id not in unanswered and _is_inexpressible_failure(one)}
     if len(unanswered) + len(failed) == len(history.operations):
@@ -61,11 +61,11 @@ def export_porcupine(history: History) -> Export:
     if any(one.function == "cas" and one.outcome is Outcome.FAIL and one.id not in failed for one in history.operations):
         notes.append("Porcupine assumes that a failed cas failed its comparison (in Killpoint: --option failed-cas-observes=true)")
     if any(isinstance(event, Incident) for event in history):
-        notes.append("only the names of incidents were written" if line is _log_line else "incidents were left out")
-    return Export([*_lines(history, unanswered | failed, line)], tuple(notes))
+        notes.append("only the names of incidents were written" if line is _format_log_line else "incidents were left out")
+    return Export([*_format_lines(history, unanswered | failed, line)], tuple(notes))
 
 
-def _no_model(functions: Sequence[str]) -> ExportError:
+def _no_model_error(functions: Sequence[str]) -> ExportError:
     known = "Porcupine's tests read registers (read, write, cas) and stores (get, put, append)"
     others = [name for name in functions if name not in REGISTER | STORE]
     if others:
@@ -81,7 +81,7 @@ def _is_inexpressible_failure(operation: Operation) -> bool:
     return operation.function != "cas" or operation.error is not None
 
 
-def _lines(history: History, left_out: set[int], line: Callable[[Operation, int, str], str]) -> Iterator[bytes]:
+def _format_lines(history: History, left_out: set[int], line: Callable[[Operation, int, str], str]) -> Iterator[bytes]:
     numbers = number_processes(history)
     for event in history:
         if isinstance(event, Invoke | Complete) and event.operation not in left_out:
@@ -91,49 +91,49 @@ def _lines(history: History, left_out: set[int], line: Callable[[Operation, int,
             if len(written) >= LONGEST_LINE:
                 raise _export_error(operation, f"its line would have {len(written)} bytes, and Porcupine reads less than {LONGEST_LINE}")
             yield written
-        elif isinstance(event, Incident) and line is _log_line and " " not in event.kind:
+        elif isinstance(event, Incident) and line is _format_log_line and " " not in event.kind:
             yield f"INFO  jepsen.util - :nemesis\t:info\t:{event.kind}\tnil\n".encode()
 
 
-def _log_line(operation: Operation, process: int, kind: str) -> str:
+def _format_log_line(operation: Operation, process: int, kind: str) -> str:
     function, argument = operation.function, operation.argument
     if function == "cas":
         if not isinstance(argument, tuple) or len(argument) != 2:
             raise _export_error(operation, "the argument of a cas must be (expected, new)")
-        value = f"[{_natural(operation, argument[0])} {_natural(operation, argument[1])}]"
+        value = f"[{_format_natural_number(operation, argument[0])} {_format_natural_number(operation, argument[1])}]"
     elif function == "write":
-        value = _natural(operation, argument)
+        value = _format_natural_number(operation, argument)
     else:
-        value = _natural(operation, operation.result) if kind == "ok" and operation.result is not None else "nil"
-    why = f"\t:{_one_line(operation.error)}" if operation.error and kind == "info" else ""
+        value = _format_natural_number(operation, operation.result) if kind == "ok" and operation.result is not None else "nil"
+    why = f"\t:{_format_one_line_error(operation.error)}" if operation.error and kind == "info" else ""
     return f"INFO  jepsen.util - {process}\t:{kind}\t:{function}\t{value}{why}"
 
 
-def _natural(operation: Operation, value: Value) -> str:
+def _format_natural_number(operation: Operation, value: Value) -> str:
     if type(value) is not int or not 0 <= value <= GREATEST:
         keys = " (write one log per key)" if isinstance(value, tuple) else ""
         raise _export_error(operation, f"{render(value)} is not a natural number of at most 63 bits{keys}")
     return str(value)
 
 
-def _store_line(operation: Operation, process: int, kind: str) -> str:
+def _format_store_line(operation: Operation, process: int, kind: str) -> str:
     argument = operation.argument
     if operation.function == "get":
-        key, value = argument, "nil" if kind != "ok" else _text(operation, "" if operation.result is None else operation.result)
+        key, value = argument, "nil" if kind != "ok" else _format_string(operation, "" if operation.result is None else operation.result)
     elif isinstance(argument, tuple) and len(argument) == 2:
-        key, value = argument[0], _text(operation, argument[1])
+        key, value = argument[0], _format_string(operation, argument[1])
     else:
         raise _export_error(operation, "the argument is not a pair of key and value")
-    return f"{{:process {process}, :type :{kind}, :f :{operation.function}, :key {_text(operation, key)}, :value {value}}}"
+    return f"{{:process {process}, :type :{kind}, :f :{operation.function}, :key {_format_string(operation, key)}, :value {value}}}"
 
 
-def _text(operation: Operation, value: Value) -> str:
+def _format_string(operation: Operation, value: Value) -> str:
     if not isinstance(value, str) or UNWRITABLE.search(value):
         raise _export_error(operation, f"{render(value)} is not a string without quotes, backslashes or control characters")
     return f'"{value}"'
 
 
-def _one_line(error: str) -> str:
+def _format_one_line_error(error: str) -> str:
     return UNWRITABLE.sub(" ", error).strip()[:LONGEST_ERROR]
 
 

@@ -23,7 +23,7 @@ class ProcessSourceFolders(SourceFolders):
         self._root = root
         self._scanned: object = None
 
-    def prepare(self, path: str) -> None:
+    def create_along_path(self, path: str) -> None:
         """Create the source folders along the app's absolute `path`.  Cost: a pass over `sys.modules` after each import."""
         state = len(sys.modules), sys.modules.get("__main__")
         if state != self._scanned:

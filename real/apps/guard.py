@@ -37,7 +37,7 @@ _IMPORT_SYSTEM = "<frozen importlib._bootstrap_external>"
 def guard_writes(root: HostRoot, host: str, *, sqlite_is_redirected: bool) -> None:
     """Raise `EscapeError` from now on in each call that would change a file outside `root`.  Bytecode caches are exempt."""
 
-    def audit(event: str, arguments: tuple[Any, ...]) -> None:
+    def audit_hook(event: str, arguments: tuple[Any, ...]) -> None:
         if event not in _PATHS or not _may_write(event, arguments) or sys._getframe(1).f_code.co_filename == _IMPORT_SYSTEM:
             return
         if event == "sqlite3.connect":
@@ -52,7 +52,7 @@ def guard_writes(root: HostRoot, host: str, *, sqlite_is_redirected: bool) -> No
                     f"{root.path}; call the function through `os`, `io` or `pathlib`, which are redirected there"
                 )
 
-    sys.addaudithook(audit)
+    sys.addaudithook(audit_hook)
 
 
 def _may_write(event: str, arguments: tuple[Any, ...]) -> bool:

@@ -73,12 +73,12 @@ class HostRoot:
         if not text:
             fail(errno.ENOENT, path)
         if text.startswith("/") and not self.contains(text):
-            self.sources.prepare(text)
+            self.sources.create_along_path(text)
         absolute = _make_absolute(text, dir_fd)
         if not text.startswith("/") and not self.contains(absolute):
             return absolute  # relative to a directory of the code, where the guard refuses writes
         try:
-            real = _resolve(self.path, self.to_app(absolute), follow=follow)
+            real = _resolve_under_root(self.path, self.to_app(absolute), follow=follow)
         except OSError as error:
             if reading and self._reads_real_file(text):
                 return text
@@ -108,7 +108,7 @@ class HostRoot:
 
 def resolve_real(path: Any, dir_fd: int | None, *, follow: bool) -> str:
     """Return the real file that an untranslated path names.  Raise `OSError` if a directory on the way is missing."""
-    return _resolve("", _make_absolute(decode(path), dir_fd), follow=follow)
+    return _resolve_under_root("", _make_absolute(decode(path), dir_fd), follow=follow)
 
 
 def _make_absolute(path: str, dir_fd: int | None) -> str:
@@ -130,9 +130,9 @@ def _exists(real: str) -> bool:
     return True
 
 
-def _resolve(root: str, path: str, *, follow: bool) -> str:
+def _resolve_under_root(root: str, path: str, *, follow: bool) -> str:
     """Resolve an absolute path as a process would after `chroot(root)`.  The last component need not exist."""
-    pending = _split(path)
+    pending = _split_path_reversed(path)
     current, suffix, links = root, "/" if path.endswith("/") else "", 0
     while pending:
         name = pending.pop()
@@ -151,7 +151,7 @@ def _resolve(root: str, path: str, *, follow: bool) -> str:
             target = posix.readlink(entry)
             if target.startswith("/"):
                 current, target = root, f"{target}/".removeprefix(f"{root}/")
-            pending += _split(target)
+            pending += _split_path_reversed(target)
         elif not pending:
             return entry + suffix
         elif stat.S_ISDIR(mode):
@@ -161,6 +161,6 @@ def _resolve(root: str, path: str, *, follow: bool) -> str:
     return f"{current}/."  # the kernel refuses to remove or rename this, as it does `/`, `.` and `..`
 
 
-def _split(path: str) -> list[str]:
+def _split_path_reversed(path: str) -> list[str]:
     """Return the components of a path, last first."""
     return [part for part in reversed(path.split("/")) if part]

@@ -45,28 +45,30 @@ Function = Callable[..., Any]
 
 def redirect_files(root: HostRoot) -> None:
     """Make this process see `root` as `/`."""
-    calls = _Calls(root)
-    functions: dict[str, Function] = {name: partial(calls.one_path, options) for names, options in _ONE_PATH for name in names}
+    calls = _RedirectedCalls(root)
+    functions: dict[str, Function] = {name: partial(calls.call_with_one_path, options) for names, options in _ONE_PATH for name in names}
     functions |= {"open": calls.open_descriptor, "scandir": calls.scandir, "readlink": calls.readlink, "symlink": calls.symlink}
     functions["listdir"] = calls.listdir
-    functions |= dict.fromkeys(("rename", "replace", "link"), calls.two_paths) | dict.fromkeys(("getcwd", "getcwdb"), calls.getcwd)
+    functions |= dict.fromkeys(("rename", "replace", "link"), calls.call_with_two_paths) | dict.fromkeys(
+        ("getcwd", "getcwdb"), calls.getcwd
+    )
     pairs = [(getattr(os, name), function) for name, function in functions.items() if hasattr(os, name)]
-    replaced: dict[Any, Any] = {real: _wrap(real, function) for real, function in (*pairs, (builtins.open, calls.open_file))}
+    replaced: dict[Any, Any] = {real: _wrap_real_function(real, function) for real, function in (*pairs, (builtins.open, calls.open_file))}
     for supported in (os.supports_dir_fd, os.supports_effective_ids, os.supports_fd, os.supports_follow_symlinks):
         supported.update([replaced[real] for real in supported if real in replaced])
     replaced[io.FileIO] = _make_file_class(calls)
-    _rebind(replaced)
+    _rebind_module_references(replaced)
     for method in ("bind", "connect", "connect_ex", "sendto"):
-        setattr(socket.socket, method, calls.socket_method(getattr(socket.socket, method)))
+        setattr(socket.socket, method, calls.wrap_socket_method(getattr(socket.socket, method)))
     tempfile.tempdir = f"/{TEMPORARY}"
 
 
-def _wrap(real: Function, function: Function) -> Function:
+def _wrap_real_function(real: Function, function: Function) -> Function:
     # Like a built-in function, a `staticmethod` does not become a method when a class stores it.
     return staticmethod(wraps(real)(partial(function, real)))
 
 
-def _rebind(replaced: dict[Any, Any]) -> None:
+def _rebind_module_references(replaced: dict[Any, Any]) -> None:
     """Replace the references in all loaded modules, including those of `from os import rename`."""
     by_id = {id(real): replacement for real, replacement in replaced.items()}
     for module in list(sys.modules.values()):
@@ -75,20 +77,20 @@ def _rebind(replaced: dict[Any, Any]) -> None:
         if specified.partition(".")[0] not in _UNTOUCHED:
             names.update({name: by_id[id(value)] for name, value in list(names.items()) if id(value) in by_id})
 
-    def find(value: Any) -> Any:
+    def find_replacement(value: Any) -> Any:
         return by_id.get(id(inspect.unwrap(value)), value)  # the simulator wraps these references when it is imported
 
     for method in vars(tempfile._TemporaryFileCloser).values():  # type: ignore[attr-defined]
         if getattr(method, "__defaults__", None):
-            method.__defaults__ = tuple(map(find, method.__defaults__))
+            method.__defaults__ = tuple(map(find_replacement, method.__defaults__))
     for globber in [kind for kind in vars(glob).values() if isinstance(kind, type)]:
         for name, value in list(vars(globber).items()):
             if isinstance(value, staticmethod):
-                setattr(globber, name, find(value))
+                setattr(globber, name, find_replacement(value))
 
 
 @contextmanager
-def _reporting(first: Any, second: Any = None) -> Iterator[None]:
+def _report_app_paths(first: Any, second: Any = None) -> Iterator[None]:
     """Make an `OSError` name the app's paths instead of the real ones."""
     try:
         yield
@@ -100,21 +102,21 @@ def _reporting(first: Any, second: Any = None) -> Iterator[None]:
         raise
 
 
-def _like(given: Any, path: str) -> str | bytes:
+def _match_path_type(given: Any, path: str) -> str | bytes:
     """Return `path` as bytes if the path `given` is bytes."""
     return os.fsencode(path) if isinstance(os.fspath(given), bytes) else path
 
 
-class _Calls:
+class _RedirectedCalls:
     """The replacements.  Each takes the real function, and then the app's arguments."""
 
     def __init__(self, root: HostRoot) -> None:
         self._root = root
 
-    def _translate(self, path: Any, dir_fd: int | None = None, **options: bool) -> str | bytes:
-        return _like(path, self._root.to_real(path, dir_fd, **options))
+    def _to_real_path(self, path: Any, dir_fd: int | None = None, **options: bool) -> str | bytes:
+        return _match_path_type(path, self._root.to_real(path, dir_fd, **options))
 
-    def one_path(self, options: dict[str, bool], real: Function, /, *args: Any, **kwargs: Any) -> Any:
+    def call_with_one_path(self, options: dict[str, bool], real: Function, /, *args: Any, **kwargs: Any) -> Any:
         if "path" in kwargs and not args:
             args = (kwargs.pop("path"),)
         if not args or args[0] is None or isinstance(args[0], int):
@@ -122,57 +124,57 @@ class _Calls:
         if not kwargs.get("follow_symlinks", True):
             options = options | {"follow": False}
         try:
-            path = self._translate(args[0], kwargs.get("dir_fd"), **options)
+            path = self._to_real_path(args[0], kwargs.get("dir_fd"), **options)
         except OSError:
             if real is posix.access:
                 return False
             raise
-        with _reporting(args[0]):
+        with _report_app_paths(args[0]):
             return real(path, *args[1:], **kwargs)
 
-    def two_paths(self, real: Function, /, src: Any, dst: Any, **kwargs: Any) -> None:
-        source = self._translate(src, kwargs.get("src_dir_fd"), follow=False)
-        target = self._translate(dst, kwargs.get("dst_dir_fd"), follow=False)
-        with _reporting(src, dst):
+    def call_with_two_paths(self, real: Function, /, src: Any, dst: Any, **kwargs: Any) -> None:
+        source = self._to_real_path(src, kwargs.get("src_dir_fd"), follow=False)
+        target = self._to_real_path(dst, kwargs.get("dst_dir_fd"), follow=False)
+        with _report_app_paths(src, dst):
             real(source, target, **kwargs)
 
     def symlink(self, real: Function, /, src: Any, dst: Any, target_is_directory: bool = False, *, dir_fd: int | None = None) -> None:
         # An absolute target is stored as a real path, so that C code which follows the link stays in the folder.
         target = os.fsdecode(src)
         target = self._root.path + self._root.to_app(target) if target.startswith("/") else target
-        with _reporting(src, dst):
-            real(target, self._translate(dst, dir_fd, follow=False), target_is_directory)
+        with _report_app_paths(src, dst):
+            real(target, self._to_real_path(dst, dir_fd, follow=False), target_is_directory)
 
     def readlink(self, real: Function, /, path: Any, *, dir_fd: int | None = None) -> str | bytes:
-        target = self.one_path({"reading": True, "follow": False}, real, path, dir_fd=dir_fd)
-        return _like(target, self._root.to_app(os.fsdecode(target)))
+        target = self.call_with_one_path({"reading": True, "follow": False}, real, path, dir_fd=dir_fd)
+        return _match_path_type(target, self._root.to_app(os.fsdecode(target)))
 
     def getcwd(self, real: Function, /) -> str | bytes:
         folder = real()
-        return _like(folder, self._root.to_app(os.fsdecode(folder)))
+        return _match_path_type(folder, self._root.to_app(os.fsdecode(folder)))
 
     def scandir(self, real: Function, /, path: Any = None) -> Any:
-        entries = self.one_path({"reading": True}, real, path)
+        entries = self.call_with_one_path({"reading": True}, real, path)
         if path is None or isinstance(path, int):
             return entries
         sources = self._list_sources(path)
         more = [entry for entry in real(path) if entry.name in sources] if sources else []
-        return _Listing(entries, os.fspath(path), more)
+        return _AppScandirIterator(entries, os.fspath(path), more)
 
     def listdir(self, real: Function, /, path: Any = None) -> list[Any]:
-        names = self.one_path({"reading": True}, real, path)
+        names = self.call_with_one_path({"reading": True}, real, path)
         return [*names, *(() if path is None or isinstance(path, int) else self._list_sources(path))]
 
     def _list_sources(self, path: Any) -> list[str | bytes]:
         """Return the names of the real source files and folders in a directory, except those that the host has."""
         sources = self._root.sources.list_sources(os.fsdecode(path))
         known = posix.listdir(self._root.to_real(path)) if sources else ()
-        return [_like(path, name) for name in sources if name not in known]
+        return [_match_path_type(path, name) for name in sources if name not in known]
 
     def open_descriptor(self, real: Function, /, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
         follow = not flags & os.O_NOFOLLOW and not (flags & os.O_CREAT and flags & os.O_EXCL)
-        with _reporting(path):
-            return int(real(self._translate(path, dir_fd, reading=not flags & WRITING, device=True, follow=follow), flags, mode))
+        with _report_app_paths(path):
+            return int(real(self._to_real_path(path, dir_fd, reading=not flags & WRITING, device=True, follow=follow), flags, mode))
 
     def open_file(self, real: Function, /, file: Any, mode: str = "r", *args: Any, **kwargs: Any) -> Any:
         if isinstance(file, int):
@@ -180,19 +182,19 @@ class _Calls:
         name = os.fspath(file)
         opener = kwargs.get("opener")
         if opener is None:
-            path = self._translate(name, reading=not set(mode) & set("wax+"), device=True, follow="x" not in mode)
+            path = self._to_real_path(name, reading=not set(mode) & set("wax+"), device=True, follow="x" not in mode)
         else:  # the opener decides what the name means, and its own calls are redirected
             path, kwargs["opener"] = self._root.path, lambda _path, flags: opener(name, flags)
-        with _reporting(name):
+        with _report_app_paths(name):
             opened = real(path, mode, *args, **kwargs)
         buffer: Any = getattr(opened, "buffer", opened)
         getattr(buffer, "raw", buffer).name = name
         return opened
 
-    def socket_method(self, real: Function) -> Function:
+    def wrap_socket_method(self, real: Function) -> Function:
         """Return a method of sockets that translates the path of a Unix socket."""
 
-        def method(sock: socket.socket, *args: Any) -> Any:
+        def call_with_real_path(sock: socket.socket, *args: Any) -> Any:
             if sock.family != socket.AF_UNIX or not args or os.fsencode(args[-1])[:1] in (b"", b"\0"):
                 return real(sock, *args)
             path = self._root.to_real(args[-1])
@@ -205,10 +207,10 @@ class _Calls:
             finally:
                 os.close(descriptor)
 
-        return method
+        return call_with_real_path
 
 
-def _make_file_class(calls: _Calls) -> type:
+def _make_file_class(calls: _RedirectedCalls) -> type:
     """Return the replacement for `io.FileIO`.  The raw files of `open` count as its instances."""
     real = io.FileIO
 
@@ -227,7 +229,7 @@ def _make_file_class(calls: _Calls) -> type:
     return FileIO
 
 
-class _Entry:
+class _AppDirEntry:
     """An `os.DirEntry` whose `path` is the app's."""
 
     def __init__(self, entry: os.DirEntry[Any], folder: Any) -> None:
@@ -244,7 +246,7 @@ class _Entry:
         return repr(self._entry)
 
 
-class _Listing:
+class _AppScandirIterator:
     """The iterator that `os.scandir` returns.  `sources` follow the host's own entries."""
 
     def __init__(self, entries: Any, folder: str | bytes, sources: list[os.DirEntry[Any]]) -> None:
@@ -254,8 +256,8 @@ class _Listing:
     def __iter__(self) -> Self:
         return self
 
-    def __next__(self) -> _Entry:
-        return _Entry(next(self._entries), self._folder)
+    def __next__(self) -> _AppDirEntry:
+        return _AppDirEntry(next(self._entries), self._folder)
 
     def __enter__(self) -> Self:
         return self

@@ -64,7 +64,7 @@ class Checksums:
         self._key = key
         self._number = 0
 
-    def next(self, body: bytes) -> bytes:
+    def next_mac(self, body: bytes) -> bytes:
         """Return the MAC for the next message, and advance the sequence number."""
         self._number += 1
         return blake2b(self._number.to_bytes(8, "big") + body, digest_size=CHECKSUM_SIZE, key=self._key).digest()

@@ -95,7 +95,7 @@ class ServiceConnection:
         return decode(answer.body)
 
     def _receive(self, until: float) -> bytes:
-        while (body := self._frames.take()) is None:
+        while (body := self._frames.pop_frame()) is None:
             left = until - monotonic()
             if left <= 0:
                 raise TimeoutError("timed out")

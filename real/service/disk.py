@@ -33,22 +33,22 @@ class LargeDisk(RealDisk):
     """A `RealDisk` that is tuned for directories with a hundred thousand files."""
 
     def __init__(self, root: Path) -> None:
-        super().__init__(root, _ignore_boundaries)
+        super().__init__(root, _ignore_injection_point)
         self._named: set[Path] = set()
         """The directories whose own entry has already been synced."""
 
     async def fsync_directory(self, path: str = "") -> None:
         """Make a directory's entries durable.  Sync its own entry and its ancestors' only the first time."""
-        folder = await self._begin("fsync_directory", path)
+        folder = await self._begin_operation("fsync_directory", path)
         while not folder.is_dir():
             folder = folder.parent
-        await trio.to_thread.run_sync(_sync, folder)
+        await trio.to_thread.run_sync(_fsync_folder, folder)
         while folder != self._root and folder not in self._named:
-            await trio.to_thread.run_sync(_sync, folder.parent)
+            await trio.to_thread.run_sync(_fsync_folder, folder.parent)
             self._named.add(folder)  # only after the sync, because other tasks rely on it
             folder = folder.parent
 
-    def _tidy(self, folder: Path) -> None:
+    def _remove_empty_folders(self, folder: Path) -> None:
         """Remove `folder` and its ancestors while they are empty.  Trying `rmdir` is cheaper than listing a directory."""
         with suppress(OSError):
             while folder != self._root:
@@ -58,7 +58,7 @@ class LargeDisk(RealDisk):
 
     async def list(self, path: str = "") -> Sequence[str]:
         """Return the sorted names in a directory, or [] if it does not exist."""
-        folder = await self._begin("list", path)
+        folder = await self._begin_operation("list", path)
         try:
             return sorted(os.listdir(folder))  # noqa: PTH208  # faster than pathlib on large directories
         except FileNotFoundError:
@@ -89,7 +89,7 @@ class ServiceDisk(LargeDisk):
         self._synced: _Marks = {}
         self._noted: _Marks = {}
 
-    def losses(self) -> dict[str, str]:
+    def describe_shrunken_logs(self) -> dict[str, str]:
         """Return an error message for each log that is shorter than its recorded synced size.  Call this once, at startup."""
         try:
             noted = msgspec.json.decode(self._marks.read_bytes(), type=_Marks)
@@ -105,7 +105,7 @@ class ServiceDisk(LargeDisk):
                 lost[path] = f"{path} has lost data: {size:,} bytes were durable, and {found[1]:,} are left"
         return lost
 
-    def note(self) -> None:
+    def save_synced_sizes(self) -> None:
         """Save the synced sizes if they changed.  If saving fails, the old sizes remain valid and the next call retries."""
         if self._synced != self._noted:
             draft = self._marks.with_name(f"{self._marks.name}.new")
@@ -132,17 +132,17 @@ class ServiceDisk(LargeDisk):
     def _stat(self, path: str) -> tuple[int, int] | None:
         """Return a file's inode number and size, or None if it does not exist."""
         try:
-            found = os.stat(self._path(path))  # noqa: PTH116  # faster than pathlib, and runs on every sync
+            found = os.stat(self._real_path(path))  # noqa: PTH116  # faster than pathlib, and runs on every sync
         except FileNotFoundError:
             return None
         return found.st_ino, found.st_size
 
 
-def _ignore_boundaries(*_boundaries: str) -> None:
+def _ignore_injection_point(*_boundaries: str) -> None:
     """Ignore an injection point.  Services have no fault injection."""
 
 
-def _sync(folder: Path) -> None:
+def _fsync_folder(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)

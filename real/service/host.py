@@ -89,7 +89,7 @@ class ServiceHost:
         self._members = identity.cluster.members
         self._dialect = dialect
         self._requests = randbits(62)  # random, so replies to an earlier incarnation match no request
-        self._waiting: dict[int, _Waiting] = {}
+        self._waiting: dict[int, _PendingRequest] = {}
         self._put, self._inbox = trio.open_memory_channel[ServiceMessage](float("inf"))
 
     # -- messages ---------------------------------------------------------------------------------
@@ -115,7 +115,7 @@ class ServiceHost:
         """Send a request and return the reply.  Raise `trio.TooSlowError` after `timeout` seconds."""
         self._requests += 1
         number = self._requests
-        waiting = self._waiting[number] = _Waiting(to)
+        waiting = self._waiting[number] = _PendingRequest(to)
         try:
             with trio.fail_after(timeout):
                 self._transmit(to, REQUEST, number, body)
@@ -146,14 +146,14 @@ class ServiceHost:
         else:
             self._put.send_nowait(ServiceMessage(signer, body, reply))
 
-    async def beat(self) -> None:
+    async def send_heartbeats(self) -> None:
         """Send heartbeats and save the synced log sizes every `BEAT` seconds, until cancelled."""
         nothing = encode((HEARTBEAT, 0, encode(None)))
         while True:
             for name in self._members:
                 if name != self.name:
                     self.links.send(name, nothing)
-            self.disk.note()
+            self.disk.save_synced_sizes()
             await trio.sleep(BEAT)
 
     # -- reporting --------------------------------------------------------------------------------
@@ -184,7 +184,7 @@ class ServiceHost:
         """Do nothing.  Services have no fault injection."""
 
 
-class _Waiting:
+class _PendingRequest:
     """A request that is waiting for its reply."""
 
     def __init__(self, asked: str) -> None:

@@ -60,7 +60,7 @@ async def run_service(program: Program, host: ServiceHost, address: Address, rea
     Raises:
         ServiceError: The process cannot listen on `address`.
     """
-    listeners = await _listeners(address)
+    listeners = await _open_listeners(address)
     received: list[signal.Signals] = []
     with trio.open_signal_receiver(signal.SIGTERM, signal.SIGINT) as signals:
         async with trio.open_nursery() as nursery:
@@ -73,7 +73,7 @@ async def run_service(program: Program, host: ServiceHost, address: Address, rea
 
             nursery.start_soon(handle_signals)
             await nursery.start(host.links.run)
-            nursery.start_soon(host.beat)
+            nursery.start_soon(host.send_heartbeats)
             nursery.start_soon(trio.serve_listeners, host.door.serve, listeners)
             host.journal.write("start", process=os.getpid(), address=address, incarnation=host.incarnation)
             ready()
@@ -83,7 +83,7 @@ async def run_service(program: Program, host: ServiceHost, address: Address, rea
     return received[0] if received else None
 
 
-async def _listeners(address: Address) -> list[trio.SocketListener]:
+async def _open_listeners(address: Address) -> list[trio.SocketListener]:
     """Listen on `address`, retrying while a previous process releases the port."""
     until = trio.current_time() + BIND_TIMEOUT
     while True:

@@ -48,7 +48,7 @@ class Permission(Enum):
 class AccessRules(Protocol):
     """A program's access policy for client requests."""
 
-    def permission(self, body: Value) -> Permission:
+    def required_permission(self, body: Value) -> Permission:
         """Return the permission that the request `body` needs."""
         ...
 
@@ -97,7 +97,7 @@ class ServiceListener:
         try:
             with trio.fail_after(STRANGERS):
                 await stream.send_all(frame(msgspec.msgpack.encode(greeting)))
-                data = await _next_frame(stream, frames)
+                data = await _receive_frame(stream, frames)
             if data is None:
                 return
             match _opening(data):
@@ -108,13 +108,13 @@ class ServiceListener:
         except (trio.BrokenResourceError, trio.ClosedResourceError, trio.TooSlowError):
             return
         except (WireError, msgspec.MsgspecError) as error:
-            self._refuse(stream, f"it sent a malformed message: {error}")
+            self._refuse_connection(stream, f"it sent a malformed message: {error}")
         finally:
             await trio.aclose_forcefully(stream)
 
-    def _refuse(self, stream: trio.SocketStream, why: str, **facts: Value) -> None:
+    def _refuse_connection(self, stream: trio.SocketStream, why: str, **facts: Value) -> None:
         self.refused += 1
-        self._journal.write("refused", address=_address_of(stream), why=why, **facts)
+        self._journal.write("refused", address=_peer_address(stream), why=why, **facts)
 
     # -- members --------------------------------------------------------------------------------------
 
@@ -124,15 +124,15 @@ class ServiceListener:
         secret = self._cluster.secret
         expected = member_proof(secret, "member", greeting, name, nonce)
         if name not in self._cluster.members or not hmac.compare_digest(proof, expected):
-            self._refuse(stream, "it claims to be a member and does not know the cluster's secret", claimed=name)
+            self._refuse_connection(stream, "it claims to be a member and does not know the cluster's secret", claimed=name)
             return
         await stream.send_all(frame(member_proof(secret, "listener", greeting, name, nonce)))
         checksums = Checksums(member_proof(secret, "messages", greeting, name, nonce))
         frames.limit = LONGEST
-        while (data := await _next_frame(stream, frames)) is not None:
+        while (data := await _receive_frame(stream, frames)) is not None:
             body = data[CHECKSUM_SIZE:]
-            if not hmac.compare_digest(data[:CHECKSUM_SIZE], checksums.next(body)):
-                self._refuse(stream, "a message was changed on its way", member=name)
+            if not hmac.compare_digest(data[:CHECKSUM_SIZE], checksums.next_mac(body)):
+                self._refuse_connection(stream, "a message was changed on its way", member=name)
                 return
             self.heard[name] = trio.current_time()
             self._from_member(name, decode(body))
@@ -140,9 +140,9 @@ class ServiceListener:
     # -- clients --------------------------------------------------------------------------------------
 
     async def _serve_client(self, stream: trio.SocketStream, greeting: Greeting, frames: Frames, ask: Ask) -> None:
-        answers = _Answers(stream)
+        answers = _AnswerQueue(stream)
         if self._clients >= CONNECTIONS:
-            await stream.send_all(answers.frame(ask.number, REFUSED, "too many clients are connected; try again later"))
+            await stream.send_all(answers.encode_answer(ask.number, REFUSED, "too many clients are connected; try again later"))
             return
         self._clients += 1
         try:
@@ -153,13 +153,13 @@ class ServiceListener:
                     body = decode(ask.body)
                     why = "it was sent a second time" if ask.number <= number else self._check_permission(greeting, ask, body)
                     if why:
-                        self._refuse(stream, why, asked=_request_name(body), signer=ask.signer or "nobody")
-                        answers.end(ask.number, why)
+                        self._refuse_connection(stream, why, asked=_request_name(body), signer=ask.signer or "nobody")
+                        answers.send_final_refusal(ask.number, why)
                         return
                     number = ask.number
-                    await answers.room()
-                    self._from_client(ask.signer or CLIENT, body, answers.expect(number))
-                    data = await _next_frame(stream, frames)
+                    await answers.reserve_slot()
+                    self._from_client(ask.signer or CLIENT, body, answers.make_reply_function(number))
+                    data = await _receive_frame(stream, frames)
                     if data is None:
                         nursery.cancel_scope.cancel()
                         return
@@ -169,7 +169,7 @@ class ServiceListener:
 
     def _check_permission(self, greeting: Greeting, ask: Ask, body: Value) -> str:
         """Return the reason to reject a request, or "" if it is allowed."""
-        permission = self._rules.permission(body)
+        permission = self._rules.required_permission(body)
         if permission is Permission.ANYBODY:
             return ""
         if permission is Permission.NOBODY:
@@ -184,7 +184,7 @@ class ServiceListener:
         return ""
 
 
-class _Answers:
+class _AnswerQueue:
     """The outgoing answers of one connection, sent in the order in which they are ready."""
 
     def __init__(self, stream: trio.SocketStream) -> None:
@@ -192,23 +192,23 @@ class _Answers:
         self._room = trio.Semaphore(AT_ONCE)
         self._put, self._take = trio.open_memory_channel[bytes](AT_ONCE + 1)
 
-    async def room(self) -> None:
+    async def reserve_slot(self) -> None:
         """Wait until fewer than `AT_ONCE` requests are open, and reserve a slot."""
         await self._room.acquire()
 
-    def expect(self, number: int) -> Callable[[Value], None]:
+    def make_reply_function(self, number: int) -> Callable[[Value], None]:
         """Return the reply function for a request.  It ignores every call after the first."""
         unanswered = [number]
 
         def answer(body: Value) -> None:
             if unanswered:
-                self._send(self.frame(unanswered.pop(), ANSWERED, body))
+                self._send(self.encode_answer(unanswered.pop(), ANSWERED, body))
 
         return answer
 
-    def end(self, number: int, why: str) -> None:
+    def send_final_refusal(self, number: int, why: str) -> None:
         """Send a refusal as the connection's last answer."""
-        self._send(self.frame(number, REFUSED, why))
+        self._send(self.encode_answer(number, REFUSED, why))
         self._put.close()
 
     def _send(self, answer: bytes) -> None:
@@ -216,13 +216,13 @@ class _Answers:
             self._put.send_nowait(answer)
 
     async def run(self) -> None:
-        """Send queued answers until `end` is called."""
+        """Send queued answers until `send_final_refusal` is called."""
         async for answer in self._take:
             await self._stream.send_all(answer)
             self._room.release()
 
     @staticmethod
-    def frame(number: int, form: str, body: Value) -> bytes:
+    def encode_answer(number: int, form: str, body: Value) -> bytes:
         """Encode an answer as a frame.  An answer that cannot be encoded becomes a refusal, so the program does not crash."""
         try:
             return frame(msgspec.msgpack.encode(Answer(number, form, encode(body))))
@@ -230,9 +230,9 @@ class _Answers:
             return frame(msgspec.msgpack.encode(Answer(number, REFUSED, encode(str(error)))))
 
 
-async def _next_frame(stream: trio.SocketStream, frames: Frames) -> bytes | None:
+async def _receive_frame(stream: trio.SocketStream, frames: Frames) -> bytes | None:
     """Return the next frame, or None if the peer closed the connection."""
-    while (body := frames.take()) is None:
+    while (body := frames.pop_frame()) is None:
         data = await stream.receive_some(_PIECE)
         if not data:
             return None
@@ -248,7 +248,7 @@ def _request_name(body: Value) -> str:
     return "?"
 
 
-def _address_of(stream: trio.SocketStream) -> str:
+def _peer_address(stream: trio.SocketStream) -> str:
     with suppress(OSError):
         host, port, *_ = stream.socket.getpeername()
         return f"{host}:{port}"

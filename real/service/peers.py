@@ -79,7 +79,7 @@ class PeerConnections:
 
     async def _send_queued(self, to: str, source: trio.MemoryReceiveChannel[bytes]) -> None:
         """Send the queued messages for one member, reconnecting when the connection breaks."""
-        link: _Link | None = None
+        link: _PeerLink | None = None
         tried, logged = -inf, False
         async for body in source:
             if (link is None or link.broken) and trio.current_time() >= tried + RETRY:
@@ -93,17 +93,17 @@ class PeerConnections:
             if link is None or link.broken:
                 continue
             # Batch the queued messages, because fewer system calls raise throughput under load.
-            pieces, size = [link.sealed(body)], len(body)
+            pieces, size = [link.frame_with_mac(body)], len(body)
             while size < _PIECE:
                 try:
                     another = source.receive_nowait()
                 except trio.WouldBlock:
                     break
-                pieces.append(link.sealed(another))
+                pieces.append(link.frame_with_mac(another))
                 size += len(another)
             await link.send(b"".join(pieces))
 
-    async def _connect(self, to: str) -> _Link | None:
+    async def _connect(self, to: str) -> _PeerLink | None:
         """Return an authenticated connection to a member, or None on failure."""
         address = self._cluster.members[to]
         with trio.move_on_after(CONNECTING):
@@ -112,7 +112,7 @@ class PeerConnections:
             except OSError:
                 return None
             try:
-                checksums = await self._introduce(to, stream)
+                checksums = await self._authenticate(to, stream)
             except (trio.BrokenResourceError, trio.ClosedResourceError, WireError, msgspec.MsgspecError) as error:
                 self._journal.write("not-a-member", expected=to, address=address, why=error)
                 await trio.aclose_forcefully(stream)
@@ -122,31 +122,31 @@ class PeerConnections:
                 raise
             _set_user_timeout(stream)
             assert self._nursery is not None
-            link = _Link(stream, checksums)
-            self._nursery.start_soon(link.watch)
+            link = _PeerLink(stream, checksums)
+            self._nursery.start_soon(link.wait_for_peer_close)
             return link
         return None
 
-    async def _introduce(self, to: str, stream: trio.SocketStream) -> Checksums:
+    async def _authenticate(self, to: str, stream: trio.SocketStream) -> Checksums:
         """Run the mutual authentication handshake and return the connection's MAC generator.
 
         Raises:
             WireError: The listener is not the expected member, or closed the connection.
         """
         frames = Frames(GREETING)
-        greeting = msgspec.msgpack.decode(await _next_frame(stream, frames), type=Greeting)
+        greeting = msgspec.msgpack.decode(await _receive_frame(stream, frames), type=Greeting)
         if (greeting.cluster, greeting.name) != (self._cluster.name, to):
             raise WireError(f"the address of {to} is used by {greeting.name} of cluster {greeting.cluster}: check the member addresses")
         nonce, secret = new_secret(), self._cluster.secret
         proof = member_proof(secret, "member", greeting, self._name, nonce)
         await stream.send_all(frame(msgspec.msgpack.encode(Introduction(self._name, nonce, proof))))
         expected = member_proof(secret, "listener", greeting, self._name, nonce)
-        if not hmac.compare_digest(await _next_frame(stream, frames), expected):
+        if not hmac.compare_digest(await _receive_frame(stream, frames), expected):
             raise WireError(f"the process at the address of {to} does not know the cluster's secret: give all members the same one")
         return Checksums(member_proof(secret, "messages", greeting, self._name, nonce))
 
 
-class _Link:
+class _PeerLink:
     """An open connection to another member."""
 
     def __init__(self, stream: trio.SocketStream, checksums: Checksums) -> None:
@@ -154,9 +154,9 @@ class _Link:
         self._checksums = checksums
         self.broken = False
 
-    def sealed(self, body: bytes) -> bytes:
+    def frame_with_mac(self, body: bytes) -> bytes:
         """Return the frame for a message, including its MAC."""
-        return frame(self._checksums.next(body) + body)
+        return frame(self._checksums.next_mac(body) + body)
 
     async def send(self, data: bytes) -> None:
         """Send `data`.  On an error or timeout, close the link and set `broken`."""
@@ -167,22 +167,22 @@ class _Link:
                 with trio.fail_after(STUCK):
                     await self._stream.send_all(view[start : start + _PIECE * 16])
         except (trio.TooSlowError, trio.BrokenResourceError, trio.ClosedResourceError):
-            await self._give_up()
+            await self._close_connection()
 
-    async def watch(self) -> None:
+    async def wait_for_peer_close(self) -> None:
         """Wait until the peer closes the connection, so that the next message reconnects and is not lost.  The peer sends no data."""
         with suppress(trio.BrokenResourceError, trio.ClosedResourceError):
             while await self._stream.receive_some(_PIECE):
                 pass
-        await self._give_up()
+        await self._close_connection()
 
-    async def _give_up(self) -> None:
+    async def _close_connection(self) -> None:
         self.broken = True
         await trio.aclose_forcefully(self._stream)
 
 
-async def _next_frame(stream: trio.SocketStream, frames: Frames) -> bytes:
-    while (body := frames.take()) is None:
+async def _receive_frame(stream: trio.SocketStream, frames: Frames) -> bytes:
+    while (body := frames.pop_frame()) is None:
         data = await stream.receive_some(_PIECE)
         if not data:
             raise WireError("the connection was closed before authentication finished")

@@ -42,7 +42,7 @@ class WireError(ValueError):
 class Dialect(Protocol):
     """A codec for the structs that members exchange in addition to plain values."""
 
-    def knows(self, body: Value) -> bool:
+    def can_encode(self, body: Value) -> bool:
         """Return True if `encode` supports `body`."""
         ...
 
@@ -65,7 +65,7 @@ def encode(value: Value, dialect: Dialect | None = None) -> bytes:
         WireError: The value contains an unsupported type.
     """
     try:
-        if dialect is not None and dialect.knows(value):
+        if dialect is not None and dialect.can_encode(value):
             return _pack(msgspec.msgpack.Ext(_STRUCTS, dialect.encode(value)))
         return _pack(value)
     except (TypeError, OverflowError, msgspec.MsgspecError) as error:
@@ -82,18 +82,18 @@ def decode(data: bytes, dialect: Dialect | None = None) -> Value:
         value = msgspec.msgpack.decode(data)
         if type(value) is msgspec.msgpack.Ext and value.code == _STRUCTS and dialect is not None:
             return dialect.decode(bytes(value.data))
-        return _freeze(value, MAX_DEPTH)
+        return _freeze_value(value, MAX_DEPTH)
     except WireError:
         raise
     except (ValueError, RecursionError, msgspec.MsgspecError) as error:
         raise WireError(f"not a value: {error}") from error
 
 
-def _freeze(value: Value, depth: int) -> Value:
+def _freeze_value(value: Value, depth: int) -> Value:
     if type(value) is list:
         if not depth:
             raise WireError(f"not a value: arrays are nested more than {MAX_DEPTH} deep")
-        return tuple([_freeze(item, depth - 1) if type(item) not in _SCALARS else item for item in value])
+        return tuple([_freeze_value(item, depth - 1) if type(item) not in _SCALARS else item for item in value])
     if value is None or type(value) in _SCALARS:
         return value
     raise WireError(f"not a value: it holds a {type(value).__name__}")
@@ -124,7 +124,7 @@ class Frames:
         """Add received bytes to the buffer."""
         self._bytes += data
 
-    def take(self) -> bytes | None:
+    def pop_frame(self) -> bytes | None:
         """Remove and return the next complete frame, or None if more bytes are needed.
 
         Raises:
@@ -144,4 +144,4 @@ class Frames:
 
     def __iter__(self) -> Iterator[bytes]:
         """Iterate over the complete frames in the buffer, removing them."""
-        return iter(self.take, None)
+        return iter(self.pop_frame, None)

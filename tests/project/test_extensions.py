@@ -108,6 +108,6 @@ def test_the_registry_is_lazy_and_built_in_names_need_no_scan_of_packages():
     code = (
         "import sys, killpoint.properties.registry as registry; assert 'killpoint.properties.models.queues' not in sys.modules;"
         "from killpoint.checking import Question; Question.of('register,bank');"
-        "from killpoint.properties._support.plugins import _scan; assert not _scan.cache_info().misses"
+        "from killpoint.properties._support.plugins import _scan_entry_points; assert not _scan_entry_points.cache_info().misses"
     )
     assert subprocess.run([sys.executable, "-c", code], check=False).returncode == 0

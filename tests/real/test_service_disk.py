@@ -20,8 +20,8 @@ def test_a_failed_save_of_the_sizes_is_retried(tmp_path):
         return disk
 
     disk = trio.run(main)
-    disk.note()
+    disk.save_synced_sizes()
     assert not marks.exists()
     marks.parent.mkdir()
-    disk.note()
+    disk.save_synced_sizes()
     assert b"raft.wal" in marks.read_bytes()

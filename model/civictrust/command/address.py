@@ -22,7 +22,7 @@ Kind = TypeVar("Kind", Cluster, Node)
 def run(options: Namespace) -> int:
     """Apply any address changes, then print all addresses."""
     cluster = read(options.cluster / CLUSTER, Cluster)
-    changes = dict(_parse(change) for change in options.changes)
+    changes = dict(_parse_address_change(change) for change in options.changes)
     if changes:
         _refuse_shared({**cluster.nodes, LOG: cluster.log, **changes})
         folders = [path.parent for path in sorted(options.cluster.glob(f"*/{NODE}"))]
@@ -37,8 +37,11 @@ def run(options: Namespace) -> int:
             assert pattern is not None
             found[name] = msgspec.structs.replace(pattern, name=name)
         for name, node in found.items():
-            write(options.cluster / name / NODE, _readdress(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes))
-        cluster = _readdress(cluster, changes)
+            write(
+                options.cluster / name / NODE,
+                _change_addresses(msgspec.structs.replace(node, listen=changes.get(name, node.listen)), changes),
+            )
+        cluster = _change_addresses(cluster, changes)
         write(options.cluster / CLUSTER, cluster)
     addresses = {**cluster.nodes, LOG: cluster.log}
     text = "\n".join(f"{name:6}{address}" for name, address in addresses.items())
@@ -53,12 +56,12 @@ def _refuse_shared(addresses: Mapping[str, str]) -> None:
             raise BadInputError(f"nothing was changed: {owners[address]} and {name} would both listen at {address}; choose another port")
 
 
-def _readdress(file: Kind, changes: Mapping[str, str]) -> Kind:
+def _change_addresses(file: Kind, changes: Mapping[str, str]) -> Kind:
     nodes = {name: address for name, address in changes.items() if name != LOG}
     return msgspec.structs.replace(file, nodes={**file.nodes, **nodes}, log=changes.get(LOG, file.log))
 
 
-def _parse(change: str) -> tuple[str, str]:
+def _parse_address_change(change: str) -> tuple[str, str]:
     name, equals, address = change.partition("=")
     if not equals or not name.isidentifier():
         raise BadInputError(f"{change!r} is not an address change: write NAME=HOST:PORT, for example n2=10.0.0.2:7102")

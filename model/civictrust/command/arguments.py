@@ -18,7 +18,7 @@ _ENVIRONMENT = "CIVICTRUST_CLUSTER"
 _PROCESS = "a process's folder, or its name in the cluster's folder: n1, n2, log"
 
 
-class _Parser(argparse.ArgumentParser):
+class _ArgumentParser(argparse.ArgumentParser):
     """A parser that exits with 3 on a usage error, because exit code 2 means no answer in time."""
 
     def error(self, message: str) -> NoReturn:
@@ -32,8 +32,8 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     Raises:
         SystemExit: Help was shown (0), or the usage is wrong (3).
     """
-    parser = _Parser(prog="civictrust", description="Operate a cluster that issues signed documents.", epilog=_CODES)
-    commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
+    parser = _ArgumentParser(prog="civictrust", description="Operate a cluster that issues signed documents.", epilog=_CODES)
+    commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_ArgumentParser)
 
     def add(name: str, does: str, module: str = "", *, asks: bool = True) -> argparse.ArgumentParser:
         """Add a subcommand.  `asks` adds the options for talking to a cluster."""
@@ -42,28 +42,28 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
         _add_common_options(command, asks=asks)
         return command
 
-    _init(add("init", "create a cluster's folders, keys and configuration", asks=False))
-    _serve(add("serve", "run one process of the cluster"))
+    _add_init_arguments(add("init", "create a cluster's folders, keys and configuration", asks=False))
+    _add_serve_arguments(add("serve", "run one process of the cluster"))
     stop = add("stop", "stop a process that runs on this machine")
     stop.add_argument("process", metavar="PROCESS", help=_PROCESS)
     stop.add_argument("--force", action="store_true", help="send SIGKILL, to stop a hung process; acknowledged data is kept")
-    _issue(add("issue", "issue a document"))
-    _verify(add("verify", "verify documents in the cluster, or saved bundles offline"))
+    _add_issue_arguments(add("issue", "issue a document"))
+    _add_verify_arguments(add("verify", "verify documents in the cluster, or saved bundles offline"))
     status = add("status", "show each process's role, mode and connections, and list problems")
     status.add_argument("--settled", action="store_true", help="wait up to 15 s for problems to clear, as after a restart")
     add("state-hash", "compare the state of all nodes")
-    _recover(add("recover", "complete or roll back issuances that a crash interrupted"))
-    _checkpoint(add("checkpoint", "write the state and all documents to a file"))
-    _restore(add("restore", "check a checkpoint and rebuild the nodes' data from it"))
-    _members(add("members", "list, add or remove voting nodes"))
+    _add_recover_arguments(add("recover", "complete or roll back issuances that a crash interrupted"))
+    _add_checkpoint_arguments(add("checkpoint", "write the state and all documents to a file"))
+    _add_restore_arguments(add("restore", "check a checkpoint and rebuild the nodes' data from it"))
+    _add_members_arguments(add("members", "list, add or remove voting nodes"))
     address = add("address", "show or change where processes listen")
     address.add_argument(
         "changes", nargs="*", metavar="NAME=HOST:PORT", help="a process and its address; a new name creates a folder for a new node"
     )
-    _keys(add("keys", "list, register, rotate or revoke issuers' keys"))
+    _add_keys_arguments(add("keys", "list, register, rotate or revoke issuers' keys"))
     documents = add("documents", "list documents with their time, subject and verdict")
-    documents.add_argument("--signed-by", type=_text, metavar="KEY", default="", help="list only documents signed with KEY")
-    _reissue(add("reissue", "issue suspect documents again, with the issuer's active key"))
+    documents.add_argument("--signed-by", type=_parse_text, metavar="KEY", default="", help="list only documents signed with KEY")
+    _add_reissue_arguments(add("reissue", "issue suspect documents again, with the issuer's active key"))
     options = parser.parse_args(arguments)
     if options.command is None:
         parser.error(f"a command is missing: {', '.join(commands.choices)}")
@@ -84,43 +84,45 @@ def _add_common_options(command: argparse.ArgumentParser, *, asks: bool, again: 
             help=f"the cluster's folder (default ${_ENVIRONMENT}, or the current folder)",
         )
         command.add_argument(
-            "--timeout", type=_seconds, default=silent if again else 10.0, metavar="S", help="give up after S seconds (default 10)"
+            "--timeout", type=_parse_seconds, default=silent if again else 10.0, metavar="S", help="give up after S seconds (default 10)"
         )
 
 
-def _init(command: argparse.ArgumentParser) -> None:
+def _add_init_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument("folder", type=Path, metavar="DIR", help="a new or empty folder")
-    command.add_argument("--nodes", type=_nodes, default=3, metavar="N", help="how many nodes, 1 to 9 (default 3)")
+    command.add_argument("--nodes", type=_parse_node_count, default=3, metavar="N", help="how many nodes, 1 to 9 (default 3)")
     command.add_argument(
-        "--issuers", type=_names, default=("registry", "court"), metavar="NAMES", help="comma-separated (default registry,court)"
+        "--issuers", type=_parse_names, default=("registry", "court"), metavar="NAMES", help="comma-separated (default registry,court)"
     )
     command.add_argument("--host", default="127.0.0.1", metavar="HOST", help="where all processes listen (default 127.0.0.1)")
     command.add_argument(
-        "--port", type=_port, default=7100, metavar="N", help="first of consecutive ports; 0 picks free ports (default 7100)"
+        "--port", type=_parse_port, default=7100, metavar="N", help="first of consecutive ports; 0 picks free ports (default 7100)"
     )
 
 
-def _serve(command: argparse.ArgumentParser) -> None:
+def _add_serve_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument("process", metavar="PROCESS", help=_PROCESS)
-    command.add_argument("--memory", type=_megabytes, metavar="MB", help="refuse new documents above this memory use (default: no limit)")
+    command.add_argument(
+        "--memory", type=_parse_megabytes, metavar="MB", help="refuse new documents above this memory use (default: no limit)"
+    )
     command.add_argument("--detach", action="store_true", help="run in the background and log to output.txt in its folder")
 
 
-def _issue(command: argparse.ArgumentParser) -> None:
+def _add_issue_arguments(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
     command.add_argument("file", nargs="?", type=Path, metavar="FILE", help="a JSON object to use as the document's subject")
-    command.add_argument("--issuer", type=_text, metavar="NAME", help="the document's issuer")
-    command.add_argument("--subject", type=_text, metavar="TEXT", help="the document's subject, as text")
+    command.add_argument("--issuer", type=_parse_text, metavar="NAME", help="the document's issuer")
+    command.add_argument("--subject", type=_parse_text, metavar="TEXT", help="the document's subject, as text")
     command.add_argument(
         "--request",
-        type=_text,
+        type=_parse_text,
         metavar="NAME",
         help="a unique request name, which makes it safe to repeat the command (default: a random name)",
     )
 
 
-def _verify(command: argparse.ArgumentParser) -> None:
-    command.add_argument("requests", nargs="*", type=_text, metavar="REQUEST", help="the request name of an issued document")
+def _add_verify_arguments(command: argparse.ArgumentParser) -> None:
+    command.add_argument("requests", nargs="*", type=_parse_text, metavar="REQUEST", help="the request name of an issued document")
     command.add_argument(
         "--bundle", action="append", type=Path, default=[], metavar="FILE", help="verify a saved bundle without the cluster"
     )
@@ -130,7 +132,7 @@ def _verify(command: argparse.ArgumentParser) -> None:
     )
 
 
-def _recover(command: argparse.ArgumentParser) -> None:
+def _add_recover_arguments(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
     command.add_argument("--check-partial", action="store_true", help="look for partial issuances (always done, even without this)")
     command.add_argument(
@@ -141,18 +143,18 @@ def _recover(command: argparse.ArgumentParser) -> None:
     )
 
 
-def _checkpoint(command: argparse.ArgumentParser) -> None:
+def _add_checkpoint_arguments(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
     command.add_argument("file", type=Path, metavar="FILE", help="the checkpoint file to write")
 
 
-def _restore(command: argparse.ArgumentParser) -> None:
+def _add_restore_arguments(command: argparse.ArgumentParser) -> None:
     command.add_argument("file", type=Path, metavar="FILE", help="the checkpoint file to restore")
 
 
-def _keys(command: argparse.ArgumentParser) -> None:
-    actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_Parser)
-    shared = _Parser(add_help=False)
+def _add_keys_arguments(command: argparse.ArgumentParser) -> None:
+    actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_ArgumentParser)
+    shared = _ArgumentParser(add_help=False)
     # Options may also follow the action.  They have no default there, so they do not override options given before it.
     _add_common_options(shared, asks=True, again=True)
     actions.add_parser("list", help="list each key's issuer, status and range of log indices", parents=[shared], epilog=_CODES)
@@ -160,11 +162,11 @@ def _keys(command: argparse.ArgumentParser) -> None:
     rotate = actions.add_parser("rotate", help="replace an issuer's active key with a new one", parents=[shared], epilog=_CODES)
     for new in (register, rotate):
         _add_key_option(new)
-        new.add_argument("issuer", type=_text, metavar="ISSUER", help="the issuer that gets the key")
-        new.add_argument("--id", type=_text, metavar="NAME", help="the key's name, which makes it safe to repeat the command")
+        new.add_argument("issuer", type=_parse_text, metavar="ISSUER", help="the issuer that gets the key")
+        new.add_argument("--id", type=_parse_text, metavar="NAME", help="the key's name, which makes it safe to repeat the command")
     rotate.add_argument(
         "--overlap",
-        type=_duration,
+        type=_parse_duration,
         default=86400.0,
         metavar="TIME",
         help="how long the old key still verifies: 24h (default), 3d; 0 ends it now",
@@ -179,9 +181,9 @@ def _keys(command: argparse.ArgumentParser) -> None:
     )
 
 
-def _members(command: argparse.ArgumentParser) -> None:
-    actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_Parser)
-    shared = _Parser(add_help=False)
+def _add_members_arguments(command: argparse.ArgumentParser) -> None:
+    actions = command.add_subparsers(dest="action", metavar="ACTION", required=True, parser_class=_ArgumentParser)
+    shared = _ArgumentParser(add_help=False)
     _add_common_options(shared, asks=True, again=True)
     actions.add_parser("list", help="list the voting nodes", parents=[shared], epilog=_CODES)
     for name, does in (("add", "add a voting node"), ("remove", "remove a voting node")):
@@ -190,17 +192,17 @@ def _members(command: argparse.ArgumentParser) -> None:
         action.add_argument("node", metavar="NODE", help="the node's name")
 
 
-def _reissue(command: argparse.ArgumentParser) -> None:
+def _add_reissue_arguments(command: argparse.ArgumentParser) -> None:
     _add_key_option(command)
-    command.add_argument("digests", nargs="*", type=_text, metavar="DIGEST", help="digests from `civictrust documents`")
-    command.add_argument("--signed-by", type=_text, metavar="KEY", help="reissue all suspect documents signed with KEY")
+    command.add_argument("digests", nargs="*", type=_parse_text, metavar="DIGEST", help="digests from `civictrust documents`")
+    command.add_argument("--signed-by", type=_parse_text, metavar="KEY", help="reissue all suspect documents signed with KEY")
 
 
 def _add_key_option(command: argparse.ArgumentParser) -> None:
     command.add_argument("--key", type=Path, metavar="FILE", help="the operator's key (default operator.key in the cluster's folder)")
 
 
-def _text(text: str) -> str:
+def _parse_text(text: str) -> str:
     try:
         text.encode()
     except UnicodeEncodeError:
@@ -208,32 +210,32 @@ def _text(text: str) -> str:
     return text
 
 
-def _integer(text: str) -> int:
+def _parse_integer(text: str) -> int:
     try:
         return int(text)
     except ValueError:
         raise argparse.ArgumentTypeError(f"{text!r} is not a whole number") from None
 
 
-def _nodes(text: str) -> int:
-    if 1 <= _integer(text) <= 9:
+def _parse_node_count(text: str) -> int:
+    if 1 <= _parse_integer(text) <= 9:
         return int(text)
     raise argparse.ArgumentTypeError(f"a cluster has 1 to 9 nodes, not {text}")
 
 
-def _megabytes(text: str) -> int:
-    if _integer(text) > 0:
+def _parse_megabytes(text: str) -> int:
+    if _parse_integer(text) > 0:
         return int(text)
     raise argparse.ArgumentTypeError(f"{text} is not a positive number of megabytes")
 
 
-def _port(text: str) -> int:
-    if 0 <= _integer(text) < 65536 - 10:
+def _parse_port(text: str) -> int:
+    if 0 <= _parse_integer(text) < 65536 - 10:
         return int(text)
     raise argparse.ArgumentTypeError(f"the first port must be between 0 and 65525, not {text}")
 
 
-def _names(text: str) -> tuple[str, ...]:
+def _parse_names(text: str) -> tuple[str, ...]:
     names = tuple(name.strip() for name in text.split(","))
     if not all(names) or len(set(names)) < len(names):
         raise argparse.ArgumentTypeError(f"{text!r} is not a comma-separated list of distinct names")
@@ -242,7 +244,7 @@ def _names(text: str) -> tuple[str, ...]:
     return names
 
 
-def _duration(text: str) -> float:
+def _parse_duration(text: str) -> float:
     unit = {"s": 1, "m": 60, "h": 3600, "d": 86400}.get(text[-1:])
     with suppress(ValueError):
         if text == "0" or (unit and 0 <= float(text[:-1]) < 1e6):
@@ -250,7 +252,7 @@ def _duration(text: str) -> float:
     raise argparse.ArgumentTypeError(f"{text!r} is not a duration: write 0, 15m, 24h or 3d")
 
 
-def _seconds(text: str) -> float:
+def _parse_seconds(text: str) -> float:
     with suppress(ValueError):
         if 0 < float(text) < 1e6:
             return float(text)

@@ -19,14 +19,14 @@ from .output import show
 def run(options: Namespace) -> int:
     """Write a checkpoint file."""
     client = Client(options)
-    kind, data = client.ask(("snapshot",), client.signer(), attempt=options.timeout)
+    kind, data = client.ask(("snapshot",), client.load_signer(), attempt=options.timeout)
     if kind != "snapshot" or not isinstance(data, bytes):
         raise UnknownOutcomeError(f"the cluster could not take a checkpoint: {data}")
     issuers = {issuer: bytes.fromhex(key) for issuer, key in client.cluster.issuers.items()}
     ledger = Ledger.load(issuers, Snapshot.decode(data).data)
-    checkpoint = Checkpoint.of(ledger, data, now())
+    checkpoint = Checkpoint.from_ledger(ledger, data, now())
     # The write is atomic, so a missing document leaves no partial file.
-    write_atomically(options.file, checkpoint_parts(checkpoint, _documents(client, ledger)))
+    write_atomically(options.file, checkpoint_parts(checkpoint, _fetch_documents(client, ledger)))
     facts = {"file": str(options.file), "index": checkpoint.index, "state_hash": checkpoint.state_hash, "documents": len(ledger.entries)}
     show(
         options,
@@ -36,7 +36,7 @@ def run(options: Namespace) -> int:
     return GOOD
 
 
-def _documents(client: Client, ledger: Ledger) -> Iterator[bytes]:
+def _fetch_documents(client: Client, ledger: Ledger) -> Iterator[bytes]:
     """Yield every document in the ledger, from any node that has it."""
     digests = list(dict.fromkeys(entry.digest for entry in ledger.entries))
     for digest, content in zip(digests, client.read_contents(digests), strict=True):

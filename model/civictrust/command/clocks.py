@@ -9,7 +9,7 @@ from ....real.service.clock import format_utc_time, now
 from ..health import MAX_SKEW
 from .cluster import Client
 
-__all__ = ["NodeClock", "clock_problems", "read_clocks"]
+__all__ = ["NodeClock", "find_clock_problems", "read_clocks"]
 
 
 class NodeClock(NamedTuple):
@@ -31,7 +31,7 @@ class NodeClock(NamedTuple):
 def read_clocks(client: Client) -> dict[str, NodeClock]:
     """Return the clock of each node that answers.  Nodes of earlier releases do not."""
     before = now()
-    answers = client.ask_each(("clock-and-version",), optional=True)
+    answers = client.request_from_each(("clock-and-version",), optional=True)
     after = now()
     clocks = {}
     for name, answer in answers.items():
@@ -42,7 +42,7 @@ def read_clocks(client: Client) -> dict[str, NodeClock]:
     return clocks
 
 
-def clock_problems(clocks: Mapping[str, NodeClock]) -> Iterator[str]:
+def find_clock_problems(clocks: Mapping[str, NodeClock]) -> Iterator[str]:
     """Yield a sentence for each clock that disagrees with this machine's, and one if all are behind the ledger's time."""
     for name, clock in clocks.items():
         if abs(clock.offset) > MAX_SKEW:

@@ -44,12 +44,12 @@ class Client:
         self.cluster = read(options.cluster / CLUSTER, Cluster)
         self._timeout = options.timeout
 
-    def signer(self) -> Signer:
+    def load_signer(self) -> Signer:
         """Load the operator's key, which signs requests."""
         operator = read(self._options.key or self._options.cluster / OPERATOR, Operator)
         return Signer(operator.name, bytes.fromhex(operator.secret))
 
-    def _connection(self, name: str, signer: Signer | None, timeout: float) -> ServiceConnection:
+    def _create_connection(self, name: str, signer: Signer | None, timeout: float) -> ServiceConnection:
         address = self.cluster.log if name == LOG else self.cluster.nodes[name]
         return ServiceConnection(parse_address(address), self.cluster.name, signer, timeout=timeout, name=name)
 
@@ -66,7 +66,7 @@ class Client:
         while (left := until - monotonic()) > 0:
             name = names[turn % len(names)]
             try:
-                with self._connection(name, signer, min(LOCAL, left)) as connection:
+                with self._create_connection(name, signer, min(LOCAL, left)) as connection:
                     reply = connection.ask(body, timeout=min(attempt, left))
             except (UnreachableError, NoAnswerError) as error:
                 if name in failures and monotonic() >= until:
@@ -88,7 +88,7 @@ class Client:
         details = "; ".join(f"{name}: {why}" for name, why in failures.items())
         raise UnknownOutcomeError(f"the cluster gave no final answer within {self._timeout:g} s ({details}); see civictrust status")
 
-    def ask_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
+    def request_rows(self, body: tuple[Value, ...], fields: Sequence[str]) -> list[dict[str, Value]]:
         """Send a request and return the rows of the reply as dictionaries with the keys `fields`.
 
         Raises:
@@ -99,16 +99,16 @@ class Client:
             raise UnknownOutcomeError(f"the leader does not support the request {body[0]!r}: upgrade all nodes, see civictrust status")
         return rows_of(answer, fields)
 
-    def ask_each(
+    def request_from_each(
         self, body: Value, *, log: bool = False, signer: Signer | None = None, timeout: float = LOCAL, optional: bool = False
     ) -> Asked:
         """Send a request to every node in parallel, and to the transparency log if `log`.  Return the replies and errors."""
         names = [*self.cluster.nodes, *([LOG] if log else [])]
-        ask = partial(self.ask_one, body=body, signer=signer, timeout=timeout, optional=optional)
+        ask = partial(self.request_from_one, body=body, signer=signer, timeout=timeout, optional=optional)
         with ThreadPoolExecutor(len(names)) as threads:
             return dict(zip(names, threads.map(ask, names), strict=True))
 
-    def ask_one(
+    def request_from_one(
         self, name: str, body: Value, *, signer: Signer | None = None, timeout: float = ATTEMPT, optional: bool = False
     ) -> Value | Exception:
         """Send a request to one process.  Return its reply, or the error if it does not answer.
@@ -116,7 +116,7 @@ class Client:
         An `optional` request is one that earlier releases refuse.  The refusal is returned too, instead of being raised.
         """
         try:
-            with self._connection(name, signer, LOCAL) as connection:
+            with self._create_connection(name, signer, LOCAL) as connection:
                 return connection.ask(body, timeout=timeout)
         except (UnreachableError, NoAnswerError) as error:
             return error
@@ -135,14 +135,14 @@ class Client:
                 missing = [digest for digest in wanted if digest not in found]
                 if not missing:
                     break
-                match self.ask_one(name, ("contents", *missing)):
+                match self.request_from_one(name, ("contents", *missing)):
                     case tuple(contents) if len(contents) == len(missing):
                         found.update((digest, data) for digest, data in zip(missing, contents, strict=True) if isinstance(data, bytes))
                     case _:  # Ask it last from now on: a hung node would cost a timeout for every batch.
                         nodes.append(nodes.pop(nodes.index(name)))
             yield from map(found.get, wanted)
 
-    def attempts(self) -> Iterator[None]:
+    def iterate_attempts(self) -> Iterator[None]:
         """Yield once per attempt, with a short pause in between, until the timeout expires."""
         until = monotonic() + self._timeout
         while True:

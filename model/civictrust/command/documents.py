@@ -26,7 +26,7 @@ def documents_of(client: Client, key: str) -> list[dict[str, Value]]:
     Raises:
         BadInputError: The key does not exist.
     """
-    documents = client.ask_rows(("documents", key), FIELDS)
+    documents = client.request_rows(("documents", key), FIELDS)
     if not documents:
         _check_key(client, key)
     return documents
@@ -34,7 +34,7 @@ def documents_of(client: Client, key: str) -> list[dict[str, Value]]:
 
 def _check_key(client: Client, key: str) -> None:
     if key:
-        known = [str(row["key"]) for row in client.ask_rows(("keys",), ("key",))]
+        known = [str(row["key"]) for row in client.request_rows(("keys",), ("key",))]
         if key not in known:
             raise BadInputError(f"there is no key {key!r}; the keys are {', '.join(known)}")
 
@@ -42,14 +42,14 @@ def _check_key(client: Client, key: str) -> None:
 def run(options: Namespace) -> int:
     """List the documents.  The exit code is 2 if a subject could not be read."""
     client = Client(options)
-    documents = client.ask_rows(("entries", options.signed_by), (*FIELDS, "time"))
+    documents = client.request_rows(("entries", options.signed_by), (*FIELDS, "time"))
     if not documents:
         _check_key(client, options.signed_by)
     rows = []
     contents = client.read_contents([str(document["digest"]) for document in documents])
     for document, content in zip(documents, contents, strict=True):
         stored = None if content is None else parse_signed(content).document
-        subject = "(unavailable)" if stored is None else _shorten(stored.subject)
+        subject = "(unavailable)" if stored is None else _shorten_subject(stored.subject)
         time = document["time"]
         document["time"] = format_utc_time(time) if isinstance(time, int | float) and time else None
         document["issuer"] = stored and stored.issuer
@@ -64,6 +64,6 @@ def run(options: Namespace) -> int:
     return UNKNOWN if unavailable else GOOD
 
 
-def _shorten(subject: str) -> str:
+def _shorten_subject(subject: str) -> str:
     text = escape(subject[: SUBJECT_WIDTH + 1])
     return text if len(text) <= SUBJECT_WIDTH else f"{text[: SUBJECT_WIDTH - 3]}..."

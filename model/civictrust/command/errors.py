@@ -19,7 +19,7 @@ class UnhealthyError(Exception):
 
 def unknown(error: BaseException) -> bool:
     """Return True if the error means that the outcome is unknown."""
-    return isinstance(_leaf(error), UnknownOutcomeError)
+    return isinstance(_unwrap_exception_group(error), UnknownOutcomeError)
 
 
 def describe_expected_error(error: BaseException) -> str | None:
@@ -29,7 +29,7 @@ def describe_expected_error(error: BaseException) -> str | None:
     from ...wal import WalCorruptionError  # noqa: PLC0415
     from ..store import StoreCorruptionError  # noqa: PLC0415
 
-    leaf = _leaf(error)
+    leaf = _unwrap_exception_group(error)
     expected = (BadInputError, UnknownOutcomeError, RefusedError, ServiceError, StoreCorruptionError, UnhealthyError, WalCorruptionError)
     if isinstance(leaf, expected):
         return str(leaf)
@@ -38,7 +38,7 @@ def describe_expected_error(error: BaseException) -> str | None:
     return None
 
 
-def _leaf(error: BaseException) -> BaseException:
+def _unwrap_exception_group(error: BaseException) -> BaseException:
     """Unwrap exception groups that hold a single error."""
     while isinstance(error, BaseExceptionGroup) and len(error.exceptions) == 1:
         error = error.exceptions[0]

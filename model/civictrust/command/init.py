@@ -29,7 +29,7 @@ def run(options: Namespace) -> int:
     if folder.exists() and (not folder.is_dir() or any(folder.iterdir())):
         raise BadInputError(f"{folder} is not an empty folder: choose a new or empty one")
     names = [f"n{number}" for number in range(1, options.nodes + 1)]
-    addresses = {name: str(Address(options.host, port)) for name, port in zip((LOG, *names), _ports(options), strict=True)}
+    addresses = {name: str(Address(options.host, port)) for name, port in zip((LOG, *names), _choose_ports(options), strict=True)}
     nodes = {name: addresses[name] for name in names}
     cluster, secret, seal, log_secret, operator = (new_secret() for _ in range(5))
     keys = KeyRing(options.issuers, seal.hex())
@@ -62,7 +62,7 @@ def run(options: Namespace) -> int:
     return 0
 
 
-def _ports(options: Namespace) -> list[int]:
+def _choose_ports(options: Namespace) -> list[int]:
     """Return the transparency log's port, followed by one port per node."""
     count = options.nodes + 1
     if options.port:

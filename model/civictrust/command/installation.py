@@ -127,7 +127,7 @@ def write(path: Path, content: Cluster | Node | Operator | Revocations) -> None:
     """Write a configuration file atomically.  Only the owner can read files that contain secrets."""
     fields = msgspec.to_builtins(content)
     whole = {"format": f"civictrust.{fields.pop('kind')}/{VERSION}", **fields}
-    whole["checksum"] = _checksum(whole)
+    whole["checksum"] = _compute_checksum(whole)
     usual = os.umask(0o022 if isinstance(content, Cluster | Revocations) else 0o077)
     try:
         write_atomically(path, [msgspec.json.format(msgspec.json.encode(whole), indent=2), b"\n"])
@@ -155,7 +155,7 @@ def read(path: Path, kind: type[Kind]) -> Kind:
     form = str(whole.get("format", ""))
     family, _, version = form.partition("/")
     checksum = whole.pop("checksum", None)
-    if checksum != _checksum(whole):
+    if checksum != _compute_checksum(whole):
         advice = "restore it, or change addresses with civictrust address" if what in ("cluster", "node") else "restore it from a copy"
         raise BadInputError(f"{path} is damaged or was edited: its checksum is wrong; {advice}")
     if family != f"civictrust.{what}":
@@ -169,7 +169,7 @@ def read(path: Path, kind: type[Kind]) -> Kind:
         raise BadInputError(f"{path} has invalid contents: {error}") from None
 
 
-def _checksum(whole: Mapping[str, object]) -> str:
+def _compute_checksum(whole: Mapping[str, object]) -> str:
     return sha256(msgspec.json.encode(whole, order="deterministic")).hexdigest()[:32]
 
 

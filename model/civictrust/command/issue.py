@@ -21,12 +21,12 @@ def run(options: Namespace) -> int:
     """Issue one document and print its log index."""
     if not options.issuer or options.subject == "" or bool(options.subject) == bool(options.file):
         raise BadInputError("a document needs an issuer and either a subject or a file: --issuer registry --subject 'lot 7 belongs to Ada'")
-    subject = options.subject or _read(options.file)
+    subject = options.subject or _read_canonical_json(options.file)
     client = Client(options)
     request = f"r-{new_secret().hex()[:16]}" if options.request is None else options.request
     again = f"the document may have been issued: repeat the command with --request {shlex.quote(request)}"
     try:
-        reply = client.ask(("issue", request, options.issuer, subject, now()), client.signer())
+        reply = client.ask(("issue", request, options.issuer, subject, now()), client.load_signer())
     except UnknownOutcomeError as error:
         raise UnknownOutcomeError(f"{error}; {again}") from None
     except KeyboardInterrupt:
@@ -43,7 +43,7 @@ def run(options: Namespace) -> int:
     raise UnknownOutcomeError(f"this version does not understand the cluster's reply: {reply}")
 
 
-def _read(path: Path) -> str:
+def _read_canonical_json(path: Path) -> str:
     """Read a JSON file and return its canonical text."""
     with path.open("rb") as file:
         data = file.read(MAX_TEXT + 1)

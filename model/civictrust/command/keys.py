@@ -24,7 +24,7 @@ from .errors import BadInputError, UnhealthyError, UnknownOutcomeError, describe
 from .installation import REVOCATIONS, Revocation
 from .output import count, show, table
 from .revocations import read_revocations, record_revocation
-from .suspects import Suspects, find_suspects
+from .suspects import SuspectRangeStart, find_suspects
 
 FIELDS = ("key", "issuer", "public", "from", "until", "status")
 
@@ -40,20 +40,20 @@ def run(options: Namespace) -> int:
             rows = [[key["key"], key["issuer"], key["status"], key["from"], "-" if key["until"] is None else key["until"]] for key in keys]
             show(options, {"keys": keys}, table(("KEY", "ISSUER", "STATUS", "FROM INDEX", "UNTIL INDEX"), rows))
         case "revoke":
-            _revoke(options, client)
+            _revoke_key(options, client)
         case _:
-            _introduce(options, client)
+            _add_issuer_key(options, client)
     return GOOD
 
 
 def _read_keys(client: Client) -> list[Row]:
-    return client.ask_rows(("keys",), FIELDS)
+    return client.request_rows(("keys",), FIELDS)
 
 
-def _change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
+def _send_key_change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
     """Send a key change and return its log index.  `if_unknown` is the advice to show if no answer comes."""
     try:
-        reply = client.ask(request, client.signer())
+        reply = client.ask(request, client.load_signer())
     except UnknownOutcomeError as error:
         raise UnknownOutcomeError(f"{error}; {if_unknown}") from None
     match reply:
@@ -67,13 +67,13 @@ def _change(client: Client, request: tuple[Value, ...], if_unknown: str) -> int:
 # -- register and rotate ------------------------------------------------------------------------------
 
 
-def _introduce(options: Namespace, client: Client) -> None:
+def _add_issuer_key(options: Namespace, client: Client) -> None:
     """Give the issuer a new key, unless an earlier run of the same command did."""
     keys = _read_keys(client)
     own = [row for row in keys if row["issuer"] == options.issuer]
     names = {str(row["key"]) for row in keys}
-    lost = _revoked_names(options, client) - names
-    key = _next_name(names | lost, options.issuer) if options.id is None else options.id
+    lost = _list_revoked_names(options, client) - names
+    key = _choose_next_key_name(names | lost, options.issuer) if options.id is None else options.id
     if key in lost:
         raise BadInputError(f"nothing was changed: {key} is the name of a revoked key that a restore has lost; choose another name")
     made = next((row for row in own if row["key"] == key and row["status"] == "active" and row["from"]), None)
@@ -83,7 +83,7 @@ def _introduce(options: Namespace, client: Client) -> None:
         return
     overlap = (options.overlap,) if options.action == "rotate" else ()
     again = f"the key may have been made: repeat the command with --id {shlex.quote(key)}"
-    index = _change(client, (options.action, options.issuer, key, new_secret(), *overlap), again)
+    index = _send_key_change(client, (options.action, options.issuer, key, new_secret(), *overlap), again)
     lines = [f"{options.issuer} signs with {key} from index {index} on"]
     if not own:
         others = ", ".join(dict.fromkeys(str(row["issuer"]) for row in keys))
@@ -99,11 +99,11 @@ def _overlap_differs(options: Namespace, client: Client, own: Sequence[Row]) -> 
     older = {row["key"] for row in own if row["status"] == "overlap"}
     if not older or options.action != "rotate" or not options.overlap:
         return bool(older)
-    ends = [row["overlap_end"] for row in client.ask_rows(("key-use",), KeyUse._fields) if row["key"] in older]
+    ends = [row["overlap_end"] for row in client.request_rows(("key-use",), KeyUse._fields) if row["key"] in older]
     return any(isinstance(end, float) and end > now() + options.overlap + MAX_SKEW for end in ends)
 
 
-def _revoked_names(options: Namespace, client: Client) -> set[str]:
+def _list_revoked_names(options: Namespace, client: Client) -> set[str]:
     """Return the names that `revocations.json` lists or that the cluster has reserved.
 
     Raises:
@@ -117,7 +117,7 @@ def _revoked_names(options: Namespace, client: Client) -> set[str]:
     return names
 
 
-def _next_name(taken: Collection[str], issuer: str) -> str:
+def _choose_next_key_name(taken: Collection[str], issuer: str) -> str:
     """Return the issuer's name with the next free number."""
     number = 2
     while f"{issuer}-{number}" in taken:
@@ -128,7 +128,7 @@ def _next_name(taken: Collection[str], issuer: str) -> str:
 # -- revoke -------------------------------------------------------------------------------------------
 
 
-def _revoke(options: Namespace, client: Client) -> None:
+def _revoke_key(options: Namespace, client: Client) -> None:
     """Revoke the key, record that, mark its suspect documents, and report the consequences.
 
     The key is stopped by a request that has no time in it, so that no clock can prevent that.
@@ -138,11 +138,11 @@ def _revoke(options: Namespace, client: Client) -> None:
     if options.name not in keys:
         _reserve_name(options, client, keys)
         return
-    index = _change(client, ("revoke", options.name), "the key may still sign: repeat the command")
+    index = _send_key_change(client, ("revoke", options.name), "the key may still sign: repeat the command")
     lines = [f"{options.name} is revoked from index {index} on"]
     public = keys[options.name]["public"]
     assert isinstance(public, bytes)
-    not_recorded = _record(options, Revocation(options.name, public.hex(), since))
+    not_recorded = _record_revocation(options, Revocation(options.name, public.hex(), since))
     clocks = read_clocks(client)
     notes: list[str] = []
     try:
@@ -150,7 +150,7 @@ def _revoke(options: Namespace, client: Client) -> None:
         if since is not None:
             suspects = find_suspects(client, options.name, since, clocks)
             theft, notes = _mark_suspects(client, suspects, clocks)
-            not_recorded = _record(options, Revocation(options.name, public.hex(), theft))
+            not_recorded = _record_revocation(options, Revocation(options.name, public.hex(), theft))
         suspect = _count_suspect(client, options.name)
         own = [row for row in _read_keys(client) if row["issuer"] == keys[options.name]["issuer"]]
     except UnknownOutcomeError as error:
@@ -175,7 +175,7 @@ def _revoke(options: Namespace, client: Client) -> None:
         raise UnhealthyError(f"{lines[0]}, but --since {options.since} is in the future, it is now {format_utc_time(now())}; {advice}")
 
 
-def _mark_suspects(client: Client, suspects: Suspects, clocks: Mapping[str, NodeClock]) -> tuple[float, list[str]]:
+def _mark_suspects(client: Client, suspects: SuspectRangeStart, clocks: Mapping[str, NodeClock]) -> tuple[float, list[str]]:
     """Make the documents suspect.  Return the time of the theft to record, and the notes to show."""
     first = suspects.first
     if first is None:
@@ -183,18 +183,18 @@ def _mark_suspects(client: Client, suspects: Suspects, clocks: Mapping[str, Node
     notes = suspects.notes
     if suspects.shares_time:
         if _all_understand_version_3(client, clocks):
-            _change(client, ("suspect", first.key, first.log_index), "the documents may still be valid")
+            _send_key_change(client, ("suspect", first.key, first.log_index), "the documents may still be valid")
             return suspects.theft, notes
         notes = [*notes, "a node is down or runs an earlier release, so all documents with the time of the first suspect one are marked"]
     # A time from the ledger is never in the leader's future, so the leader accepts it.
-    _change(client, ("revoke", first.key, first.time), "the documents may still be valid")
+    _send_key_change(client, ("revoke", first.key, first.time), "the documents may still be valid")
     return min(suspects.theft, first.time), notes
 
 
 def _all_understand_version_3(client: Client, clocks: Mapping[str, NodeClock]) -> bool:
     """Return True if every member has confirmed version 3 of the commands.  A member that ignored one would diverge."""
     members = set(client.cluster.nodes)
-    for status in client.ask_each(("status",)).values():
+    for status in client.request_from_each(("status",)).values():
         for fact in status if isinstance(status, tuple) else ():
             match fact:
                 case ("members", tuple(names)):
@@ -208,9 +208,9 @@ def _reserve_name(options: Namespace, client: Client, keys: Collection[str]) -> 
     Raises:
         BadInputError: No such key was ever revoked, as far as this folder and the cluster know.
     """
-    if options.name not in _revoked_names(options, client):
+    if options.name not in _list_revoked_names(options, client):
         raise BadInputError(f"there is no key {options.name!r}; the keys are {', '.join(keys)}")
-    index = _change(client, ("reserve-name", options.name), "the name may still be free: repeat the command")
+    index = _send_key_change(client, ("reserve-name", options.name), "the name may still be free: repeat the command")
     lines = (
         f"{options.name} is revoked from index {index} on",
         "the cluster has lost this key in a restore, so it accepts none of its signatures and has none of its documents",
@@ -231,7 +231,7 @@ def _count_suspect(client: Client, key: str) -> int:
     return sum(document["verdict"] == "SUSPECT" for document in documents_of(client, key))
 
 
-def _record(options: Namespace, revocation: Revocation) -> list[str]:
+def _record_revocation(options: Namespace, revocation: Revocation) -> list[str]:
     """Record a revocation in `revocations.json`.  If that fails, return a warning, since the revocation itself succeeded."""
     try:
         record_revocation(options.cluster, revocation)

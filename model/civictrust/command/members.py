@@ -14,8 +14,8 @@ def run(options: Namespace) -> int:
     """List the members, or add or remove one."""
     client = Client(options)
     if options.action == "list":
-        for _ in client.attempts():
-            for status in client.ask_each(("status",)).values():
+        for _ in client.iterate_attempts():
+            for status in client.request_from_each(("status",)).values():
                 facts = dict(status) if isinstance(status, tuple) else {}
                 if facts.get("role") == "leader":
                     show(options, {"members": facts["members"]}, "\n".join(facts["members"]))
@@ -23,7 +23,7 @@ def run(options: Namespace) -> int:
         raise UnknownOutcomeError("there is no leader, so the current members are unknown; see civictrust status")
     if options.node not in client.cluster.nodes:
         raise BadInputError(f"there is no node {options.node!r}; create it with civictrust address NAME=HOST:PORT")
-    match client.ask((f"{options.action}-member", options.node), client.signer(), attempt=options.timeout):
+    match client.ask((f"{options.action}-member", options.node), client.load_signer(), attempt=options.timeout):
         case ("members", tuple(members)):
             show(options, {"done": True, "members": members}, f"the members are {', '.join(map(str, members))}")
             return GOOD

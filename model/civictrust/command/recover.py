@@ -20,7 +20,7 @@ def run(options: Namespace) -> int:
     nodes: dict[str, object] = {}
     rows = []
     whole = True
-    for name, answer in client.ask_each(("recover", options.policy), signer=client.signer(), timeout=options.timeout).items():
+    for name, answer in client.request_from_each(("recover", options.policy), signer=client.load_signer(), timeout=options.timeout).items():
         match answer:
             case ("recovered", *counts) if len(counts) == len(COUNTS):
                 nodes[name] = dict(zip(COUNTS, counts, strict=True))

@@ -23,7 +23,7 @@ def run(options: Namespace) -> int:
     results = []
     lines = []
     for digest in digests:
-        kind, value = client.ask(("reissue", digest), client.signer())[:2]
+        kind, value = client.ask(("reissue", digest), client.load_signer())[:2]
         done = kind == "issued"
         results.append({"digest": digest, "issued": done, "index" if done else "why": value})
         lines.append(f"{digest[:16]}  {'issued again at index' if done else 'not issued again:'} {value}")

@@ -55,7 +55,7 @@ PRIVILEGED = frozenset(
 class Rules:
     """The access rules.  Any client may read, only operators may make changes, and no client may send node-to-node requests."""
 
-    def permission(self, body: Value) -> Permission:
+    def required_permission(self, body: Value) -> Permission:
         """Return the permission that a client needs for this request."""
         match body:
             case (str(name), *_) if name in READS:
@@ -68,7 +68,7 @@ class Rules:
 class Dialect:
     """The codec for Raft messages, which are the only structs that nodes send."""
 
-    def knows(self, body: Value) -> bool:
+    def can_encode(self, body: Value) -> bool:
         """Return True if `body` is a Raft message."""
         return isinstance(body, RaftMessage)
 

@@ -29,7 +29,7 @@ from .arguments import FAILED, GOOD
 from .errors import BadInputError
 from .installation import DATA, LOCK, LOG, NODE, REVOCATIONS, Node, read
 from .output import show
-from .revocations import find_lost, find_unknown, read_revocations, repeat_command
+from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
 
 LOST = "later documents, rotations and revocations are lost: a key that was revoked later signs again until you repeat its revocation"
 
@@ -62,9 +62,9 @@ def run(options: Namespace) -> int:
     except ValueError as error:
         raise BadInputError(f"{options.file}: {error}") from None
     problem = problem or standing.problem
-    keys = ledger.key_use()
+    keys = ledger.summarize_key_use()
     unknown = find_unknown(recorded, keys, ledger.reserved_names())
-    lost = [repeat_command(revocation) for revocation in (*find_lost(recorded, keys), *unknown)]
+    lost = [format_revoke_command(revocation) for revocation in (*find_lost(recorded, keys), *unknown)]
     facts = {
         "restored": not problem,
         "problem": problem or None,

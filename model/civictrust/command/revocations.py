@@ -18,7 +18,7 @@ from ..ledger import KeyUse
 from ..timeline import KeyStatus
 from .installation import REVOCATIONS, Revocation, Revocations, read, write
 
-__all__ = ["find_lost", "find_unknown", "read_revocations", "record_revocation", "repeat_command"]
+__all__ = ["find_lost", "find_unknown", "format_revoke_command", "read_revocations", "record_revocation"]
 
 
 def read_revocations(folder: Path) -> tuple[Revocation, ...]:
@@ -72,7 +72,7 @@ def find_unknown(revocations: Iterable[Revocation], keys: Iterable[KeyUse], rese
     return [revocation for revocation in revocations if revocation.key not in taken]
 
 
-def repeat_command(revocation: Revocation) -> str:
+def format_revoke_command(revocation: Revocation) -> str:
     """Return the command that makes the revocation again."""
     since = () if revocation.since is None else ("--since", format_utc_time(revocation.since))
     return shlex.join(("civictrust", "keys", "revoke", revocation.key, *since))

@@ -46,7 +46,7 @@ def run(options: Namespace) -> int:
     folder = folder_of(options)
     node = read(folder / NODE, Node)
     if options.detach:
-        _detach(node, folder, options)
+        _start_in_background(node, folder, options)
         return GOOD
     with locked(folder / LOCK):
         make_directory(folder / DATA)
@@ -55,7 +55,7 @@ def run(options: Namespace) -> int:
     return INTERRUPTED if stopped is signal.SIGINT else GOOD
 
 
-def _detach(node: Node, folder: Path, options: Namespace) -> None:
+def _start_in_background(node: Node, folder: Path, options: Namespace) -> None:
     """Start the process in the background unless it is already running, and wait until it answers.
 
     Raises:
@@ -113,25 +113,25 @@ async def _serve(node: Node, folder: Path, options: Namespace) -> signal.Signals
         operators={name: bytes.fromhex(key) for name, key in node.operators.items()},
         settings=node.settings,
         data=folder / DATA,
-        incarnation=_next_incarnation(folder / INCARNATION),
+        incarnation=_increment_incarnation(folder / INCARNATION),
         memory_limit=options.memory and options.memory * 1_000_000,
     )
     host = ServiceHost(identity, Rules(), StatusLog(node.name, sys.stderr, JOURNAL), Dialect())
 
-    def ready() -> None:
+    def announce_ready() -> None:
         show(options, {"name": node.name, "address": node.listen}, f"{node.name} serves at {node.listen}")
         sys.stdout.flush()
 
-    return await run_service(_program(node, host.disk), host, parse_address(node.listen), ready)
+    return await run_service(_choose_program(node, host.disk), host, parse_address(node.listen), announce_ready)
 
 
-def _program(node: Node, disk: ServiceDisk) -> Program:
+def _choose_program(node: Node, disk: ServiceDisk) -> Program:
     """Return the program to run, after checking whether any log file has shrunk.
 
     A node whose Raft log shrank is treated as damaged and is replaced.  A transparency log that shrank refuses to start, because it would
     contradict its own signed checkpoints.
     """
-    lost = disk.losses()
+    lost = disk.describe_shrunken_logs()
     if node.name == LOG:
         if lost:
             raise BadInputError(
@@ -145,11 +145,11 @@ def _program(node: Node, disk: ServiceDisk) -> Program:
     if damage is None:
         return usual
 
-    async def after_a_loss(host: Host) -> None:
-        await DamagedNode(host, damage, ContentStore(host.disk)).until_replaced()
+    async def run_after_data_loss(host: Host) -> None:
+        await DamagedNode(host, damage, ContentStore(host.disk)).serve_until_replaced()
         await usual(host)
 
-    return after_a_loss
+    return run_after_data_loss
 
 
 def _refuse_newer(data: Path) -> None:
@@ -162,7 +162,7 @@ def _refuse_newer(data: Path) -> None:
             raise BadInputError(f"{newer}: use a newer Killpoint")
 
 
-def _next_incarnation(path: Path) -> int:
+def _increment_incarnation(path: Path) -> int:
     """Increment and return the process's start count."""
     try:
         count = int(path.read_bytes()[:20])

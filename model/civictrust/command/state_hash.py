@@ -19,8 +19,8 @@ def run(options: Namespace) -> int:
     names = [*client.cluster.nodes]
     hashes: dict[int, dict[str, str]] = {}
     latest: dict[str, str] = {}
-    for _ in client.attempts():
-        for name, answer in client.ask_each(("state-hash",)).items():
+    for _ in client.iterate_attempts():
+        for name, answer in client.request_from_each(("state-hash",)).items():
             match answer:
                 case (int(index), str(state)):
                     hashes.setdefault(index, {})[name] = state

@@ -15,12 +15,12 @@ from ....real.service.client import NoAnswerError, SilentError
 from ....real.service.host import SERVICE
 from ..ledger import COMMANDS_VERSION, KeyUse
 from .arguments import FAILED, GOOD, UNKNOWN
-from .clocks import clock_problems, read_clocks
+from .clocks import find_clock_problems, read_clocks
 from .cluster import LOCAL, Client
 from .errors import BadInputError
 from .installation import LOG
 from .output import count, show, table
-from .revocations import find_lost, find_unknown, read_revocations, repeat_command
+from .revocations import find_lost, find_unknown, format_revoke_command, read_revocations
 
 QUIET = 3.0
 """Seconds of silence after which a peer no longer counts as heard."""
@@ -55,66 +55,69 @@ def run(options: Namespace) -> int:
 def _collect_status(options: Namespace) -> tuple[list[str], dict[str, object], int]:
     """Query every process once.  Return the output lines, the JSON document and the exit code."""
     client = Client(options)
-    processes = client.ask_each(SERVICE, log=True)
-    nodes = {**client.ask_each(("status",)), LOG: processes[LOG]}
+    processes = client.request_from_each(SERVICE, log=True)
+    nodes = {**client.request_from_each(("status",)), LOG: processes[LOG]}
     if not isinstance(processes[LOG], Exception):
-        checkpoint = client.ask_one(LOG, ("log-checkpoint",), timeout=LOCAL)
+        checkpoint = client.request_from_one(LOG, ("log-checkpoint",), timeout=LOCAL)
         nodes[LOG] = checkpoint if isinstance(checkpoint, Exception) else None
     reports: dict[str, Facts] = {}
     for name, service in processes.items():
         if isinstance(service, Exception):
             reports[name] = {"serves": False, "hung": isinstance(service, SilentError | NoAnswerError), "why": str(service)}
             continue
-        facts = reports[name] = {"serves": True, "hung": False, **_facts(service)}
-        facts["heard"] = _facts(facts.get("heard"))
+        facts = reports[name] = {"serves": True, "hung": False, **_parse_status(service)}
+        facts["heard"] = _parse_status(facts.get("heard"))
         status = nodes.get(name)
-        if isinstance(status, NoAnswerError) and _number(facts, "seconds") > STARTING:
+        if isinstance(status, NoAnswerError) and _get_number(facts, "seconds") > STARTING:
             facts.update(serves=False, hung=True, why=f"the process answers, but its program does not: {status}")
         elif isinstance(status, Exception):
             facts["mode"] = "starting"  # the process answers and its program does not yet
         elif status is not None:
-            facts.update(_facts(status))
-    problems = [*_problems(reports), *_data_problems(reports), *_log_problems(client, reports)]
-    problems += clock_problems(read_clocks(client))
-    problems += _lost_revocations(client, reports, options.cluster)
+            facts.update(_parse_status(status))
+    problems = [*_find_cluster_problems(reports), *_find_data_problems(reports), *_find_transparency_log_problems(client, reports)]
+    problems += find_clock_problems(read_clocks(client))
+    problems += _find_lost_revocations(client, reports, options.cluster)
     names = [*client.cluster.nodes]
     reachable = [name for name in names if reports[name]["serves"]]
-    rows = [[name, *(_cell(reports[name], shown) for shown in SHOWN), " ".join(_heard(reports[name])) or "-"] for name in reachable]
+    rows = [
+        [name, *(_format_cell(reports[name], shown) for shown in SHOWN), " ".join(_list_responsive_peers(reports[name])) or "-"]
+        for name in reachable
+    ]
     heads = ["NODE", *(name.upper().replace("_", " ") for name in SHOWN), "HEARS"]
     text = [*(table(heads, rows).split("\n") if rows else []), *(problems or ["all is well"])]
     document: dict[str, object] = {"well": not problems, "problems": problems, "processes": reports}
     return text, document, GOOD if not problems else FAILED if reachable else UNKNOWN
 
 
-def _facts(answer: Value) -> Facts:
+def _parse_status(answer: Value) -> Facts:
     """Convert a reply of (name, value) pairs to a dictionary, ignoring malformed items."""
     pairs = answer if isinstance(answer, tuple) else ()
     return {str(pair[0]): pair[1] for pair in pairs if isinstance(pair, tuple) and len(pair) == 2}
 
 
-def _number(facts: Facts, name: str) -> float:
+def _get_number(facts: Facts, name: str) -> float:
     value = facts.get(name)
     return value if isinstance(value, int | float) else 0
 
 
-def _leader(reports: dict[str, Facts]) -> str | None:
+def _find_leader(reports: dict[str, Facts]) -> str | None:
     """Return the node that leads in the highest term."""
     leaders = [name for name, facts in reports.items() if facts.get("role") == "leader"]
-    return max(leaders, key=lambda name: _number(reports[name], "term"), default=None)
+    return max(leaders, key=lambda name: _get_number(reports[name], "term"), default=None)
 
 
-def _cell(facts: Facts, name: str) -> str:
+def _format_cell(facts: Facts, name: str) -> str:
     value = facts.get(name)
     return "-" if value is None else str(value)
 
 
-def _heard(facts: Facts) -> list[str]:
+def _list_responsive_peers(facts: Facts) -> list[str]:
     """Return the peers that a process has heard from in the last `QUIET` seconds."""
     heard = facts.get("heard")
     return [name for name, seconds in heard.items() if seconds is not None and seconds < QUIET] if isinstance(heard, dict) else []
 
 
-def _problems(reports: dict[str, Facts]) -> list[str]:
+def _find_cluster_problems(reports: dict[str, Facts]) -> list[str]:
     """Return a message for each problem with processes, connectivity, leadership or membership."""
     problems = []
     for name, facts in reports.items():
@@ -126,13 +129,13 @@ def _problems(reports: dict[str, Facts]) -> list[str]:
             damage, trouble = facts.get("damage"), facts.get("trouble")
             until = f", until the others have replaced it: {damage}" if damage else f", until its disk works: {trouble}" if trouble else ""
             problems.append(f"{name} is in mode {mode}{until}")
-        heard = _heard(facts)
+        heard = _list_responsive_peers(facts)
         unheard = [other for other in reports if other != name and reports[other]["serves"] and other not in heard]
         if unheard:
             problems.append(f"{name} does not hear {', '.join(unheard)}")
-        if "role" in facts and _number(facts, "commands_version") < COMMANDS_VERSION:
+        if "role" in facts and _get_number(facts, "commands_version") < COMMANDS_VERSION:
             problems.append(f"{name} runs an earlier release: upgrade it before you revoke a key")
-    leader = _leader(reports)
+    leader = _find_leader(reports)
     if leader is None:
         return [*problems, "there is no leader: no document can be issued now"]
     members = reports[leader].get("members")
@@ -142,11 +145,11 @@ def _problems(reports: dict[str, Facts]) -> list[str]:
     return problems
 
 
-def _data_problems(reports: dict[str, Facts]) -> Iterator[str]:
+def _find_data_problems(reports: dict[str, Facts]) -> Iterator[str]:
     """Yield a sentence for each node that lacks documents or disagrees with another."""
     first: dict[Value, str] = {}
     for name, facts in reports.items():
-        if absent := int(_number(facts, "absent")):
+        if absent := int(_get_number(facts, "absent")):
             yield f"{name} lacks {count(absent, 'document')}, which it fetches from the others"
         if "state_hash" in facts:
             other = first.setdefault(facts["applied"], name)
@@ -154,46 +157,46 @@ def _data_problems(reports: dict[str, Facts]) -> Iterator[str]:
                 yield f"{other} and {name} differ at index {facts['applied']}: stop issuing, and keep all data for an investigation"
 
 
-def _log_problems(client: Client, reports: dict[str, Facts]) -> Iterator[str]:
+def _find_transparency_log_problems(client: Client, reports: dict[str, Facts]) -> Iterator[str]:
     """Yield a message for each problem with the transparency log.  Only the first and last anchored documents are looked up."""
-    leader = _leader(reports)
+    leader = _find_leader(reports)
     if leader is None:
         return
-    if failed := int(_number(reports[leader], "anchoring_failed")):
+    if failed := int(_get_number(reports[leader], "anchoring_failed")):
         yield f"{count(failed, 'document')} can never be verified: the transparency log gave a wrong receipt"
-    if (seconds := _number(reports[leader], "anchoring_seconds")) > ANCHORING:
+    if (seconds := _get_number(reports[leader], "anchoring_seconds")) > ANCHORING:
         yield f"log has not anchored a document that was issued {seconds:.0f} s ago: check that it is running and that its disk has room"
     ends = reports[leader].get("anchored_ends")
     if not isinstance(ends, tuple) or not ends or not reports[LOG]["serves"] or "mode" in reports[LOG]:
         return
-    receipts = client.ask_one(LOG, ("log-receipts", tuple(bytes.fromhex(digest) for digest in ends)), timeout=LOCAL)
+    receipts = client.request_from_one(LOG, ("log-receipts", tuple(bytes.fromhex(digest) for digest in ends)), timeout=LOCAL)
     if not isinstance(receipts, tuple):
         yield f"log could not be checked: {receipts}"
     elif any(row[1] is None for row in receipts):
         yield "log has lost documents that it had anchored, so they cannot be verified: see 'A damaged file' in civictrust.md"
 
 
-def _lost_revocations(client: Client, reports: dict[str, Facts], folder: Path) -> Iterator[str]:
+def _find_lost_revocations(client: Client, reports: dict[str, Facts], folder: Path) -> Iterator[str]:
     """Yield a sentence for each recorded revocation that the cluster does not have, as after a restore."""
     try:
         recorded = read_revocations(folder)
     except BadInputError as error:
         yield str(error)
         return
-    leader = _leader(reports)
+    leader = _find_leader(reports)
     if not recorded or leader is None:
         return
-    rows = client.ask_one(leader, ("key-use",))
+    rows = client.request_from_one(leader, ("key-use",))
     if not isinstance(rows, tuple) or not all(isinstance(row, tuple) for row in rows):
         yield f"the revocations could not be checked at {leader}: {rows}"
         return
     keys = [KeyUse._make(row) for row in rows]
     lost = find_lost(recorded, keys)
     if find_unknown(recorded, keys, ()):
-        match client.ask_one(leader, ("reserved-names",), optional=True):
+        match client.request_from_one(leader, ("reserved-names",), optional=True):
             case ("names", tuple(reserved)):
                 lost += find_unknown(recorded, keys, reserved)
             case other:
                 yield f"the names of revoked keys could not be checked at {leader}: {other}"
     for revocation in lost:
-        yield f"the revocation of {revocation.key} is lost; repeat it: {repeat_command(revocation)}"
+        yield f"the revocation of {revocation.key} is lost; repeat it: {format_revoke_command(revocation)}"

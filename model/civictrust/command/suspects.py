@@ -20,10 +20,10 @@ from .clocks import NodeClock
 from .cluster import Client
 from .documents import FIELDS
 
-__all__ = ["Logged", "Suspects", "find_suspects", "first_by_ledger_time"]
+__all__ = ["LoggedDocument", "SuspectRangeStart", "find_first_document_after_theft", "find_suspects"]
 
 
-class Logged(NamedTuple):
+class LoggedDocument(NamedTuple):
     """A document in the ledger, with the ledger's time at its log index.
 
     `stalled` is True if the leader knows that the time repeats an earlier entry's.  It does not know that for entries in its snapshot.
@@ -36,7 +36,7 @@ class Logged(NamedTuple):
     stalled: bool = False
 
 
-class Suspects(NamedTuple):
+class SuspectRangeStart(NamedTuple):
     """The start of a key's suspect documents.
 
     Attributes:
@@ -46,13 +46,13 @@ class Suspects(NamedTuple):
         notes: Sentences that explain each correction for a wrong clock.
     """
 
-    first: Logged | None
+    first: LoggedDocument | None
     shares_time: bool
     theft: float
     notes: list[str]
 
 
-def find_suspects(client: Client, key: str, since: float, clocks: Mapping[str, NodeClock]) -> Suspects:
+def find_suspects(client: Client, key: str, since: float, clocks: Mapping[str, NodeClock]) -> SuspectRangeStart:
     """Find the first document that `key` may have signed since the Unix time `since`.  Cost: reading the key's older documents."""
     notes = []
     lag = max([0.0, *(-clock.offset for clock in clocks.values())])
@@ -60,7 +60,7 @@ def find_suspects(client: Client, key: str, since: float, clocks: Mapping[str, N
         notes.append(f"a node's clock is {lag:,.0f} s behind this machine's, so documents count as suspect from that much earlier")
     theft = max(since - lag, 0.0)
     ledger = _read_ledger(client)
-    first = first_by_ledger_time(ledger, key, theft)
+    first = find_first_document_after_theft(ledger, key, theft)
     if first is not None and first.time < theft:
         notes.append(f"the ledger's time had stalled at index {first.log_index}, so that document may be later than its time shows")
     own = [document for document in ledger if document.key == key]
@@ -76,10 +76,10 @@ def find_suspects(client: Client, key: str, since: float, clocks: Mapping[str, N
     if unread:
         notes.append(f"the dates in {unread:,} of the older documents could not be read; repeat the command when status is well")
     shares_time = first is not None and any(document.time == first.time for document in own[: own.index(first)])
-    return Suspects(first, shares_time, theft, notes)
+    return SuspectRangeStart(first, shares_time, theft, notes)
 
 
-def first_by_ledger_time(ledger: Sequence[Logged], key: str, theft: float) -> Logged | None:
+def find_first_document_after_theft(ledger: Sequence[LoggedDocument], key: str, theft: float) -> LoggedDocument | None:
     """Return the first document of `key` that the ledger's times do not place before `theft`, or None."""
     latest_before = max((document.time for document in ledger if document.time < theft), default=0.0)
     previous = 0.0  # Early releases logged no times, so their documents count as stalled at 0.
@@ -92,11 +92,11 @@ def first_by_ledger_time(ledger: Sequence[Logged], key: str, theft: float) -> Lo
     return None
 
 
-def _read_ledger(client: Client) -> list[Logged]:
+def _read_ledger(client: Client) -> list[LoggedDocument]:
     ledger = []
-    for row in client.ask_rows(("entries", ""), (*FIELDS, "time", "stalled")):
+    for row in client.request_rows(("entries", ""), (*FIELDS, "time", "stalled")):
         index, time = row["index"], row["time"]
         assert isinstance(index, int)
         assert isinstance(time, int | float)
-        ledger.append(Logged(str(row["key"]), str(row["digest"]), index, time, bool(row.get("stalled"))))
+        ledger.append(LoggedDocument(str(row["key"]), str(row["digest"]), index, time, bool(row.get("stalled"))))
     return ledger

@@ -32,14 +32,14 @@ def run(options: Namespace) -> int:
         issuers={issuer: bytes.fromhex(key) for issuer, key in cluster.issuers.items()},
     )
     # A list, because a file and a request may have the same name.
-    bundles = [(str(path), _read(path)) for path in dict.fromkeys(options.bundle)]
+    bundles = [(str(path), _read_file(path)) for path in dict.fromkeys(options.bundle)]
     notes = ["a saved bundle does not show later revocations; to check for them, verify the request name instead"] if bundles else []
     if options.requests:
         client = Client(options)
         for request in dict.fromkeys(options.requests):
-            bundles.append((request, _fetch(client, request)))
+            bundles.append((request, _fetch_bundle(client, request)))
             if options.save:
-                notes.append(f"saved {request} as {_save(options.save, request, bundles[-1][1], trust)}")
+                notes.append(f"saved {request} as {_save_bundle(options.save, request, bundles[-1][1], trust)}")
     found = verify_bundles([data for _, data in bundles], trust)
     documents = [
         {
@@ -59,9 +59,9 @@ def run(options: Namespace) -> int:
     return GOOD if all(each.verdict is DocumentVerdict.VALID for each in found) else FAILED
 
 
-def _fetch(client: Client, request: str) -> bytes:
+def _fetch_bundle(client: Client, request: str) -> bytes:
     """Wait until a document is anchored, then return its bundle."""
-    for _ in client.attempts():
+    for _ in client.iterate_attempts():
         match client.ask(("bundle", request)):
             case ("bundle", bytes(data)):
                 return data
@@ -74,20 +74,20 @@ def _fetch(client: Client, request: str) -> bytes:
     raise UnknownOutcomeError(f"{request} cannot be verified yet: the transparency log has no receipt for it; see civictrust status")
 
 
-def _read(path: Path) -> bytes:
+def _read_file(path: Path) -> bytes:
     with path.open("rb") as file:
         return file.read(MAX_BUNDLE + 1)
 
 
-def _save(folder: Path, request: str, bundle: bytes, trust: Trust) -> Path:
+def _save_bundle(folder: Path, request: str, bundle: bytes, trust: Trust) -> Path:
     """Write a bundle and return its path.  Different requests can map to one file name, so never replace another document's bundle."""
-    path, digest = folder / f"{_file_name(request)}.bundle", verify_bundle(bundle, trust).digest
-    if path.exists() and verify_bundle(_read(path), trust).digest not in ("", digest):
+    path, digest = folder / f"{_make_safe_file_name(request)}.bundle", verify_bundle(bundle, trust).digest
+    if path.exists() and verify_bundle(_read_file(path), trust).digest not in ("", digest):
         path = path.with_name(f"{path.stem}-{digest[:16]}.bundle")
     write_atomically(path, [bundle])
     return path
 
 
-def _file_name(request: str) -> str:
+def _make_safe_file_name(request: str) -> str:
     """Convert a request name to a safe file name."""
     return "".join(character if character.isalnum() or character in "-_" else "_" for character in request)[:100]

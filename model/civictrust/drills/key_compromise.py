@@ -46,7 +46,7 @@ def _count_verdicts(record: Record) -> _VerdictCounts | None:
     return _VerdictCounts(verdicts.count(DocumentVerdict.VALID), verdicts.count(DocumentVerdict.SUSPECT))
 
 
-def _first_accepted(record: Record, key: str) -> tuple[float, int] | None:
+def _find_first_acceptance(record: Record, key: str) -> tuple[float, int] | None:
     """Return the time and log index of the first accepted document signed with `key`, or None."""
     for one in record.history:
         accepted = one.values.get("accepted") if isinstance(one, Observe) else None
@@ -55,7 +55,7 @@ def _first_accepted(record: Record, key: str) -> tuple[float, int] | None:
     return None
 
 
-def _revoked(record: Record, key: str) -> tuple[float, int] | None:
+def _find_revocation(record: Record, key: str) -> tuple[float, int] | None:
     """Return the time and log index of the key's revocation, or None."""
     for one in record.history:
         revoked = one.values.get("revoked") if isinstance(one, Observe) else None
@@ -64,10 +64,10 @@ def _revoked(record: Record, key: str) -> tuple[float, int] | None:
     return None
 
 
-def _refused_after(issuer: str) -> Callable[[Record], str | None]:
-    def late(record: Record) -> str | None:
+def _make_revocation_check(issuer: str) -> Callable[[Record], str | None]:
+    def describe_late_signature(record: Record) -> str | None:
         """Return a failure message if the key was not revoked or signed a document after its revocation."""
-        cut = _revoked(record, issuer)
+        cut = _find_revocation(record, issuer)
         if cut is None:
             return "it was never revoked"
         for one in record.history:
@@ -76,7 +76,7 @@ def _refused_after(issuer: str) -> Callable[[Record], str | None]:
                 return f"{one.host if isinstance(one, Observe) else ''} accepted {accepted[1]} at log index {accepted[0]}, after {cut[1]}"
         return None
 
-    return late
+    return describe_late_signature
 
 
 def _check_flagged(record: Record) -> str | None:
@@ -103,7 +103,7 @@ def key_compromise(issuer: str, noticed: float = NOTICED, *, interrupted: bool =
         load=LOAD,
         about=f"The key of {issuer} is stolen and used; it is noticed after {noticed:g} s, and the operator follows the runbook.",
         checks={
-            "the stolen key signs nothing behind its revocation": _refused_after(issuer),
+            "the stolen key signs nothing behind its revocation": _make_revocation_check(issuer),
             "earlier documents stay valid, later ones are suspect": _check_flagged,
         },
         variant=REFERENCE,
@@ -153,17 +153,17 @@ class KeyCompromiseRunbook(PhasedDrill):
         if issuer not in DrilledCivicTrust.keys:
             raise DrillError(f"there is no issuer {issuer!r}; there are {', '.join(DrilledCivicTrust.keys)}")
         self._issuer = issuer
-        return self._planned(f"steal_key({issuer!r})")
+        return self._record_phase_call(f"steal_key({issuer!r})")
 
     def notice(self, after: float = NOTICED) -> Self:
         """Plan phase 3: the operator learns of the theft `after` seconds later and starts the runbook."""
         self._noticed = after
-        return self._planned(f"notice({after!r})")
+        return self._record_phase_call(f"notice({after!r})")
 
     def interrupt(self) -> Self:
         """Plan to kill the operator during the runbook and to notify it again afterwards."""
         self._interrupted = True
-        return self._planned("interrupt()")
+        return self._record_phase_call("interrupt()")
 
     def wait_and_verify(self, timeout: float = 10.0) -> KeyCompromiseResult:
         """Run the plan and return the result.  The issuer must sign with a new key within `timeout` seconds of the theft.
@@ -173,9 +173,9 @@ class KeyCompromiseRunbook(PhasedDrill):
         """
         drill = key_compromise(self._issuer, self._noticed, interrupted=self._interrupted) if self._issuer else None
         drill = drill and msgspec.structs.replace(drill, within=timeout)
-        record, report, schedule = self._conducted(drill, "steal_key(issuer)", timeout)
+        record, report, schedule = self._run_plan(drill, "steal_key(issuer)", timeout)
         stolen, new_key = report.at("injected"), f"{self._issuer}-2"
-        revoked, renewed, rows = _revoked(record, self._issuer), _first_accepted(record, new_key), _count_verdicts(record)
+        revoked, renewed, rows = _find_revocation(record, self._issuer), _find_first_acceptance(record, new_key), _count_verdicts(record)
         return KeyCompromiseResult(
             passed=report.verdict == "passed",
             reason=report.reason,

@@ -46,7 +46,7 @@ def refused(record: Record) -> str | None:
     return "; ".join(odd) or (None if len(calls) == len(GARBAGE) else f"only {len(calls)} of {len(GARBAGE)} were sent")
 
 
-def _looks(*moments: float) -> tuple[Call, ...]:
+def _plan_status_calls(*moments: float) -> tuple[Call, ...]:
     return tuple(Call(at, "", "statuses") for at in moments)
 
 
@@ -83,7 +83,7 @@ ROWS = (
         expected="anchoring stays pending",
         sign=Anchoring(waiting=True),
         recovery=Anchoring(waiting=False),
-        then=_looks(0.5, 1.0, 2.0, 2.8, 4.0, 5.0, 5.5, 5.9, 6.5, 6.9),
+        then=_plan_status_calls(0.5, 1.0, 2.0, 2.8, 4.0, 5.0, 5.5, 5.9, 6.5, 6.9),
         load=LOAD,
         about="The transparency log is down.  Ends when it is back.",
         variant=REFERENCE,
@@ -204,14 +204,14 @@ class ChaosMatrix:
         )
         begun = datetime.now(UTC)
         for ended in steps:
-            results[ended.drill.name] = self._row(ended)
+            results[ended.drill.name] = self._build_result_row(ended)
             if ended.report is not None:
                 self.reports[ended.drill.name] = ended.report.dated(begun)
             begun = datetime.now(UTC)
         passed = sum(row.passed for row in results.values())
         return MatrixResult(len(results), passed, len(results) - passed, results)
 
-    def _row(self, ended: Ended) -> RowResult:
+    def _build_result_row(self, ended: Ended) -> RowResult:
         drill, report = ended.drill, ended.report
         row = RowResult(drill.name, CATEGORIES.get(drill.name, ""), drill.fault.describe(), drill.expected, "", passed=False)
         if report is None:

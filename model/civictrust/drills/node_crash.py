@@ -49,7 +49,7 @@ class NodeCrashDrill(PhasedDrill):
     def kill_leader(self) -> Self:
         """Plan phase 2: kill the leader with SIGKILL while documents are being issued."""
         self._drill = NODE_CRASH
-        return self._planned("kill_leader()")
+        return self._record_phase_call("kill_leader()")
 
     def wait_and_verify(self, timeout: float = 10.0) -> NodeCrashResult:
         """Run the plan and return the result.  The cluster must fail over and recover within `timeout` seconds.
@@ -58,7 +58,7 @@ class NodeCrashDrill(PhasedDrill):
             DrillError: A required phase was not planned.
         """
         drill = self._drill and msgspec.structs.replace(self._drill, within=timeout)
-        record, report, schedule = self._conducted(drill, "kill_leader()", timeout)
+        record, report, schedule = self._run_plan(drill, "kill_leader()", timeout)
         crash = report.at("injected")
         later = [] if crash is None else [(time, host) for time, host in leaders(record) if time > crash and host not in report.struck]
         found = documents_of(record)

@@ -45,21 +45,21 @@ class CivicTrustWithoutRetries(CivicTrust):
                 raise Unknown(repr(other))
 
 
-def _partials(events: Iterable[Event]) -> Iterator[tuple[Observe, str, str]]:
+def _find_partial_issuances(events: Iterable[Event]) -> Iterator[tuple[Observe, str, str]]:
     """Yield the (event, request, state) of each `partial` observation."""
     for event in events:
         if isinstance(event, Observe) and isinstance(partial := event.values.get("partial"), tuple):
             yield event, partial[0], partial[1]
 
 
-class _Recovery(msgspec.Struct, frozen=True):
+class _RecoveryExpectation(msgspec.Struct, frozen=True):
     """A drill expectation: recovery reports a partial issuance in one of `states`."""
 
     states: tuple[str, ...]
 
     def find(self, scene: Scene) -> Sighting | None:
         """Return the first such report."""
-        for event, request, state in _partials(scene.events):
+        for event, request, state in _find_partial_issuances(scene.events):
             if state in self.states:
                 return Sighting(event.index, event.time, f"recovery on {event.host}: partial issuance {request} is {state}")
         return None
@@ -71,7 +71,7 @@ class _Recovery(msgspec.Struct, frozen=True):
 
 def _list_outcomes(record: Record) -> Mapping[str, object]:
     """Return the requests that recovery found, completed and rolled back."""
-    reports = [(request, state) for _, request, state in _partials(record.history)]
+    reports = [(request, state) for _, request, state in _find_partial_issuances(record.history)]
     requests = {state: dict.fromkeys(request for request, other in reports if other == state) for state in ("found", *ENDED)}
     return {f"partial issuances {state}": " ".join(found) or "none" for state, found in requests.items()}
 
@@ -81,8 +81,8 @@ PARTIAL_ISSUANCE = Drill(
     Kill(target="leader", duration=3.0),
     killpoint="after-cas-store",
     expected="recovery finds the partial issuance",
-    sign=_Recovery(("found",)),
-    recovery=_Recovery(ENDED),
+    sign=_RecoveryExpectation(("found",)),
+    recovery=_RecoveryExpectation(ENDED),
     load=LOAD,
     about="The leader is killed after it has stored a document and before it has logged it.  No client repeats its request.",
     checks={"every document is committed or aborted on every node": unfinished},

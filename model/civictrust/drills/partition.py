@@ -28,16 +28,16 @@ SETTLED = 1.5
 """Seconds after which each node must know whether it is in the minority."""
 
 
-def _cut(record: Record) -> tuple[Incident | None, Incident | None]:
+def _find_partition_incidents(record: Record) -> tuple[Incident | None, Incident | None]:
     """Return the incidents that started and healed the partition.  Either may be None."""
     incidents = [one for one in record.history if isinstance(one, Incident)]
     cut = next((one for one in incidents if one.kind == "cut"), None)
     return cut, next((one for one in incidents if one.kind == "heal" and cut is not None and one.index > cut.index), None)
 
 
-def _polls(record: Record) -> list[tuple[dict[str, object], dict[str, object]]]:
+def _collect_poll_replies(record: Record) -> list[tuple[dict[str, object], dict[str, object]]]:
     """Return the minority's and the majority's replies to each `poll` made during the partition."""
-    cut, heal = _cut(record)
+    cut, heal = _find_partition_incidents(record)
     if cut is None:
         return []
     inside = cut.detail["inside"]
@@ -53,14 +53,14 @@ def _polls(record: Record) -> list[tuple[dict[str, object], dict[str, object]]]:
 
 def halted(record: Record) -> str | None:
     """Return a failure message unless every minority node answered every poll with `PARTITION_MINORITY`."""
-    polls = _polls(record)
+    polls = _collect_poll_replies(record)
     others = [f"{host} answered {word}" for minority, _ in polls for host, word in minority.items() if word != MINORITY]
     return "; ".join(others) or (None if polls else "no poll completed")
 
 
 def continued(record: Record) -> str | None:
     """Return a failure message unless the majority issued a document in every poll."""
-    polls = _polls(record)
+    polls = _collect_poll_replies(record)
     if polls and all("issued" in majority.values() for _, majority in polls):
         return None
     return "; ".join(f"{host} answered {word}" for _, majority in polls for host, word in majority.items()) or "no poll completed"
@@ -123,12 +123,12 @@ class PartitionDrill(PhasedDrill):
     def split(self) -> Self:
         """Plan phase 2: split the nodes in two, with the leader in the minority."""
         self._drill = PARTITION
-        return self._planned("split()")
+        return self._record_phase_call("split()")
 
     def heal(self, after: float = APART) -> Self:
         """Plan phase 3: heal the partition `after` seconds after the split."""
         self._drill = partition(after)
-        return self._planned(f"heal({after!r})")
+        return self._record_phase_call(f"heal({after!r})")
 
     def wait_and_verify(self, timeout: float = 10.0) -> PartitionResult:
         """Run the plan and return the result.  The cluster must recover within `timeout` seconds of the split.
@@ -137,8 +137,8 @@ class PartitionDrill(PhasedDrill):
             DrillError: A required phase was not planned.
         """
         drill = self._drill and msgspec.structs.replace(self._drill, within=timeout)
-        record, report, schedule = self._conducted(drill, "split()", timeout)
-        cut, heal = _cut(record)
+        record, report, schedule = self._run_plan(drill, "split()", timeout)
+        cut, heal = _find_partition_incidents(record)
         together = None if heal is None else find_convergence_time(record, report.hosts, heal.time)
         states = {one.name: one.status for one in report.verdicts}
         return PartitionResult(

@@ -53,14 +53,14 @@ class PhasedDrill:
     def start_issuance(self, num_documents: int) -> Self:
         """Plan phase 1: clients issue `num_documents` documents, half of them in parallel."""
         self._documents = num_documents
-        return self._planned(f"start_issuance({num_documents!r})")
+        return self._record_phase_call(f"start_issuance({num_documents!r})")
 
-    def _planned(self, phase: str) -> Self:
+    def _record_phase_call(self, phase: str) -> Self:
         """Record the source text of a phase call, for the command that repeats the drill."""
         self._phases.append(phase)
         return self
 
-    def _command(self, timeout: float) -> str:
+    def _format_repeat_command(self, timeout: float) -> str:
         """Return a shell command that repeats this drill."""
         name = type(self).__name__
         given = f"{self.nodes!r}, seed={self.seed!r}{f', mutant={self.mutant!r}' if self.mutant is not None else ''}"
@@ -69,7 +69,7 @@ class PhasedDrill:
         imports = f"import {'pathlib, ' if self.real is not None else ''}killpoint.model.civictrust.drills as drills"
         return shlex.join(["python", "-c", f"{imports}; print(drills.{called}.passed)"])
 
-    def _conducted(self, drill: Drill | None, missing: str, timeout: float) -> tuple[Record, DrillReport, Schedule]:
+    def _run_plan(self, drill: Drill | None, missing: str, timeout: float) -> tuple[Record, DrillReport, Schedule]:
         """Run the plan.  Return its record, report and schedule.
 
         Raises:
@@ -90,5 +90,7 @@ class PhasedDrill:
         )
         begun = datetime.now(UTC)
         record = runner(self.real)(drill, schedule)
-        report = judged(drill, record, DrilledCivicTrust, command=self._command(timeout), real=self.real is not None).dated(begun)
+        report = judged(drill, record, DrilledCivicTrust, command=self._format_repeat_command(timeout), real=self.real is not None).dated(
+            begun
+        )
         return record, report, schedule

@@ -71,7 +71,7 @@ class RestoreValidator(PhasedDrill):
     def take_checkpoint(self) -> Self:
         """Plan phase 2: take a checkpoint after documents were issued and a key was revoked."""
         self._taken = True
-        return self._planned("take_checkpoint()")
+        return self._record_phase_call("take_checkpoint()")
 
     def wait_and_verify(self, timeout: float = 10.0) -> RestoreResult:
         """Run the plan, restore the checkpoint and return the result.  The new cluster has `timeout` seconds to anchor a document.
@@ -83,13 +83,15 @@ class RestoreValidator(PhasedDrill):
         about = "Documents are issued, a key is stolen and revoked, and a checkpoint is taken, with which another cluster begins."
         then = () if drill is None else (*drill.then, Call(TAKEN, "", "checkpoint"))
         drill = drill and msgspec.structs.replace(drill, name="restore", about=about, then=then)
-        before, report, _ = self._conducted(drill, "take_checkpoint()", timeout)
+        before, report, _ = self._run_plan(drill, "take_checkpoint()", timeout)
         taken = last_answer(before, "checkpoint")
         if taken is None or not isinstance(taken.result, bytes):
             raise DrillError("the cluster gave no checkpoint, so there is nothing to restore: no checkpoint request succeeded")
         schedule = _restore_schedule(taken.result, self.nodes, self.seed, timeout)
         after = run_on(schedule, RestoredCivicTrust, None if self.real is None else self.real / "restored")
-        return _validate(before, after, taken.result, schedule, DrillResult(passed=True, reason="", report=report, schedule=schedule))
+        return _validate_restore(
+            before, after, taken.result, schedule, DrillResult(passed=True, reason="", report=report, schedule=schedule)
+        )
 
 
 def _restore_schedule(checkpoint: bytes, nodes: int, seed: int, timeout: float) -> Schedule:
@@ -104,7 +106,7 @@ def _restore_schedule(checkpoint: bytes, nodes: int, seed: int, timeout: float) 
     return Schedule(RESTORED, seed, calls, settings=settings, uptime=UPTIME)
 
 
-def _validate(before: Record, after: Record, checkpoint: bytes, schedule: Schedule, first: DrillResult) -> RestoreResult:
+def _validate_restore(before: Record, after: Record, checkpoint: bytes, schedule: Schedule, first: DrillResult) -> RestoreResult:
     taken, _ = read_checkpoint(BytesIO(checkpoint))
     states: dict[str, object] = {}
     for one in after.history:

@@ -58,12 +58,12 @@ class DrilledCivicTrust(CivicTrust):
     async def poll(self, client: Client, number: int) -> tuple[tuple[str, Value], ...]:
         """Ask every node to issue the same document.  Return the first word of each node's reply."""
         request = ("issue", f"polled-{number}", "court", "asked of every node", trio.current_time())
-        return await _ask_all(client, request, lambda reply: reply[0] if isinstance(reply, tuple) and reply else reply)
+        return await _request_from_all_nodes(client, request, lambda reply: reply[0] if isinstance(reply, tuple) and reply else reply)
 
     @operation(weight=0.0)
     async def statuses(self, client: Client) -> tuple[tuple[str, Value], ...]:
         """Return each node's status as (name, value) pairs."""
-        return await _ask_all(client, ("status",), lambda reply: reply)
+        return await _request_from_all_nodes(client, ("status",), lambda reply: reply)
 
     @operation(weight=0.0, number=range(len(GARBAGE)))
     async def malformed(self, client: Client, number: int) -> None:
@@ -93,7 +93,7 @@ class DrilledCivicTrust(CivicTrust):
             assert isinstance(contents, tuple)
             found |= {digest: content for digest, content in zip(wanted, contents, strict=True) if content is not None}
         documents = [found[digest] for digest in wanted if digest in found]
-        return b"".join(checkpoint_parts(Checkpoint.of(ledger, state, trio.current_time()), documents))
+        return b"".join(checkpoint_parts(Checkpoint.from_ledger(ledger, state, trio.current_time()), documents))
 
     @operation(weight=0.0, timeout=30.0, document=range(1, 20), within=(10.0,))
     async def anchored(self, client: Client, document: int, within: float) -> bytes:
@@ -107,10 +107,10 @@ class DrilledCivicTrust(CivicTrust):
         raise Unknown("there is no receipt")
 
 
-async def _ask_all(client: Client, request: Value, summarize: Callable[[Any], Value]) -> tuple[tuple[str, Value], ...]:
+async def _request_from_all_nodes(client: Client, request: Value, summarize: Callable[[Any], Value]) -> tuple[tuple[str, Value], ...]:
     answers: dict[str, Value] = {}
 
-    async def ask(server: str) -> None:
+    async def request_from_node(server: str) -> None:
         answers[server] = NO_ANSWER
         try:
             reply = await client.request(server, request, timeout=ATTEMPT)
@@ -120,5 +120,5 @@ async def _ask_all(client: Client, request: Value, summarize: Callable[[Any], Va
 
     async with trio.open_nursery() as nursery:
         for server in client.servers:
-            nursery.start_soon(ask, server)
+            nursery.start_soon(request_from_node, server)
     return tuple((server, answers[server]) for server in client.servers)

@@ -51,7 +51,7 @@ class Anchoring(msgspec.Struct, frozen=True):
     def find(self, scene: Scene) -> Sighting | None:
         """Return the first `statuses` call that shows this state, or None."""
         for one in _successful_calls(scene, "statuses"):
-            numbers = _unanchored(one)
+            numbers = _list_unanchored_counts(one)
             if numbers and (max(numbers) > 0) is self.waiting:
                 said = f"{max(numbers)} documents wait to be anchored" if self.waiting else "every document is anchored"
                 return Sighting(scene.ends[one.id], one.completed_at or 0.0, said)
@@ -59,11 +59,11 @@ class Anchoring(msgspec.Struct, frozen=True):
 
     def instead(self, scene: Scene) -> str:
         """Describe the number of unanchored documents at each `statuses` call."""
-        looks = ", ".join(str(max(_unanchored(one), default=0)) for one in _successful_calls(scene, "statuses"))
+        looks = ", ".join(str(max(_list_unanchored_counts(one), default=0)) for one in _successful_calls(scene, "statuses"))
         return f"waiting to be anchored: {looks or 'no status was read'}"
 
 
-def _unanchored(operation: Operation) -> list[int]:
+def _list_unanchored_counts(operation: Operation) -> list[int]:
     rows = (dict(said) for said in replies_by_node(operation).values() if isinstance(said, tuple))
     return [number for row in rows if isinstance(number := row.get("anchoring"), int)]
 

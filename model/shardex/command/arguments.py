@@ -17,7 +17,7 @@ _CODES = "exit codes: 0 success, 1 damage or data loss found, 3 bad input or usa
 _FILE = 'vectors with ids: .npy, .npz, or JSON Lines with objects such as {"id": "a", "vector": [0.1, 0.2]}'
 
 
-class _Parser(argparse.ArgumentParser):
+class _ArgumentParser(argparse.ArgumentParser):
     """A parser that exits with code 3 on a usage error, as for other bad input."""
 
     def error(self, message: str) -> NoReturn:
@@ -30,8 +30,8 @@ def parse(arguments: Sequence[str] | None) -> argparse.Namespace:
     Raises:
         SystemExit: Help was shown (code 0), or the usage is wrong (code 3).
     """
-    parser = _Parser(prog="shardex", description="A vector index that survives crashes at any point.", epilog=_CODES)
-    commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser, required=True)
+    parser = _ArgumentParser(prog="shardex", description="A vector index that survives crashes at any point.", epilog=_CODES)
+    commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_ArgumentParser, required=True)
 
     def add(name: str, does: str) -> argparse.ArgumentParser:
         command: argparse.ArgumentParser = commands.add_parser(name, help=does, description=f"{does[0].upper()}{does[1:]}.", epilog=_CODES)

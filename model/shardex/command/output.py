@@ -35,9 +35,9 @@ def progress_bars() -> Iterator[Progress]:
     with Bars(*columns, console=Console(stderr=True), transient=True) as bars:
         tasks = {}
 
-        def tell(phase: str, done: int, total: int) -> None:
+        def update_bar(phase: str, done: int, total: int) -> None:
             if phase not in tasks:
                 tasks[phase] = bars.add_task(escape(phase), total=total)
             bars.update(tasks[phase], completed=done, total=total)
 
-        yield tell
+        yield update_bar

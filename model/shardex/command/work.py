@@ -26,17 +26,17 @@ from .output import progress_bars, show
 __all__ = ["COMMANDS"]
 
 
-def _read(files: Sequence[Path], size: int | None, first: int | None, tell: Progress) -> Rows:
+def _read_all_postings(files: Sequence[Path], size: int | None, first: int | None, tell: Progress) -> Rows:
     """Read the postings of all files.  Doing so before any write means that bad input changes nothing."""
 
-    def stream() -> Iterator[Rows]:
+    def stream_files() -> Iterator[Rows]:
         nonlocal size, first
         for path in files:
             for rows in stream_postings(path, size, first=first, told=partial(tell, f"read {path.name}")):
                 size, first = rows.vectors.shape[1], None if first is None else first + len(rows)
                 yield rows
 
-    rows = Rows.collect(stream())
+    rows = Rows.collect(stream_files())
     try:
         rows.check_unique()
     except InputError as error:
@@ -49,11 +49,11 @@ def _show_lines(options: Namespace, document: Mapping[str, object], lines: Seque
     show(options, document, "\n".join(map(escape, lines)))
 
 
-def _build(options: Namespace) -> int:
+def _run_build(options: Namespace) -> int:
     with progress_bars() as tell:
         if (options.index / "manifest").exists():
             raise DirectoryError(f"there is an index in {options.index} already: use `shardex add`, or choose another directory")
-        rows = _read(options.files, None, options.first, tell)
+        rows = _read_all_postings(options.files, None, options.first, tell)
         config = Config(vector_size=rows.vectors.shape[1], shard_size=options.shard_size, slop=options.slop)
         with Shardex.create(options.index, config, progress=tell) as index:
             index.add_postings(rows)
@@ -67,10 +67,10 @@ def _build(options: Namespace) -> int:
     return GOOD
 
 
-def _add(options: Namespace) -> int:
+def _run_add(options: Namespace) -> int:
     with progress_bars() as tell, Shardex.open(options.index, progress=tell) as index:
         before = len(index)
-        rows = _read(options.files, index.config.vector_size, options.first, tell)
+        rows = _read_all_postings(options.files, index.config.vector_size, options.first, tell)
         number = index.add_postings(rows, replace=options.replace)
         after = len(index)
     replaced = before + len(rows) - after
@@ -82,11 +82,11 @@ def _add(options: Namespace) -> int:
     return GOOD
 
 
-def _search(options: Namespace) -> int:
+def _run_search(options: Namespace) -> int:
     index = Shardex.open(options.index, read_only=True)
     vectors = _read_queries(options.query, index.config.vector_size)
     answers = [index.search(vector, options.k, options.slop, exact=options.exact) for vector in vectors]
-    found = [[_shown(one) for one in answer] for answer in answers]
+    found = [[_result_to_json(one) for one in answer] for answer in answers]
     lines = []
     for number, answer in enumerate(found):
         lines += [f"vector {number}"] if len(found) > 1 else []
@@ -113,11 +113,11 @@ def _format_result(one: Mapping[str, object]) -> str:
     return f"{one['score']:.4f}  {quote_name(str(one['document']))}{where}"
 
 
-def _shown(found: Found) -> Mapping[str, object]:
+def _result_to_json(found: Found) -> Mapping[str, object]:
     return {"document": found.name or str(found.document), "start": found.start, "length": found.length, "score": round(found.score, 6)}
 
 
-def _remove(options: Namespace) -> int:
+def _run_remove(options: Namespace) -> int:
     documents = [document_id(unquote_name(name)) for name in options.documents]
     with progress_bars() as tell, Shardex.open(options.index, progress=tell) as index:
         removed = index.remove_documents(documents)
@@ -126,7 +126,7 @@ def _remove(options: Namespace) -> int:
     return GOOD
 
 
-def _recover(options: Namespace) -> int:
+def _run_recover(options: Namespace) -> int:
     config = None if options.vector_size is None else Config(vector_size=options.vector_size)
     recovery = CrashRecovery(options.index, config, strict=options.strict)
     found = recovery.detect_crash()
@@ -146,7 +146,7 @@ def _recover(options: Namespace) -> int:
     return FAILED if lost or wrong else GOOD
 
 
-def _verify(options: Namespace) -> int:
+def _run_verify(options: Namespace) -> int:
     with progress_bars() as tell:
         found = Verifier(options.index).run(tell)
     wrong, lost = found.wrong, [str(one) for one in found.lost]
@@ -163,7 +163,7 @@ def _verify(options: Namespace) -> int:
     return FAILED if wrong else GOOD
 
 
-def _stats(options: Namespace) -> int:
+def _run_stats(options: Namespace) -> int:
     stats = msgspec.to_builtins(Shardex.open(options.index, read_only=True).stats())
     width = max(map(len, stats))
     lines = [f"{name:{width}}  {value}" for name, value in stats.items() if name != "lost"]
@@ -172,11 +172,11 @@ def _stats(options: Namespace) -> int:
 
 
 COMMANDS: Mapping[str, Callable[[Namespace], int]] = {
-    "build": _build,
-    "add": _add,
-    "search": _search,
-    "remove": _remove,
-    "recover": _recover,
-    "verify": _verify,
-    "stats": _stats,
+    "build": _run_build,
+    "add": _run_add,
+    "search": _run_search,
+    "remove": _run_remove,
+    "recover": _run_recover,
+    "verify": _run_verify,
+    "stats": _run_stats,
 }

@@ -68,7 +68,7 @@ class Compiled:
     def __init__(self, code: Any, window: Window, steps: TransitionTable, goal: int, remembered: int, limits: tuple[int, int]) -> None:
         self._code = code
         self._tables = _build_tables(code, window, steps, goal, limits)
-        self._memory = _memory(code, self._tables, remembered)
+        self._memory = _allocate_memory(code, self._tables, remembered)
 
     @property
     def steps(self) -> int:
@@ -86,7 +86,7 @@ class Compiled:
                 return bool(self._memory.registers[code.RANK] >= self._tables.limits[0])
             self._memory = _grow_memory(code, self._memory)
 
-    def best(self) -> tuple[int, list[int]]:
+    def best_choices(self) -> tuple[int, list[int]]:
         """Return the number of returns that the best order passes, and the operations chosen in it."""
         registers = self._memory.registers
         return int(registers[self._code.BEST_RANK]), self._memory.best[: registers[self._code.BEST_DEPTH]].tolist()
@@ -95,12 +95,12 @@ class Compiled:
 def _build_tables(code: Any, window: Window, steps: TransitionTable, goal: int, limits: tuple[int, int]) -> kernel.Tables:
     import numpy as np  # noqa: PLC0415  # only the compiled search needs numpy
 
-    def words(values: Sequence[Any], width: int = 0) -> Any:
+    def to_int64_table(values: Sequence[Any], width: int = 0) -> Any:
         return np.array(values, np.int64).reshape((len(values), width) if width else len(values))
 
     states, calls = range(len(steps.states)), range(len(steps.calls))
     demanding = [pure and call.known for pure, call in zip(steps.pure, steps.calls, strict=True)]
-    following = words([[steps.step(call, state) for state in states] for call in calls], len(states))
+    following = to_int64_table([[steps.step(call, state) for state in states] for call in calls], len(states))
     may = np.zeros((len(states), len(calls), len(calls)), np.int64)
     enables = steps.specification.may_enable
     for state in states:
@@ -108,9 +108,9 @@ def _build_tables(code: Any, window: Window, steps: TransitionTable, goal: int, 
             if following[call, state] < 0:
                 may[state, call] = [enables(steps.states[state], steps.calls[call], other) for other in steps.calls]
     count = len(window.returning)
-    window.open(count - 1)
-    mutators, mutators_from, mutators_until = _flatten(window.mutators)
-    reads, reads_from, reads_until = _flatten(window.reads)
+    window.build_open_lists(count - 1)
+    mutators, mutators_from, mutators_until = _concatenate_lists(window.mutators)
+    reads, reads_from, reads_until = _concatenate_lists(window.reads)
     returns = np.zeros((count + 1, code.CALLED_FROM + 1), np.int64)
     returns[:count, code.BIT] = window.return_bits
     returns[:count, code.NUMBER] = window.returning
@@ -124,18 +124,18 @@ def _build_tables(code: Any, window: Window, steps: TransitionTable, goal: int, 
         following=following,
         may=may,
         returns=returns,
-        mutators=words(mutators, 5),
-        reads=words(reads, 3),
-        called=words([number for called in window.called for number in called]),
-        pending=words(pending, 2 + size),
-        operations=words([*zip(window.bits, window.classes, strict=True)], 2),
-        calls=words([*zip(steps.requests, demanding, strict=True)], 2),
-        limits=words([goal, *limits]),
+        mutators=to_int64_table(mutators, 5),
+        reads=to_int64_table(reads, 3),
+        called=to_int64_table([number for called in window.called for number in called]),
+        pending=to_int64_table(pending, 2 + size),
+        operations=to_int64_table([*zip(window.bits, window.classes, strict=True)], 2),
+        calls=to_int64_table([*zip(steps.requests, demanding, strict=True)], 2),
+        limits=to_int64_table([goal, *limits]),
     )
     return made
 
 
-def _flatten(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[int], list[int]]:
+def _concatenate_lists(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[int], list[int]]:
     """Concatenate lists, storing consecutive repeats of the same list object once.  Also return each list's start and end offset."""
     flat: list[Any] = []
     begins: list[int] = []
@@ -152,7 +152,7 @@ def _flatten(lists: Sequence[Sequence[Any]]) -> tuple[list[Any], list[int], list
     return flat, begins, ends
 
 
-def _memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.SearchArrays:
+def _allocate_memory(code: Any, tables: kernel.Tables, remembered: int) -> kernel.SearchArrays:
     import numpy as np  # noqa: PLC0415
 
     states, witnesses = tables.following.shape[1], int(tables.limits[2])

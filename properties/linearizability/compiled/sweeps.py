@@ -34,7 +34,7 @@ def find_invalid_poll(lives: Lifetimes, ranks: Sequence[int]) -> int:
     nothing = int(numbers.max(initial=0)) + 1
     if nothing > NEVER:
         return priorities.find_invalid_poll(lives, ranks)
-    begins, ends = np.asarray(lives.put_returned), _ends(lives)
+    begins, ends = np.asarray(lives.put_returned), _lifetime_ends_array(lives)
     (inside,) = np.nonzero(begins < ends)
     events = np.zeros(lives.last + 2, np.int64)
     events[begins[inside]], events[ends[inside]] = inside + 1, -1 - inside
@@ -49,7 +49,7 @@ def find_invalid_poll(lives: Lifetimes, ranks: Sequence[int]) -> int:
 
 def held_values(lives: Lifetimes) -> list[int]:
     """Return the indices of the values that the stack algorithm cannot eliminate."""
-    called, begins, ends = np.asarray(lives.put_called), np.asarray(lives.put_returned), _ends(lives)
+    called, begins, ends = np.asarray(lives.put_called), np.asarray(lives.put_returned), _lifetime_ends_array(lives)
     (nested,) = np.nonzero(begins < ends)
     popped = nested[nested < len(lives.takes)]
     marks = _find_stuck_values(called[nested], begins[nested], ends[popped], np.asarray(lives.take_returned)[popped], lives.last)
@@ -61,16 +61,16 @@ def all_found_empty(lives: Lifetimes) -> bool:
     """Return True if each removal that found the container empty spans a moment at which no value was certainly inside."""
     if not lives.empties:
         return True
-    begins, ends = np.asarray(lives.put_returned), _ends(lives)
+    begins, ends = np.asarray(lives.put_returned), _lifetime_ends_array(lives)
     inside = begins < ends
     change = np.bincount(begins[inside], minlength=lives.last + 2) - np.bincount(ends[inside], minlength=lives.last + 2)
     free = np.maximum.accumulate(np.where(np.cumsum(change) == 0, np.arange(lives.last + 2), -1))
     return bool((free[np.asarray(lives.empty_returned) - 1] >= np.asarray(lives.empty_called)).all())
 
 
-def _ends(lives: Lifetimes) -> Words:
-    """Return `Lifetimes.ends` as a numpy array."""
-    return np.concatenate([np.asarray(lives.take_called), np.full(lives.staying, lives.last + 1)])
+def _lifetime_ends_array(lives: Lifetimes) -> Words:
+    """Return `Lifetimes.end_times` as a numpy array."""
+    return np.concatenate([np.asarray(lives.take_called), np.full(lives.unremoved_count, lives.last + 1)])
 
 
 @njit(cache=True)
@@ -80,14 +80,14 @@ def _find_stuck_values(push_called: Words, push_returned: Words, pop_called: Wor
     The values after the last pop entry are never popped.  Each pop must be called after its push returned.
     """
     count, popped = len(push_called), len(pop_called)
-    slots, end = _slots(push_called, push_returned, pop_called, pop_returned, last)
+    slots, end = _assign_event_slots(push_called, push_returned, pop_called, pop_returned, last)
     lows, highs = np.full(2 * count, end, np.int64), np.full(2 * count, end, np.int64)
     for value in range(count):
         lows[value], highs[value] = slots[push_called[value]], slots[push_returned[value]]
     for value in range(popped):
         lows[count + value], highs[count + value] = slots[pop_called[value]], slots[pop_returned[value]]
-    least, added = _coverage(highs[:count], lows[count:], end + 1)
-    order, ends, until = _spans(lows, highs, end + 1)
+    least, added = _build_coverage_arrays(highs[:count], lows[count:], end + 1)
+    order, ends, until = _build_span_arrays(lows, highs, end + 1)
     marked = np.zeros(count, np.int64)
     while True:
         moment = _find_uncovered_moment(least, added)
@@ -102,12 +102,12 @@ def _find_stuck_values(push_called: Words, push_returned: Words, pop_called: Wor
             marked[value] += 1
             low, high = highs[value] + 1, lows[count + value] - 1
             if marked[value] == 2 and low <= high:
-                _drop(least, added, low, high)
+                _remove_interval(least, added, low, high)
     return marked < 2
 
 
 @njit(cache=True)
-def _slots(push_called: Words, push_returned: Words, pop_called: Words, pop_returned: Words, last: int) -> tuple[Words, int]:
+def _assign_event_slots(push_called: Words, push_returned: Words, pop_called: Words, pop_returned: Words, last: int) -> tuple[Words, int]:
     """Return the slot of each event, and the number of slots."""
     kinds, slots = np.zeros(last + 1, np.uint8), np.zeros(last + 1, np.int64)
     for value in range(len(push_called)):
@@ -128,7 +128,7 @@ def _slots(push_called: Words, push_returned: Words, pop_called: Words, pop_retu
 
 
 @njit(cache=True)
-def _coverage(highs: Words, lows: Words, size: int) -> tuple[Words, Words]:
+def _build_coverage_arrays(highs: Words, lows: Words, size: int) -> tuple[Words, Words]:
     """Build the arrays of the coverage tree in `interval_trees.py`.  Each value covers the moments strictly between `highs` and `lows`."""
     leaves = 1
     while leaves < size + 2:
@@ -148,7 +148,7 @@ def _coverage(highs: Words, lows: Words, size: int) -> tuple[Words, Words]:
 
 
 @njit(cache=True)
-def _spans(lows: Words, highs: Words, size: int) -> tuple[Words, Words, Words]:
+def _build_span_arrays(lows: Words, highs: Words, size: int) -> tuple[Words, Words, Words]:
     """Build the arrays of `Spans`: the intervals sorted by start, the tree of their ends, and the count of starts up to each moment."""
     order = np.argsort(lows, kind="mergesort")
     leaves = 1
@@ -166,7 +166,7 @@ def _spans(lows: Words, highs: Words, size: int) -> tuple[Words, Words, Words]:
 
 
 @njit(cache=True)
-def _drop(least: Words, added: Words, low: int, high: int) -> None:
+def _remove_interval(least: Words, added: Words, low: int, high: int) -> None:
     """Remove one interval from the coverage tree, like its `drop` method."""
     leaves = len(least) // 2
     left, right = low + leaves, high + leaves + 2

@@ -74,7 +74,7 @@ def conflict(specification: Specification, operations: Sequence[Operation], *, f
     """
     if type(specification) is Independent:
         return _check_each_key(specification, operations, fast=fast)
-    chosen = _choose(specification)
+    chosen = _choose_checker(specification)
     if chosen is None:
         return None
     compiled = load(".sweeps") if fast and chosen.sweeps and len(operations) >= MANY else None
@@ -116,11 +116,11 @@ def method(specification: Specification) -> str:
     """Describe the specialized checker for this specification, as in "by zones".  Return an empty string if there is none."""
     if type(specification) is Independent:
         return method(specification.each)
-    chosen = _choose(specification)
+    chosen = _choose_checker(specification)
     return "" if chosen is None else chosen.name
 
 
-def _choose(specification: Specification) -> Method | None:
+def _choose_checker(specification: Specification) -> Method | None:
     given = type(specification)
     for candidate in METHODS:
         kind = candidate.kind

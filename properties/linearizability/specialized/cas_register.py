@@ -104,8 +104,8 @@ def conflict(specification: CasRegister, operations: Sequence[Operation]) -> Con
     if specification.initial_value in writers:
         return None
     swaps += _resolve_pending(writers, pending, first, swaps)
-    chains = _Chains(specification, operations, writers, first, last)
-    found = chains.link(swaps) or chains.walk() or chains.clash()
+    chains = _ValueChains(specification, operations, writers, first, last)
+    found = chains.link_swaps(swaps) or chains.compute_zones() or chains.find_zone_conflict()
     return found or (None if failures else NONE)
 
 
@@ -118,7 +118,7 @@ def _resolve_pending(
     happened = []
     waiting = {value: writers.pop(value) for value in pending}
     seen = [value for value in pending if value in first]
-    seen += [value for value in (_pair(swap)[0] for swap in swaps) if value in waiting]
+    seen += [value for value in (_expected_and_new(swap)[0] for swap in swaps) if value in waiting]
     while seen:
         value = seen.pop()
         writer = waiting.pop(value, None)
@@ -127,11 +127,11 @@ def _resolve_pending(
         writers[value] = writer
         if writer.function == "cas":
             happened.append(writer)
-            seen.append(_pair(writer)[0])
+            seen.append(_expected_and_new(writer)[0])
     return happened
 
 
-def _pair(swap: Operation) -> tuple[Value, Value]:
+def _expected_and_new(swap: Operation) -> tuple[Value, Value]:
     assert isinstance(swap.argument, tuple)
     return swap.argument[0], swap.argument[1]
 
@@ -143,7 +143,7 @@ def _name_swaps(swaps: Sequence[Operation]) -> str:
     return " and ".join(filter(None, (", ".join(named[:-1]), named[-1])))
 
 
-class _Chains:
+class _ValueChains:
     """A register's values, linked into chains: a write or the initial value, and then each cas that replaced the previous value.
 
     `writers` maps each value to the operation that wrote it, and `after` to the cas that replaced it.
@@ -165,7 +165,7 @@ class _Chains:
         self.after: dict[Value, Operation] = {}
         self.zones = Zones()
 
-    def link(self, swaps: Sequence[Operation]) -> Conflict | None:
+    def link_swaps(self, swaps: Sequence[Operation]) -> Conflict | None:
         """Link each value to the cas that replaced it.  Return a conflict if two did, or if an observed value was never written."""
         after, writers, initial = self.after, self.writers, self.specification.initial_value
         for swap in swaps:
@@ -182,15 +182,21 @@ class _Chains:
                     why = f"{_name_swaps(both)} replaced {render(source)}, which was there in the beginning only"
                 elif source not in writers:
                     why = f"{NEVER_WRITTEN} {render(source)}"
-                return self._conflict([*both, *(one for each in both for one in self._proof_of_effect(_pair(each)[1]))], why, source)
+                return self._build_conflict(
+                    [*both, *(one for each in both for one in self._proof_of_effect(_expected_and_new(each)[1]))], why, source
+                )
             after[source] = swap
         for value in (*self.first, *after):
             if value not in writers and value != initial:
-                found = [self._reads(value)[0]] if value in self.first else [after[value], *self._proof_of_effect(_pair(after[value])[1])]
+                found = (
+                    [self._reads_of_value(value)[0]]
+                    if value in self.first
+                    else [after[value], *self._proof_of_effect(_expected_and_new(after[value])[1])]
+                )
                 return unwritten_value_conflict(self.specification, self.operations, value, *found)
         return None
 
-    def walk(self) -> Conflict | None:
+    def compute_zones(self) -> Conflict | None:
         """Compute each chain's zone.  Return a conflict if a chain contradicts real time or is a cycle."""
         writers, first, last, after = self.writers, self.first, self.last, self.after
         zones = self.zones
@@ -235,18 +241,18 @@ class _Chains:
             values(head)
         return None if reached == len(writers) else self._unreachable_conflict(heads)
 
-    def clash(self) -> Conflict | None:
+    def find_zone_conflict(self) -> Conflict | None:
         """Return a conflict if the zones of two chains exclude each other."""
         found = overlap(self.zones)
         if found is None:
             return None
         left, right, why = found
         initial = self.specification.initial_value
-        return self._conflict([*self._chain_prefix(left), *self._chain_prefix(right)], why, initial)
+        return self._build_conflict([*self._chain_prefix(left), *self._chain_prefix(right)], why, initial)
 
     # Building small conflicts
 
-    def _conflict(self, operations: Sequence[Operation], why: str, initial: Value) -> Conflict:
+    def _build_conflict(self, operations: Sequence[Operation], why: str, initial: Value) -> Conflict:
         """Build a conflict from `operations`, which start with the register holding `initial`.
 
         Prepend the writes that produced `initial`, unless their chain is broken or longer than `SHORT` allows.
@@ -255,14 +261,14 @@ class _Chains:
         value = initial
         while value != self.specification.initial_value and value in self.writers and len(before) <= SHORT:
             before.append(self.writers[value])
-            value = self.specification.initial_value if before[-1].function == "write" else _pair(before[-1])[0]
+            value = self.specification.initial_value if before[-1].function == "write" else _expected_and_new(before[-1])[0]
         other = None
         if value != self.specification.initial_value:
             other, before = CasRegister(initial, self.specification.failed_cas_observes), []
         unique = {operation.id: operation for operation in (*reversed(before), *operations)}
         return Conflict(tuple(unique.values()), why, other)
 
-    def _reads(self, value: Value) -> list[Operation]:
+    def _reads_of_value(self, value: Value) -> list[Operation]:
         return [one for one in self.operations if one.function == "read" and one.completed is not None and one.result == value]
 
     def _proof_of_effect(self, value: Value) -> list[Operation]:
@@ -272,32 +278,32 @@ class _Chains:
         followers: dict[Value, list[Operation]] = {}
         for writer in self.writers.values():
             if writer.function == "cas":
-                followers.setdefault(_pair(writer)[0], []).append(writer)
+                followers.setdefault(_expected_and_new(writer)[0], []).append(writer)
         paths: list[tuple[Value, list[Operation]]] = [(value, [])]
         seen = {value}
         while paths:
             reached, path = paths.pop()
             if reached in self.first:
-                return [*path, self._reads(reached)[0]]
+                return [*path, self._reads_of_value(reached)[0]]
             for swap in followers.get(reached, ()):
                 if swap.completed is not None:
                     return [*path, swap]
-                after = _pair(swap)[1]
+                after = _expected_and_new(swap)[1]
                 if after not in seen:
                     seen.add(after)
                     paths.append((after, [*path, swap]))
         raise AssertionError(f"no operation observed {render(value)}, so its pending writer should have been dropped")
 
-    def _chain(self, head: Value, until: Value) -> list[Value]:
+    def _chain_values(self, head: Value, until: Value) -> list[Value]:
         values = [head]
         while values[-1] != until:
-            values.append(_pair(self.after[values[-1]])[1])
+            values.append(_expected_and_new(self.after[values[-1]])[1])
         return values
 
     def _order_conflict(self, head: Value, value: Value, *, reading: bool) -> Conflict:
         """Build the conflict for a cas or read of `value` that returned before an earlier operation of its chain was called."""
-        early = min(self._reads(value), key=returned) if reading else self.writers[value]
-        values = self._chain(head, value)
+        early = min(self._reads_of_value(value), key=returned) if reading else self.writers[value]
+        values = self._chain_values(head, value)
         values_before = values if reading else values[:-1]
         for place in range(len(values_before) - 1, -1, -1):
             each = values[place]
@@ -305,19 +311,19 @@ class _Chains:
             if late is not None and late.invoked > returned(early):
                 break
             if each != value and self.last.get(each, -1) > returned(early):
-                late = max(self._reads(each), key=lambda one: one.invoked)
+                late = max(self._reads_of_value(each), key=lambda one: one.invoked)
                 break
         assert late is not None
         between = [self.writers[each] for each in values[place:] if each in self.writers]
         initial = self.specification.initial_value
         if values[place] in self.writers and self.writers[values[place]].function == "cas":
-            initial = _pair(self.writers[values[place]])[0]
+            initial = _expected_and_new(self.writers[values[place]])[0]
         if len(between) == 1 and late is between[0]:
             why = f"{render(value)} was read before its {late.function} {INVOKED_LATER}"
         else:
             what = f"read of {render(values[place])}" if late.function == "read" else f"{late.function}({render(late.argument)})"
             why = f"{render(value)} came after {render(values[place])}, but was there before {late.who}'s {what} {INVOKED_LATER}"
-        return self._conflict([*between, late, early], why, initial)
+        return self._build_conflict([*between, late, early], why, initial)
 
     def _unreachable_conflict(self, heads: Sequence[Value]) -> Conflict:
         """Build the conflict for a cycle of cas operations that no write leads into."""
@@ -325,7 +331,7 @@ class _Chains:
         for head in (self.specification.initial_value, *heads):
             value = head
             while value in self.after:
-                value = _pair(self.after[value])[1]
+                value = _expected_and_new(self.after[value])[1]
                 reached.add(value)
         return self._cycle_conflict(self._find_cycle(next(value for value in self.writers if value not in reached)))
 
@@ -337,7 +343,7 @@ class _Chains:
             if writer is None or writer.function == "write":
                 return []
             seen[value] = None
-            value = _pair(writer)[0]
+            value = _expected_and_new(writer)[0]
         return [*seen][[*seen].index(value) :]
 
     def _cycle_conflict(self, cycle_values: Sequence[Value]) -> Conflict:
@@ -346,7 +352,7 @@ class _Chains:
         why = f"{_name_swaps(swaps)} would have to come before each other"
         if len(swaps) == 1:
             why = f"only {_name_swaps(swaps)}, which expects it, wrote {render(cycle_values[0])}"
-        return self._conflict([*swaps, *witnesses], why, self.specification.initial_value)
+        return self._build_conflict([*swaps, *witnesses], why, self.specification.initial_value)
 
     def _chain_prefix(self, zone: Zone) -> list[Operation]:
         """Return the prefix of a chain through the operations that bound its zone."""
@@ -360,8 +366,8 @@ class _Chains:
                 ends = [end for end in ends if end not in (writer.invoked, writer.completed)]
             for end in [*ends]:
                 if end in (self.first.get(value), self.last.get(value)):
-                    found.append(next(one for one in self._reads(value) if end in (one.invoked, one.completed)))
+                    found.append(next(one for one in self._reads_of_value(value) if end in (one.invoked, one.completed)))
                     ends.remove(end)
             if not ends:
                 return [*found, *self._proof_of_effect(value)]
-            value = _pair(self.after[value])[1]
+            value = _expected_and_new(self.after[value])[1]

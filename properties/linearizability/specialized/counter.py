@@ -72,7 +72,7 @@ def conflict(specification: Counter, operations: Sequence[Operation]) -> Conflic
     step = additions[0][0]
     if any(other != step for other, _operation in additions):
         return None
-    return _EqualSteps(specification, step, [operation for _step, operation in additions], reads).conflict()
+    return _EqualStepsChecker(specification, step, [operation for _step, operation in additions], reads).find_conflict()
 
 
 def _check_bounds(specification: Counter, additions: Sequence[Addition], reads: Sequence[Operation]) -> tuple[Conflict | None, bool]:
@@ -100,12 +100,12 @@ def _check_bounds(specification: Counter, additions: Sequence[Addition], reads: 
             ]
             bound, word = (high, "most") if sign > 0 else (low, "least")
             why = f"the additions by then total {render(bound)} at {word}"
-            return _fold_conflict(specification, bound, counted, read, why), False
+            return _build_folded_conflict(specification, bound, counted, read, why), False
         exact = exact and low == high
     return None, exact
 
 
-def _fold_conflict(
+def _build_folded_conflict(
     specification: Counter, total: int, counted: Sequence[Addition], read: Operation, why: str, earlier: Operation | None = None
 ) -> Conflict:
     """Build a conflict from the read and the last few additions, folding the rest of `total` into the counter's initial value.
@@ -122,7 +122,7 @@ def _fold_conflict(
     return Conflict(members, why, None if begins == specification.initial_value else Counter(begins))
 
 
-class _EqualSteps:
+class _EqualStepsChecker:
     """The exact checker for a history in which every addition adds `step`."""
 
     def __init__(self, specification: Counter, step: int, additions: list[Operation], reads: Sequence[Operation]) -> None:
@@ -131,7 +131,7 @@ class _EqualSteps:
         self.additions = sorted(additions, key=lambda one: one.invoked)
         self.reads = reads
 
-    def conflict(self) -> Conflict:
+    def find_conflict(self) -> Conflict:
         """Return the first conflict, or `NONE`.  All reads must already be within their bounds."""
         initial, step = self.specification.initial_value, self.step
         first: dict[int, int] = {}
@@ -157,9 +157,9 @@ class _EqualSteps:
                 assert isinstance(early.result, int)
                 why = "it only ever " + ("grows" if step > 0 else "shrinks")
                 return Conflict((early, late), why, Counter(early.result))
-        return self._schedule(gaps, ends, begins)
+        return self._schedule_additions(gaps, ends, begins)
 
-    def _schedule(self, gaps: Sequence[int], ends: Sequence[int], begins: Sequence[int]) -> Conflict:
+    def _schedule_additions(self, gaps: Sequence[int], ends: Sequence[int], begins: Sequence[int]) -> Conflict:
         """Assign additions to the gaps between reads, earliest deadline first.
 
         An addition in gap i must be called before `ends[i]` and return after `begins[i]`.
@@ -174,27 +174,27 @@ class _EqualSteps:
                 heappush(waiting, returned(additions[at]))
                 at += 1
             if waiting and waiting[0] < begins[place]:
-                return self._missed_deadline(place, ends, begins, tops)
+                return self._missed_deadline_conflict(place, ends, begins, tops)
             top = -1
             while filled < gap:
                 if not waiting:
-                    return self._too_few_additions(end)
+                    return self._too_few_additions_conflict(end)
                 top = heappop(waiting)
                 filled += 1
             tops.append(top)
         remaining = min((returned(one) for one in additions[at:]), default=NEVER)
         if (waiting and waiting[0] < begins[-1]) or remaining < begins[-1]:
-            return self._missed_deadline(len(gaps), ends, begins, tops)
+            return self._missed_deadline_conflict(len(gaps), ends, begins, tops)
         return NONE
 
-    def _too_few_additions(self, end: int) -> Conflict:
+    def _too_few_additions_conflict(self, end: int) -> Conflict:
         """Build the conflict for a read that counts more additions than were called.  The bounds check normally catches this first."""
         read = next(read for read in self.reads if returned(read) == end)
         counted = [(self.step, one) for one in self.additions if one.invoked < end]
         total = self.specification.initial_value + self.step * len(counted)
-        return _fold_conflict(self.specification, total, counted, read, "too few additions had begun by then")
+        return _build_folded_conflict(self.specification, total, counted, read, "too few additions had begun by then")
 
-    def _missed_deadline(self, place: int, ends: Sequence[int], begins: Sequence[int], tops: Sequence[int]) -> Conflict:
+    def _missed_deadline_conflict(self, place: int, ends: Sequence[int], begins: Sequence[int], tops: Sequence[int]) -> Conflict:
         """Build the conflict for an addition that returned before the call of a read that does not count it.
 
         The conflict starts after the last gap that took an addition with a later deadline.  No relevant addition was still waiting then.
@@ -211,4 +211,4 @@ class _EqualSteps:
             assert isinstance(earlier.result, int)
             total = earlier.result
         total += self.step * len(counted)
-        return _fold_conflict(self.specification, total, counted, read, f"the earlier additions total {render(total)}", earlier)
+        return _build_folded_conflict(self.specification, total, counted, read, f"the earlier additions total {render(total)}", earlier)

@@ -55,18 +55,18 @@ def _check_patterns(specification: FifoQueue, operations: Sequence[Operation]) -
     if not isinstance(intervals, Lifetimes):
         return intervals
     found = _find_overtaking(intervals)
-    if not found and intervals.staying:
+    if not found and intervals.unremoved_count:
         # Check whether there are enough pending dequeues for the values that must have been removed.
         found = _check_deadlines(intervals)
     if found or not intervals.empties:
         return found or NONE
-    found = empty_conflict(intervals, intervals.put_returned, intervals.ends())
-    if not intervals.pending or not intervals.staying:
+    found = empty_conflict(intervals, intervals.put_returned, intervals.end_times())
+    if not intervals.pending or not intervals.unremoved_count:
         return found or NONE
     # Pending dequeues may have emptied the queue, so the history is certainly valid only if it needs none of them.
     if not found and not _check_deadlines(intervals, ignore_pending=True):
         return NONE
-    gone = intervals.without_staying()
+    gone = intervals.without_unremoved()
     return empty_conflict(gone, gone.put_returned, gone.take_called)
 
 
@@ -78,7 +78,7 @@ def _find_overtaking(intervals: Lifetimes) -> Conflict | None:
     for b, (called, returned) in enumerate(zip(intervals.put_called, earliest[1:], strict=False)):
         if returned <= called and earliest[bisect_right(taken, intervals.take_returned[b])] <= called:
             a = next(place for place in reversed(range(len(taken))) if intervals.put_returned[place] <= called)
-            one, other = intervals.put(a), intervals.put(b)
+            one, other = intervals.insert_operation(a), intervals.insert_operation(b)
             why = OVERTAKEN.format(*map(render, (one.argument, other.argument, other.argument, one.argument)))
             return Conflict((one, other, intervals.takes[b], intervals.takes[a]), why)
     return None
@@ -105,14 +105,14 @@ def _check_deadlines(intervals: Lifetimes, *, ignore_pending: bool = False) -> C
             return None
         if number < len(calls) and calls[number][0] < deadline:
             continue
-        stay = [intervals.put(count + at) for _deadline, at in overdue[: number + 1]]
+        stay = [intervals.insert_operation(count + at) for _deadline, at in overdue[: number + 1]]
         ends = {met for met, _place in overdue[: number + 1]}
         others = [at for at, gone in enumerate(intervals.take_returned) if gone in ends]
-        b = next(intervals.put(at) for at in others if intervals.take_returned[at] == deadline)
-        a = intervals.put(count + place).argument
+        b = next(intervals.insert_operation(at) for at in others if intervals.take_returned[at] == deadline)
+        a = intervals.insert_operation(count + place).argument
         why = OVERTAKEN.format(*map(render, (a, b.argument, b.argument, a)))
         if number:
             why += f"; {number + 1} values were overtaken, and {number} pending dequeue{'s' if number > 1 else ''} began in time"
         takers = [intervals.pending[at] for _called, at in calls[:number]]
-        return Conflict((*stay, *map(intervals.put, others), *(intervals.takes[at] for at in others), *takers), why)
+        return Conflict((*stay, *map(intervals.insert_operation, others), *(intervals.takes[at] for at in others), *takers), why)
     return None

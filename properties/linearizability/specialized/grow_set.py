@@ -51,10 +51,10 @@ def conflict(specification: GrowSet, operations: Sequence[Operation]) -> Conflic
         reads.sort(key=lambda read: len(elements_of(read.result)))
     except SpecificationError:
         return None
-    return _ReadChain(specification, adds, reads).conflict()
+    return _GrowSetChecker(specification, adds, reads).find_conflict()
 
 
-class _ReadChain:
+class _GrowSetChecker:
     """The checker for one history: its adds by element, and its reads sorted by size."""
 
     def __init__(self, specification: GrowSet, adds: dict[Value, Operation], reads: Sequence[Operation]) -> None:
@@ -62,7 +62,7 @@ class _ReadChain:
         self.adds = adds
         self.reads = reads
 
-    def conflict(self) -> Conflict:
+    def find_conflict(self) -> Conflict:
         """Return the first conflict, or `NONE`."""
         segments: list[list[Operation]] = []
         before: frozenset[Value] = frozenset()
@@ -75,14 +75,14 @@ class _ReadChain:
                 return Conflict((read,), f"no set has {render(first_repeated_element(elements))} in it twice")
             if not before <= seen:
                 assert smaller is not None
-                return self._incomparable(smaller, read)
+                return self._incomparable_reads_conflict(smaller, read)
             fresh = [element for element in elements if element not in before]
             if not fresh and smaller is not None:
                 segments[-1].append(read)
                 continue
             for element in fresh:
                 if element not in self.adds:
-                    return self._conflict_within((read,), NEVER_ADDED.format(render(element)), element)
+                    return self._build_conflict((read,), NEVER_ADDED.format(render(element)), element)
             segments.append([self.adds[element] for element in fresh])
             segments.append([read])
             for element in fresh:
@@ -100,41 +100,41 @@ class _ReadChain:
                 end = one.completed
                 if end is not None and end < latest:
                     assert late is not None
-                    return self._explain(late, one, segments, where)
+                    return self._inversion_conflict(late, one, segments, where)
                 if one.invoked > called:
                     last, called = one, one.invoked
             if called > latest:
                 late, latest, where = last, called, place
         return NONE
 
-    def _explain(self, late: Operation, early: Operation, segments: Sequence[Sequence[Operation]], where: int) -> Conflict:
+    def _inversion_conflict(self, late: Operation, early: Operation, segments: Sequence[Sequence[Operation]], where: int) -> Conflict:
         """Build the conflict for `early`, which returned before `late` was called but must be linearized after it."""
         if late.function == "add" and early.function == "add":
             read = segments[where + 1][0]
             if returned(early) < read.invoked:
-                return self._lost_conflict(early.argument)
+                return self._lost_element_conflict(early.argument)
             why = f"a read shows {render(late.argument)} and not {render(early.argument)}, which was there first"
-            return self._conflict_within((early, late, read), why, late.argument, early.argument)
+            return self._build_conflict((early, late, read), why, late.argument, early.argument)
         if late.function == "add":
-            return self._conflict_within((late, early), f"{render(late.argument)} was read before its add {INVOKED_LATER}", late.argument)
-        return self._lost_conflict(early.argument if early.function == "add" else _extra_element(early, late))
+            return self._build_conflict((late, early), f"{render(late.argument)} was read before its add {INVOKED_LATER}", late.argument)
+        return self._lost_element_conflict(early.argument if early.function == "add" else _extra_element(early, late))
 
-    def _incomparable(self, one: Operation, other: Operation) -> Conflict:
+    def _incomparable_reads_conflict(self, one: Operation, other: Operation) -> Conflict:
         for shows, misses in ((one, other), (other, one)):
             known = (element for element in _extra_elements(shows, misses) if self._is_present_before(element, shows, misses.invoked))
             if (lost := next(known, None)) is not None:
-                return self._lost_conflict(lost)
+                return self._lost_element_conflict(lost)
         mine, theirs = _extra_element(one, other), _extra_element(other, one)
         members = [self.adds[element] for element in (mine, theirs) if element in self.adds]
         why = f"one read shows {render(mine)} and not {render(theirs)}, the other the other way round"
-        return self._conflict_within((*members, one, other), why, mine, theirs)
+        return self._build_conflict((*members, one, other), why, mine, theirs)
 
     def _is_present_before(self, element: Value, read: Operation, by: int) -> bool:
         """Return True if the element's add, or this read that contains it, returned before the event `by`."""
         add = self.adds.get(element)
         return add is not None and min(returned(add), returned(read)) < by
 
-    def _lost_conflict(self, element: Value) -> Conflict:
+    def _lost_element_conflict(self, element: Value) -> Conflict:
         """Build the conflict for a lost element: its add, the last earlier read that has it, and the first read that wrongly lacks it."""
         add = self.adds[element]
         shown = [(read, element in elements_of(read.result)) for read in self.reads]
@@ -146,9 +146,9 @@ class _ReadChain:
             why = f"{render(element)} was added before, and a read of {missing.who} does not show it"
         else:
             why = f"{render(element)} was read before, and is not in the set any more"
-        return self._conflict_within((add, *last, missing), why, element)
+        return self._build_conflict((add, *last, missing), why, element)
 
-    def _conflict_within(self, operations: Sequence[Operation], why: str, *elements: Value) -> Conflict:
+    def _build_conflict(self, operations: Sequence[Operation], why: str, *elements: Value) -> Conflict:
         return Conflict(tuple(operations), why, GrowSet(frozenset(elements)))
 
 

@@ -35,7 +35,7 @@ class CoverageTree:
         self._least = least
         self._added = [0] * (2 * leaves)
 
-    def drop(self, low: int, high: int) -> None:
+    def remove_interval(self, low: int, high: int) -> None:
         """Remove one interval that covers the moments from `low` to `high`, inclusive."""
         least, added = self._least, self._added
         # Climb from the leaves on both sides of the interval, and update each subtree between them as a whole.
@@ -59,7 +59,7 @@ class CoverageTree:
             least[left] = (one if one < other else other) + added[left]
             left >>= 1
 
-    def free(self) -> int:
+    def next_uncovered_moment(self) -> int:
         """Return an uncovered moment that was not returned before, or -1 if there is none."""
         least, added, leaves = self._least, self._added, self._leaves
         if least[1]:
@@ -108,7 +108,7 @@ class Spans:
             until[moment] += until[moment - 1]
         self._until = until
 
-    def take(self, moment: int) -> list[int]:
+    def pop_containing(self, moment: int) -> list[int]:
         """Remove the intervals that contain this moment, and return their indices."""
         ends, leaves = self._ends, self._leaves
         found: list[int] = []

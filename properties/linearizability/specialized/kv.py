@@ -106,26 +106,26 @@ def _check_key(specification: KeyValue, operations: Sequence[Operation], key: Va
     # A get of a missing key may return None, so a written None is ambiguous.
     if len(writers) < written or missing in writers or None in writers:
         return None
-    texts = _texts(missing, writers) if appends else []
+    texts = _collect_written_strings(missing, writers) if appends else []
     if texts is None:
         return None
     if None in first and missing is not None:
         first[missing] = min(first.pop(None), first.get(missing, NEVER))
         last[missing] = max(last.pop(None), last.get(missing, NOT_YET))
-    chains = _KeyChains(missing, puts, appends, texts, max(map(len, texts), default=0), first, last)
-    wrong = chains.follow_chains() if appends else chains.match_puts()
+    chains = _KeyChainBuilder(missing, puts, appends, texts, max(map(len, texts), default=0), first, last)
+    wrong = chains.check_chains() if appends else chains.match_puts()
     clash = None if wrong else overlap(chains.zones())
     if not wrong and clash is None:
         return NONE
     # checked to be a pair
     members = [one for one in operations if (one.argument if one.function == "get" else one.argument[0]) == key]  # type: ignore[index]
     builder = KeyConflictBuilder(specification, members, writers, texts)
-    found = builder.wrong(*wrong) if clash is None else builder.clash(*clash)
+    found = builder.inconsistent_chain_conflict(*wrong) if clash is None else builder.zone_conflict(*clash)
     # Show a short history in full, because readers wonder about omitted operations.
     return found._replace(operations=tuple(members), specification=None) if len(members) <= SHORT else found
 
 
-def _texts(missing: Value, writers: Mapping[Value, Operation]) -> list[str] | None:
+def _collect_written_strings(missing: Value, writers: Mapping[Value, Operation]) -> list[str] | None:
     """Return the sorted strings that values consist of, or None if a value could be split in two ways."""
     if not isinstance(missing, str):
         return None
@@ -143,7 +143,7 @@ BEGINNING = NOT_YET = -1
 
 
 @dataclass(slots=True)
-class _KeyChains:
+class _KeyChainBuilder:
     """The chain builder for one key.  It consumes the puts and appends that gets observed, and records each chain's zone."""
 
     missing: Value
@@ -163,7 +163,7 @@ class _KeyChains:
         """Return the recorded zones."""
         return Zones(array("q", self.begins), array("q", self.ends), self.heads)
 
-    def _note_unseen(self) -> None:
+    def _record_unobserved_writes(self) -> None:
         """Record each unobserved, completed write as a chain by itself.  Pending ones are left out."""
         for writers in (self.puts, self.appends):
             unseen = [(text, writer) for text, writer in writers.items() if writer.completed is not None]
@@ -171,7 +171,7 @@ class _KeyChains:
             self.ends += [writer.invoked for _text, writer in unseen]
             self.heads += [text for text, _maker in unseen]
 
-    def _note(self, earliest: int, latest: int, head: Value) -> None:
+    def _record_zone(self, earliest: int, latest: int, head: Value) -> None:
         self.begins.append(earliest)
         self.ends.append(latest)
         self.heads.append(head)
@@ -183,16 +183,16 @@ class _KeyChains:
             if writer is None:
                 if value != self.missing:
                     return (value,)
-                self._note(BEGINNING, self.last[value], value)
+                self._record_zone(BEGINNING, self.last[value], value)
                 continue
             if end < writer.invoked:
                 return (value,)
             returned = NEVER if writer.completed is None else writer.completed
-            self._note(min(end, returned), max(self.last[value], writer.invoked), value)
-        self._note_unseen()
+            self._record_zone(min(end, returned), max(self.last[value], writer.invoked), value)
+        self._record_unobserved_writes()
         return ()
 
-    def follow_chains(self) -> tuple[Value, ...]:
+    def check_chains(self) -> tuple[Value, ...]:
         """Split the values into chains and check each.
 
         Return the longest value of an inconsistent chain, or of two chains that exclude each other.  Return () if there is no violation.
@@ -209,16 +209,16 @@ class _KeyChains:
         begin, growing = 0, map(str.startswith, islice(values, 1, None), values)
         for place, grows in enumerate(chain(growing, [False] if values else [])):
             if not grows:
-                if wrong := self._chain(values[begin : place + 1]):
+                if wrong := self._check_chain(values[begin : place + 1]):
                     return wrong
                 begin = place + 1
         if missing == "" and "" in self.first and self.begun is None:
-            self._note(BEGINNING, self.last[""], missing)
-        self._note_unseen()
+            self._record_zone(BEGINNING, self.last[""], missing)
+        self._record_unobserved_writes()
         return ()
 
-    def _chain(self, members: Sequence[str]) -> tuple[Value, ...]:
-        """Check one chain, given its values from shortest to longest, and record its zone.  Return the same as `follow_chains`."""
+    def _check_chain(self, members: Sequence[str]) -> tuple[Value, ...]:
+        """Check one chain, given its values from shortest to longest, and record its zone.  Return the same as `check_chains`."""
         texts, widest, first, last = self.texts, self.widest, self.first, self.last
         longest = members[-1]
         head: Value = members[0]
@@ -266,7 +266,7 @@ class _KeyChains:
             if called > latest:
                 latest = called
         self.chains.append(longest)
-        self._note(earliest, latest, head)
+        self._record_zone(earliest, latest, head)
         return ()
 
     def _offending_values(self, longest: str, text: str, other: Value = None) -> tuple[Value, ...]:

@@ -71,28 +71,28 @@ class KeyConflictBuilder:
         self.widest = max(map(len, texts), default=0)
         self.gets = [one for one in operations if one.function == "get" and one.completed is not None]
 
-    def wrong(self, *longest: Value) -> Conflict:
+    def inconsistent_chain_conflict(self, *longest: Value) -> Conflict:
         """Build the conflict for one inconsistent chain, or for two incompatible ones.  Each is given by its longest value."""
-        chains = [self._chain(value) for value in longest]
+        chains = [self._collect_chain(value) for value in longest]
         for chain in chains:
             if found := self._check_value(chain.longest):
                 return found
         if len(chains) > 1:
             return self._divergence_conflict(*chains)
         (chain,) = chains
-        places = self._places(chain)
+        places = self._count_strings_by_prefix_length(chain)
         for get in chain.gets:
-            if self._length(get) not in places and (found := self._check_value(get)):
+            if self._observed_length(get) not in places and (found := self._check_value(get)):
                 return found
         return self._order_conflict(chain, places)
 
-    def clash(self, left: Zone, right: Zone, why: str) -> Conflict:
+    def zone_conflict(self, left: Zone, right: Zone, why: str) -> Conflict:
         """Build the conflict for two chains whose zones exclude each other."""
         if right[0] < right[1]:
             why = "the key would have to hold two values at the same time"
         operations, texts = self._find_zone_bounds(left)
         others, more = self._find_zone_bounds(right)
-        return self._conflict([*operations, *others], [*texts, *more], why)
+        return self._build_conflict([*operations, *others], [*texts, *more], why)
 
     # Splitting values
 
@@ -100,25 +100,27 @@ class KeyConflictBuilder:
         """Return the value that a get observed.  A result of None means the value of a missing key."""
         return self.specification.missing if get.result is None else get.result
 
-    def _length(self, get: Operation) -> int:
+    def _observed_length(self, get: Operation) -> int:
         value = self._observed_value(get)
         return len(value) if self.texts and isinstance(value, str) else 0
 
-    def _split(self, value: Value) -> tuple[Sequence[Value], Value]:
+    def _split_into_written_strings(self, value: Value) -> tuple[Sequence[Value], Value]:
         if self.texts:
             return split_into_writes(value, self.texts, self.widest) if isinstance(value, str) else ((), value)
         return ((value,), "") if value in self.writers or value == self.specification.missing else ((), value)
 
     def _find_initial_string(self, value: Value) -> Value:
         """Return the string of the put that starts this value, or else the value of a missing key."""
-        texts, _rest = self._split(value[: self.widest] if self.texts and isinstance(value, str) else value)
+        texts, _rest = self._split_into_written_strings(value[: self.widest] if self.texts and isinstance(value, str) else value)
         return texts[0] if texts and texts[0] in self.writers and self.writers[texts[0]].function == "put" else self.specification.missing
 
-    def _chain(self, longest: Value) -> _Chain:
+    def _collect_chain(self, longest: Value) -> _Chain:
         """Collect the chain of gets whose values are prefixes of `longest`."""
         head = self._find_initial_string(longest)
         gets = [get for get in self.gets if self._is_prefix(self._observed_value(get), longest, head)]
-        return _Chain(head, self._split(longest)[0], next(get for get in gets if self._observed_value(get) == longest), gets)
+        return _Chain(
+            head, self._split_into_written_strings(longest)[0], next(get for get in gets if self._observed_value(get) == longest), gets
+        )
 
     def _is_prefix(self, value: Value, longest: Value, head: Value) -> bool:
         if value == longest:
@@ -127,7 +129,7 @@ class KeyConflictBuilder:
             return False
         return longest.startswith(value) and (value != "" or head == "")  # the empty value belongs only to the missing key's chain
 
-    def _places(self, chain: _Chain) -> dict[int, int]:
+    def _count_strings_by_prefix_length(self, chain: _Chain) -> dict[int, int]:
         """Map the length of each valid prefix of a chain to the number of strings in it."""
         if not self.texts:
             return {0: len(chain.texts)}
@@ -138,7 +140,7 @@ class KeyConflictBuilder:
             places[length] = number
         return places
 
-    def _writers_of(self, *texts: Value) -> list[Operation]:
+    def _find_writers(self, *texts: Value) -> list[Operation]:
         return [self.writers[text] for text in texts if text in self.writers]
 
     def _last_put_before(self, get: Operation) -> list[Value]:
@@ -148,14 +150,14 @@ class KeyConflictBuilder:
 
     # Kinds of violation
 
-    def _conflict(self, operations: Sequence[Operation], texts: Iterable[Value], why: str) -> Conflict:
+    def _build_conflict(self, operations: Sequence[Operation], texts: Iterable[Value], why: str) -> Conflict:
         """Build a conflict from these operations, projected onto `texts`."""
         unique = {operation.id: operation for operation in operations}
         gets = [get for get in unique.values() if get.function == "get"]
         if not self.texts:
             puts = {}
             for get in gets:
-                for put in self._writers_of(*self._last_put_before(get)):
+                for put in self._find_writers(*self._last_put_before(get)):
                     puts[put.id] = put
             return Conflict(tuple((puts | unique).values()), why)
         within = dict.fromkeys(text for text in texts if text in self.writers)
@@ -164,34 +166,34 @@ class KeyConflictBuilder:
             within[missing] = None
         shown = {}
         for get in gets:
-            observed = self._split(self._observed_value(get))[0]
+            observed = self._split_into_written_strings(self._observed_value(get))[0]
             shown[get.result] = tuple(text for text in observed if text in within)
         ignored = frozenset(writer.function for text, writer in self.writers.items() if text not in within)
         return Conflict(tuple(unique.values()), why, ProjectedKey(self.specification, tuple(within), shown, ignored))
 
-    def _impossible_conflict(self, operations: Sequence[Operation], why: str) -> Conflict:
+    def _impossible_value_conflict(self, operations: Sequence[Operation], why: str) -> Conflict:
         """Build a conflict whose last operation is a get of an impossible value."""
         return Conflict(tuple(operations), why, ProjectedKey(self.specification, (), {}) if self.texts else None)
 
     def _check_value(self, get: Operation) -> Conflict | None:
         """Return a conflict if a get's value is impossible by itself, such as with a repeated or unwritten string."""
-        texts, rest = self._split(self._observed_value(get))
+        texts, rest = self._split_into_written_strings(self._observed_value(get))
         missing = self.specification.missing
         if texts and missing != "" and texts[0] != missing and self.writers[texts[0]].function == "append":
             why = f"{render(texts[0])} was appended, so it comes after {render(missing)}, which a missing key holds"
-            return self._impossible_conflict((*self._writers_of(texts[0]), get), why)
+            return self._impossible_value_conflict((*self._find_writers(texts[0]), get), why)
         before: set[Value] = set()
         for number, text in enumerate(texts):
             if text in before:
-                return self._conflict([*self._writers_of(text), get], [text], f"{render(text)} was written once, and shows twice")
+                return self._build_conflict([*self._find_writers(text), get], [text], f"{render(text)} was written once, and shows twice")
             before.add(text)
             if number and (text not in self.writers or self.writers[text].function == "put"):
                 why = f"{render(text)} was not appended, so nothing comes before it"
-                return self._conflict([*self._writers_of(texts[number - 1], text), get], [texts[number - 1], text], why)
+                return self._build_conflict([*self._find_writers(texts[number - 1], text), get], [texts[number - 1], text], why)
         if rest == "" and (texts or missing == ""):
             return None
-        good = self._writers_of(*(texts or self._last_put_before(get)))
-        return self._impossible_conflict((*(good if len(good) <= SHORT else ()), get), f"{NEVER_WRITTEN} {render(rest)}")
+        good = self._find_writers(*(texts or self._last_put_before(get)))
+        return self._impossible_value_conflict((*(good if len(good) <= SHORT else ()), get), f"{NEVER_WRITTEN} {render(rest)}")
 
     def _divergence_conflict(self, one: _Chain, other: _Chain) -> Conflict:
         """Build the conflict for two chains that diverge, or that contain the same append."""
@@ -205,16 +207,16 @@ class KeyConflictBuilder:
             text = next(text for text in other.texts if text in within)
             why = f"{render(text)} was written once, and appears in two unrelated values"
             together = [one.head, other.head, text]
-        return self._conflict([*self._writers_of(*together), *gets], together, why)
+        return self._build_conflict([*self._find_writers(*together), *gets], together, why)
 
     def _order_conflict(self, chain: _Chain, places: Mapping[int, int]) -> Conflict:
         """Build the conflict for an operation that returned before an earlier operation of its chain was called."""
         gets: dict[int, list[Operation]] = {}
         for get in chain.gets:
-            gets.setdefault(places[self._length(get)], []).append(get)
+            gets.setdefault(places[self._observed_length(get)], []).append(get)
         segments = [(0, gets.get(0, []))]
         for place, text in enumerate(chain.texts, 1):
-            segments += [(place, self._writers_of(text)), (place, gets.get(place, []))]
+            segments += [(place, self._find_writers(text)), (place, gets.get(place, []))]
         latest = 0
         for number, (after, members) in enumerate(segments):
             if not members:
@@ -240,27 +242,27 @@ class KeyConflictBuilder:
             if early.function == "get":
                 current = self._last_put_before(early)
                 why = f"{render(text)} was there before its {late.function} {INVOKED_LATER}"
-                return self._conflict([*self._writers_of(*current), late, early], [*current, text], why)
+                return self._build_conflict([*self._find_writers(*current), late, early], [*current, text], why)
             newer = chain.texts[after - 1]
             why = f"a get shows {render(text)} before {render(newer)}, which was there first"
-            return self._conflict([early, late, chain.longest], [text, newer], why)
+            return self._build_conflict([early, late, chain.longest], [text, newer], why)
         if early.function == "get":
             together = [chain.head, chain.texts[before]]
             why = f"{render(together[1])} was there before, and {late.who}'s get of {render(late.result)} does not show it"
-            return self._conflict([*self._writers_of(*together), early, late], together, why)
+            return self._build_conflict([*self._find_writers(*together), early, late], together, why)
         together = [chain.head, chain.texts[after - 1]]
         # Name the get, because the explanation may blame a different operation.
         why = f"{render(together[1])} had been appended before, and {late.who}'s get of {render(late.result)} does not show it"
-        return self._conflict([*self._writers_of(*together), late, chain.longest], together, why)
+        return self._build_conflict([*self._find_writers(*together), late, chain.longest], together, why)
 
     def _find_zone_bounds(self, zone: Zone) -> tuple[list[Operation], list[Value]]:
         """Return the operations that bound a zone and those that prove they share a chain, and then their strings."""
         earliest, latest, head = zone
         gets = [get for get in self.gets if self._find_initial_string(self._observed_value(get)) == head]
         if not gets:
-            return self._writers_of(head), [head]
-        chain = self._chain(max(map(self._observed_value, gets), key=lambda value: len(value) if isinstance(value, str) else 0))
-        members = [*self._writers_of(*chain.texts), *gets]
+            return self._find_writers(head), [head]
+        chain = self._collect_chain(max(map(self._observed_value, gets), key=lambda value: len(value) if isinstance(value, str) else 0))
+        members = [*self._find_writers(*chain.texts), *gets]
         ends = [one for one in members if earliest == one.completed][:1]
         if latest >= 0 and not (ends and ends[0].invoked == latest):
             ends += [one for one in members if one.invoked == latest][:1]
@@ -268,7 +270,7 @@ class KeyConflictBuilder:
         appended: list[Value] = [one.argument[1] for one in ends if one.function == "append"]  # type: ignore[index]
         if appended:
             ends.append(chain.longest)
-        return [*self._writers_of(head), *ends], [head, *appended]
+        return [*self._find_writers(head), *ends], [head, *appended]
 
 
 @dataclass(frozen=True)
@@ -307,8 +309,8 @@ class ProjectedKey(Specification):
         if seen is None:
             return Impossible("key {} can never have held {}", call.argument, call.result)
         whole = self.store.missing if call.result is None else call.result
-        if not self.ignored and _join(seen) == whole:
-            return Refusal("key {} holds {}, not {}", call.argument, _join(state), call.result)
+        if not self.ignored and _join_strings(seen) == whole:
+            return Refusal("key {} holds {}, not {}", call.argument, _join_strings(state), call.result)
         missing, more = ([text for text in one if text not in other] for one, other in ((state, seen), (seen, state)))
         if more and not missing:
             return Refusal("key {} does not hold {}, and the get shows it", call.argument, more[0])
@@ -317,12 +319,12 @@ class ProjectedKey(Specification):
         if missing and not more:
             far = far if "put" in self.ignored else ""  # an ignored put may have overwritten the string
             return Refusal(f"{far}key {{}} holds {{}}, and the get does not show it", call.argument, missing[0])
-        return Refusal(f"{far}key {{}} holds {{}}, not {{}}", call.argument, _join(state), _join(seen))
+        return Refusal(f"{far}key {{}} holds {{}}, not {{}}", call.argument, _join_strings(state), _join_strings(seen))
 
     def pure(self, call: Call) -> bool:
         """Return True for gets."""
         return call.function == "get"
 
 
-def _join(texts: tuple[Value, ...]) -> Value:
+def _join_strings(texts: tuple[Value, ...]) -> Value:
     return "".join(map(str, texts)) if all(isinstance(text, str) for text in texts) else texts[-1]

@@ -21,7 +21,7 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
     overwritten: dict[Value, Operation] = {}  # the first transaction to return that wrote each key
     for one in operations:
         if one.outcome is not FAIL:
-            for key, _value in _accesses(specification, one, WRITES):
+            for key, _value in _iterate_accesses(specification, one, WRITES):
                 if key not in overwritten or returned(one) < returned(overwritten[key]):
                     overwritten[key] = one
     begins = dict(specification.initial_values)
@@ -32,7 +32,7 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
         if known is not UNKNOWN:
             if known == value:
                 continue
-            others = tuple((other, held) for other, held in _accesses(specification, one, READS) if other != key)
+            others = tuple((other, held) for other, held in _iterate_accesses(specification, one, READS) if other != key)
             return Conflict((one,), why, MultiRegister(((key, known), *others)))
         why += ", so it can only have been there at the beginning"
         before, witness = found.setdefault(key, (value, one))
@@ -45,9 +45,9 @@ def conflict(specification: MultiRegister, operations: Sequence[Operation]) -> C
 
 def find_unwritten_reads(specification: MultiRegister, operations: Sequence[Operation]) -> Iterator[tuple[Operation, Value, Value]]:
     """Yield (operation, key, value) for each read of a value that was never written to its key."""
-    written = {pair for one in operations if one.outcome is not FAIL for pair in _accesses(specification, one, WRITES)}
+    written = {pair for one in operations if one.outcome is not FAIL for pair in _iterate_accesses(specification, one, WRITES)}
     for one in operations:
-        for key, value in _accesses(specification, one, READS) if one.ok else ():
+        for key, value in _iterate_accesses(specification, one, READS) if one.ok else ():
             if (key, value) not in written:
                 yield one, key, value
 
@@ -55,7 +55,7 @@ def find_unwritten_reads(specification: MultiRegister, operations: Sequence[Oper
 WRITES, READS = ("write", "w"), ("read", "r")
 
 
-def _accesses(specification: MultiRegister, one: Operation, functions: tuple[str, str]) -> Iterator[tuple[Value, Value]]:
+def _iterate_accesses(specification: MultiRegister, one: Operation, functions: tuple[str, str]) -> Iterator[tuple[Value, Value]]:
     """Yield the (key, value) pairs of a transaction's micro-operations with one of these function names."""
     for function, key, value in specification.parts(one.result if one.ok and one.result else one.argument):
         if function in functions:

@@ -43,17 +43,17 @@ def conflict(specification: PriorityQueue, operations: Sequence[Operation], swee
         return refute_by_projection(specification, operations, conflict) if intervals is None else intervals
     try:
         puts = intervals.puts
-        ranks = _ranks([puts[place].argument for place in intervals.order], greatest_first=specification.greatest_first)
+        ranks = _rank_values([puts[place].argument for place in intervals.order], greatest_first=specification.greatest_first)
     except TypeError:
         return None  # the values are not comparable, which the specification reports
     find = find_invalid_poll if sweeps is None else sweeps.find_invalid_poll
-    found = _check(intervals, ranks, find)
-    if not intervals.pending or not intervals.staying:
+    found = _find_conflict(intervals, ranks, find)
+    if not intervals.pending or not intervals.unremoved_count:
         return found or NONE
-    return _check(intervals.without_staying(), ranks, find) if found else NONE
+    return _find_conflict(intervals.without_unremoved(), ranks, find) if found else NONE
 
 
-def _ranks(values: Sequence[Any], *, greatest_first: bool) -> Sequence[int]:
+def _rank_values(values: Sequence[Any], *, greatest_first: bool) -> Sequence[int]:
     """Return an integer for each value.  A smaller integer means a higher priority.
 
     Raises:
@@ -67,15 +67,15 @@ def _ranks(values: Sequence[Any], *, greatest_first: bool) -> Sequence[int]:
     return ranks
 
 
-def _check(intervals: Lifetimes, ranks: Sequence[int], find: Callable[[Lifetimes, Sequence[int]], int]) -> Conflict | None:
+def _find_conflict(intervals: Lifetimes, ranks: Sequence[int], find: Callable[[Lifetimes, Sequence[int]], int]) -> Conflict | None:
     """Return the first conflict, assuming that no pending poll took effect."""
     place = find(intervals, ranks)
     if place < 0:
         return None
-    begins, ends = intervals.put_returned, intervals.ends()
+    begins, ends = intervals.put_returned, intervals.end_times()
     if place >= len(intervals.takes):
         return empty_conflict(intervals, begins, ends)
-    return _explain(intervals, begins, ends, [other for other in range(len(begins)) if ranks[other] < ranks[place]], place)
+    return _build_conflict(intervals, begins, ends, [other for other in range(len(begins)) if ranks[other] < ranks[place]], place)
 
 
 def find_invalid_poll(intervals: Lifetimes, ranks: Sequence[int]) -> int:
@@ -84,7 +84,7 @@ def find_invalid_poll(intervals: Lifetimes, ranks: Sequence[int]) -> int:
     Polls that found the queue empty are numbered after all others.
     """
     events = array("q", [0]) * (intervals.last + 2)
-    for number, (begin, end) in enumerate(zip(intervals.put_returned, intervals.ends(), strict=True), 1):
+    for number, (begin, end) in enumerate(zip(intervals.put_returned, intervals.end_times(), strict=True), 1):
         if begin < end:
             events[begin], events[end] = number, -number
     for number, returned in enumerate(chain(intervals.take_returned, intervals.empty_returned), len(intervals.put_called) + 1):
@@ -148,11 +148,11 @@ def sweep_for_invalid_poll(events: Sequence[int], ranks: Sequence[int], values: 
     return -1
 
 
-def _explain(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[int], higher: Sequence[int], place: int) -> Conflict:
+def _build_conflict(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[int], higher: Sequence[int], place: int) -> Conflict:
     """Build the conflict from the polled value and enough higher values to cover its whole poll."""
     low, high = max(intervals.take_called[place], intervals.put_called[place]), intervals.take_returned[place]
     inside = [higher[at] for at in find_minimal_cover([begins[at] for at in higher], [ends[at] for at in higher], low, high)]
-    members = [intervals.put(at) for at in inside] + [intervals.takes[at] for at in inside if at < len(intervals.takes)]
-    put, take = intervals.put(place), intervals.takes[place]
+    members = [intervals.insert_operation(at) for at in inside] + [intervals.takes[at] for at in inside if at < len(intervals.takes)]
+    put, take = intervals.insert_operation(place), intervals.takes[place]
     why = f"there was a value of higher priority than {render(take.result)} in it all the time"
     return Conflict((*members, put, take), why)

@@ -78,10 +78,10 @@ def conflict(specification: FifoQueue, operations: Sequence[Operation]) -> Confl
 def _check_value_pairs(specification: FifoQueue, values: Values, pairs: QueueMatcher) -> list[Operation]:
     """Return the operations of two values that conflict, one of which `pairs` was stuck on.  Return [] if none are found."""
     left = AT_LEAST
-    for value in dict.fromkeys(map(values.of, pairs.waiting())):
+    for value in dict.fromkeys(map(values.operation_value, pairs.open_operations())):
         for other in [*values.members]:
             if value is not None and other != value and left > 0:
-                both = values.only(value, other)
+                both = values.project_onto(value, other)
                 if QueueMatcher(specification, both).search() is False:
                     return both
                 left -= len(both)
@@ -116,7 +116,7 @@ def _find_longest_linearization(
     stuck = next(one for one in known if one.completed == end)
     placed: list[Operation] = []
     inside: deque[Value] = deque()
-    for one in pairs.order():
+    for one in pairs.linearization():
         if one.id == stuck.id:  # the prefix let it remove a value other than its real result
             break
         placed.append(named[one.id])
@@ -159,7 +159,7 @@ class Configuration(NamedTuple):
     latest: int = -1
 
 
-class _Column:
+class _OperationsByCall:
     """Operations of one kind in call order, with parallel lists of their call and return events."""
 
     def __init__(self, operations: Sequence[Operation]) -> None:
@@ -167,7 +167,7 @@ class _Column:
         self.calls = [one.invoked for one in operations]
         self.ends = [*map(returned, operations)]
 
-    def first(self, left: Left) -> tuple[int, list[int]]:
+    def earliest_return_and_candidates(self, left: Left) -> tuple[int, list[int]]:
         """Return the earliest return among the remaining operations, and the indices of those called before it."""
         calls, ends, (low, gone) = self.calls, self.ends, left
         least, found = NEVER, []
@@ -192,9 +192,9 @@ class QueueMatcher:
         ordered = sorted(operations, key=attrgetter("invoked"))
         puts = [one for one in ordered if one.function in specification.puts]
         takes = [one for one in ordered if one.function in specification.takes]
-        self._puts = _Column([one for one in puts if one.completed is not None])
-        self._takes = _Column([one for one in takes if one.completed is not None and one.result is not None])
-        self._empties = _Column([one for one in takes if one.completed is not None and one.result is None])
+        self._puts = _OperationsByCall([one for one in puts if one.completed is not None])
+        self._takes = _OperationsByCall([one for one in takes if one.completed is not None and one.result is not None])
+        self._empties = _OperationsByCall([one for one in takes if one.completed is not None and one.result is None])
         self._pending_puts = [one for one in puts if one.completed is None]
         self._pending_by_value: defaultdict[Value, int] = defaultdict(int)
         for place, one in enumerate(self._pending_puts):
@@ -213,7 +213,7 @@ class QueueMatcher:
         at = Configuration()
         for _ in range(self._looks if looks is None else looks):
             if at not in failed:
-                here = self._place_empties(at)
+                here = self._place_empty_dequeues(at)
                 if here.takes.low == len(self._takes.calls) and here.empties.low == len(self._empties.calls):
                     self._end = here
                     return True
@@ -228,12 +228,12 @@ class QueueMatcher:
             self._path.append(step)
         return None
 
-    def _place_empties(self, at: Configuration) -> Configuration:
+    def _place_empty_dequeues(self, at: Configuration) -> Configuration:
         """Place every empty dequeue that can go here, and return the resulting configuration."""
-        puts, _open = self._puts.first(at.puts)
-        takes, _open = self._takes.first(at.takes)
+        puts, _open = self._puts.earliest_return_and_candidates(at.puts)
+        takes, _open = self._takes.earliest_return_and_candidates(at.takes)
         while True:
-            empties, open_now = self._empties.first(at.empties)
+            empties, open_now = self._empties.earliest_return_and_candidates(at.empties)
             least = min(puts, takes, empties)
             found = next((place for place in open_now if self._empties.calls[place] <= least and at.latest <= puts), None)
             if found is None:
@@ -245,9 +245,9 @@ class QueueMatcher:
 
     def _next_pairs(self, at: Configuration) -> list[tuple[Step, Configuration]]:
         """Return each pair that can come next, with its resulting configuration.  The most promising is last."""
-        first_put, open_puts = self._puts.first(at.puts)
-        first_take, open_takes = self._takes.first(at.takes)
-        first_empty, _open = self._empties.first(at.empties)
+        first_put, open_puts = self._puts.earliest_return_and_candidates(at.puts)
+        first_take, open_takes = self._takes.earliest_return_and_candidates(at.takes)
+        first_empty, _open = self._empties.earliest_return_and_candidates(at.empties)
         taking = min(first_take, first_empty)
         least = min(first_put, taking)
         enqueue_by_value: dict[Value, int] = {}
@@ -282,13 +282,13 @@ class QueueMatcher:
                         found.append(((self._puts.operations[put], take), left._replace(puts=at.puts.without(put))))
         return found[::-1]
 
-    def waiting(self) -> list[Operation]:
+    def open_operations(self) -> list[Operation]:
         """Return the operations that were open at the farthest point reached."""
         at = self._stuck
         columns = ((self._puts, at.puts), (self._takes, at.takes), (self._empties, at.empties))
-        return [column.operations[place] for column, left in columns for place in column.first(left)[1]]
+        return [column.operations[place] for column, left in columns for place in column.earliest_return_and_candidates(left)[1]]
 
-    def order(self) -> list[Operation]:
+    def linearization(self) -> list[Operation]:
         """Return the linearization found, including the enqueues whose values stay in the queue."""
         found: list[tuple[int, int, Operation]] = []
         putting = taking = -1

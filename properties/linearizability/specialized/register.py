@@ -61,7 +61,7 @@ class Zones:
         return self.first[place], self.last[place], self.values[place]
 
     @classmethod
-    def of(cls, zones: Sequence[Zone]) -> Zones:
+    def from_zones(cls, zones: Sequence[Zone]) -> Zones:
         """Build the arrays from a sequence of zones."""
         first, last, values = zip(*zones, strict=True) if zones else ((), (), ())
         return cls(array("q", first), array("q", last), [*values])
@@ -130,20 +130,20 @@ def conflict(specification: Specification, operations: Sequence[Operation]) -> C
     if clash is None:
         return NONE
     left, right, why = clash
-    writes, reads = _writes(operations), _reads(operations, left[2], right[2])
-    spans = [_span(writes.get(value), members) for value, members in reads.items()]
+    writes, reads = _index_writes_by_value(operations), _index_reads_by_value(operations, left[2], right[2])
+    spans = [_zone_bounding_operations(writes.get(value), members) for value, members in reads.items()]
     return add_context_writes(Conflict((*spans[0], *spans[1]), why), writes)
 
 
 def _explain_early_read(operations: Sequence[Operation], values: Sequence[Value], first: Sequence[int], written: Sequence[int]) -> Conflict:
     """Build the conflict for a read of an unwritten value, or else for a read that returned before its write was called."""
-    writes = _writes(operations)
+    writes = _index_writes_by_value(operations)
     if NEVER in written:
         value = values[written.index(NEVER)]
-        seen = _reads(operations, value)[value][0]
+        seen = _index_reads_by_value(operations, value)[value][0]
         return add_context_writes(Conflict((seen,), f"{NEVER_WRITTEN} {render(value)}"), writes)
     value = next(value for value, end, called in zip(values, first, written, strict=True) if end < called)
-    early = min(_reads(operations, value)[value], key=returned)
+    early = min(_index_reads_by_value(operations, value)[value], key=returned)
     return add_context_writes(Conflict((writes[value], early), f"{render(value)} was read before its write {INVOKED_LATER}"), writes)
 
 
@@ -186,12 +186,12 @@ def add_context_writes(found: Conflict, writes: Mapping[Value, Operation]) -> Co
     return found._replace(operations=tuple(operations.values()))
 
 
-def _writes(operations: Sequence[Operation]) -> dict[Value, Operation]:
+def _index_writes_by_value(operations: Sequence[Operation]) -> dict[Value, Operation]:
     """Map each written value to its write."""
     return {operation.argument: operation for operation in operations if operation.function == "write"}
 
 
-def _reads(operations: Sequence[Operation], *values: Value) -> dict[Value, list[Operation]]:
+def _index_reads_by_value(operations: Sequence[Operation], *values: Value) -> dict[Value, list[Operation]]:
     """Map each of these values to the completed reads that returned it."""
     found: dict[Value, list[Operation]] = {value: [] for value in values}
     for one in operations:
@@ -200,7 +200,7 @@ def _reads(operations: Sequence[Operation], *values: Value) -> dict[Value, list[
     return found
 
 
-def _span(write: Operation | None, reads: Sequence[Operation]) -> tuple[Operation, ...]:
+def _zone_bounding_operations(write: Operation | None, reads: Sequence[Operation]) -> tuple[Operation, ...]:
     """Return the operations that bound a value's zone: its write, if any, the last to be called, and the first to return."""
     members = [*reads] if write is None else [write, *reads]
     ends = {} if write is None else {write.id: write}

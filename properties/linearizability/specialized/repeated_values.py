@@ -27,10 +27,10 @@ def refute_by_projection(
         return None
     values = Values(specification, operations)
     for value in values.members:
-        alone = values.only(value)
+        alone = values.project_onto(value)
         if QueueMatcher(specification, alone).search() is False:
             there = any(one.function in specification.puts for one in alone)
             why = f"{render(value)} was taken more often than it was there" if there else NEVER_PUT.format(render(value))
             return Conflict(tuple(alone), why)
-    found = decide(specification, values.once())
+    found = decide(specification, values.project_onto_unique())
     return found if found and found.operations else None

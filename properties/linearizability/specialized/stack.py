@@ -46,15 +46,15 @@ def conflict(specification: Stack, operations: Sequence[Operation], sweeps: Any 
     intervals = lifetimes(specification, operations)
     if not isinstance(intervals, Lifetimes):
         return refute_by_projection(specification, operations, conflict) if intervals is None else intervals
-    found = _check(intervals, sweeps)
-    if not intervals.pending or not intervals.staying:
+    found = _find_conflict(intervals, sweeps)
+    if not intervals.pending or not intervals.unremoved_count:
         return found or NONE
-    return _check(intervals.without_staying(), sweeps) if found else NONE
+    return _find_conflict(intervals.without_unremoved(), sweeps) if found else NONE
 
 
-def _check(intervals: Lifetimes, sweeps: Any) -> Conflict | None:
+def _find_conflict(intervals: Lifetimes, sweeps: Any) -> Conflict | None:
     """Return the first conflict, assuming that no pending pop took effect."""
-    begins, ends = intervals.put_returned, intervals.ends()
+    begins, ends = intervals.put_returned, intervals.end_times()
     if sweeps is not None:
         places = sweeps.held_values(intervals)
         if not places and sweeps.all_found_empty(intervals):
@@ -63,9 +63,13 @@ def _check(intervals: Lifetimes, sweeps: Any) -> Conflict | None:
         places = _find_stuck_values(intervals, [place for place, (begin, end) in enumerate(zip(begins, ends, strict=True)) if begin < end])
     if not places:
         return empty_conflict(intervals, begins, ends)
-    smallest = _minimize(intervals, places)
-    members = [intervals.put(place) for place in smallest] + [intervals.takes[place] for place in smallest if place < len(intervals.takes)]
-    values = ", ".join(render(intervals.put(place).argument) for place in smallest[:4]) + (", ..." if len(smallest) > 4 else "")
+    smallest = _minimize_blocking_values(intervals, places)
+    members = [intervals.insert_operation(place) for place in smallest] + [
+        intervals.takes[place] for place in smallest if place < len(intervals.takes)
+    ]
+    values = ", ".join(render(intervals.insert_operation(place).argument) for place in smallest[:4]) + (
+        ", ..." if len(smallest) > 4 else ""
+    )
     return Conflict(tuple(members), f"no order of pushes lets {values} be popped at those times in last-in, first-out order")
 
 
@@ -108,7 +112,7 @@ def _find_stuck_values(intervals: Lifetimes, places: Sequence[int]) -> list[int]
     spans = Spans(push_lows + pop_lows, push_highs + pop_highs, end + 1)
     half = bytearray(count)
     left = count
-    free, take, drop = coverage.free, spans.take, coverage.drop
+    free, take, drop = coverage.next_uncovered_moment, spans.pop_containing, coverage.remove_interval
     while left:
         moment = free()
         if moment < 0:
@@ -126,7 +130,7 @@ def _find_stuck_values(intervals: Lifetimes, places: Sequence[int]) -> list[int]
     return [places[value] for value in range(count) if half[value] < 2] if left else []
 
 
-def _minimize(intervals: Lifetimes, held: Sequence[int]) -> list[int]:
+def _minimize_blocking_values(intervals: Lifetimes, held: Sequence[int]) -> list[int]:
     """Return a minimal subset of `held` whose values still block each other, in push order."""
 
     def is_violation(places: Sequence[int]) -> bool:

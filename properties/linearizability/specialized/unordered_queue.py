@@ -39,7 +39,7 @@ def conflict(specification: UnorderedQueue, operations: Sequence[Operation]) -> 
     if not intervals.empties:
         return NONE
     staying = sorted(range(len(intervals.takes), len(intervals.order)), key=intervals.put_returned.__getitem__)
-    ends = intervals.ends()
+    ends = intervals.end_times()
     for place, called in zip(staying, sorted(intervals.pending_called), strict=False):
         ends[place] = called
     found = empty_conflict(intervals, intervals.put_returned, ends)
@@ -47,7 +47,7 @@ def conflict(specification: UnorderedQueue, operations: Sequence[Operation]) -> 
         return NONE
     # The pairing is unknown, so include all remaining values and all pending dequeues that began in time.
     empty = found.operations[-1]
-    others = [intervals.put(place) for place in staying if intervals.put_returned[place] < returned(empty)]
+    others = [intervals.insert_operation(place) for place in staying if intervals.put_returned[place] < returned(empty)]
     others += [one for one in intervals.pending if one.invoked < returned(empty)]
     certain = [one for one in found.operations if one not in others] if others else found.operations
     return found._replace(operations=(*certain, *others))

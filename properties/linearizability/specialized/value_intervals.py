@@ -68,23 +68,23 @@ class Lifetimes(NamedTuple):
     empty_returned: Times
     pending_called: Times
 
-    def put(self, place: int) -> Operation:
+    def insert_operation(self, place: int) -> Operation:
         """Return the insert of the value at index `place`."""
         return self.puts[self.order[place]]
 
     @property
-    def staying(self) -> int:
+    def unremoved_count(self) -> int:
         """The number of values that no completed removal returned."""
         return len(self.put_called) - len(self.takes)
 
-    def without_staying(self) -> Lifetimes:
+    def without_unremoved(self) -> Lifetimes:
         """Return a copy without the values that no completed removal returned."""
         taken = len(self.takes)
         return self._replace(put_called=self.put_called[:taken], put_returned=self.put_returned[:taken])
 
-    def ends(self) -> Times:
+    def end_times(self) -> Times:
         """Return the time at which each value stops being certainly inside: the call of its removal, or after the last event."""
-        return self.take_called + array("q", [self.last + 1]) * self.staying
+        return self.take_called + array("q", [self.last + 1]) * self.unremoved_count
 
 
 def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Operation]) -> Lifetimes | Conflict | None:
@@ -150,14 +150,14 @@ def lifetimes(specification: Container | UnorderedQueue, operations: Sequence[Op
     order += array("q", [place for place in compress(count(), stays) if put_returned[place] < NEVER])
     times[0] = array("q", [put_called[place] for place in order])
     times[1] = array("q", [put_returned[place] for place in order])
-    last = _renumber(times, len(operations))
+    last = _renumber_times(times, len(operations))
     intervals = Lifetimes(last, puts, order, takes, empties, pending, *times)
     taken_early = map(lt, intervals.take_returned, intervals.put_called)
     first = next(compress(count(), taken_early), None)
     if first is None:
         return intervals
     take = intervals.takes[first]
-    return Conflict((intervals.put(first), take), f"{render(take.result)} was taken before it was put in")
+    return Conflict((intervals.insert_operation(first), take), f"{render(take.result)} was taken before it was put in")
 
 
 def _call_times(operations: Sequence[Operation]) -> array[int]:
@@ -178,7 +178,7 @@ def _duplicate_conflict(puts: Sequence[Operation], order: Sequence[int], takes: 
     raise ValueError("expected a value that was removed twice, but found none")
 
 
-def _renumber(times: list[Times], size: int) -> int:
+def _renumber_times(times: list[Times], size: int) -> int:
     """Renumber `times` in place if they are sparse or ambiguous, and return a bound on the last event index.
 
     Even rows hold calls, and odd rows hold returns.
@@ -252,6 +252,6 @@ def empty_conflict(intervals: Lifetimes, begins: Sequence[int], ends: Sequence[i
     at = wrong.index(True)
     called, end = intervals.empty_called[at], intervals.empty_returned[at]
     inside = find_minimal_cover(begins, ends, called, end)
-    members = [intervals.put(place) for place in inside]
+    members = [intervals.insert_operation(place) for place in inside]
     members += [intervals.takes[place] for place in inside if place < len(intervals.takes)]
     return Conflict((*members, intervals.empties[at]), "there was a value in it all the time")

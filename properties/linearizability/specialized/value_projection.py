@@ -30,20 +30,20 @@ class Values:
         self._puts = specification.puts
         self.members: defaultdict[Value, list[Operation]] = defaultdict(list)
         for one in operations:
-            self.members[self.of(one)].append(one)
+            self.members[self.operation_value(one)].append(one)
         self._valueless = self.members.pop(None, [])
         self._pending = sorted((one for one in self._valueless if one.completed is None), key=attrgetter("invoked"))
 
-    def of(self, one: Operation) -> Value:
+    def operation_value(self, one: Operation) -> Value:
         """Return the value that an operation inserted or removed, or None for an empty or pending removal."""
         return one.argument if one.function in self._puts else one.result
 
-    def only(self, *values: Value) -> list[Operation]:
+    def project_onto(self, *values: Value) -> list[Operation]:
         """Return the operations on these values, and the earliest pending removals, up to one per insert."""
         found = [one for value in values for one in self.members.get(value, ())]
         return found + self._pending[: sum(one.function in self._puts for one in found)]
 
-    def once(self) -> list[Operation]:
+    def project_onto_unique(self) -> list[Operation]:
         """Return the operations on values that were inserted exactly once, and all empty and pending removals, in call order."""
         found = [*self._valueless]
         for members in self.members.values():

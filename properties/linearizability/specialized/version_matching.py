@@ -35,7 +35,7 @@ def find_unmatched_versions(versions: Sequence[Missing], changes: Sequence[Opera
 
     `generous` decides whether a cas fits a version whose previous value is unknown.
     """
-    matching = _Matching(changes, generous=generous)
+    matching = _BipartiteMatching(changes, generous=generous)
     with_value = [one for one in versions if one.value is not UNKNOWN]
     left = [one for one in with_value if not matching.take_latest(one)]
     left += matching.take_first([one for one in versions if one.value is UNKNOWN])
@@ -45,7 +45,7 @@ def find_unmatched_versions(versions: Sequence[Missing], changes: Sequence[Opera
     return []
 
 
-class _Matching:
+class _BipartiteMatching:
     """A bipartite matching of versions to pending changes.  The changes are indexed in call order."""
 
     def __init__(self, changes: Sequence[Operation], *, generous: bool) -> None:

@@ -31,7 +31,7 @@ def conflict(specification: VersionedRegister, operations: Sequence[Operation]) 
     """Return the first conflict, `NONE` if the history is linearizable, or None if this checker cannot decide."""
     if specification.begins != NOTHING:
         return None
-    versions = _Versions()
+    versions = _VersionTable()
     for one in operations:
         if one.function == "cas" and not (isinstance(one.argument, tuple) and len(one.argument) == 2):
             return None  # leave the error to the specification
@@ -44,13 +44,13 @@ def conflict(specification: VersionedRegister, operations: Sequence[Operation]) 
             if one.function != "read" or value is not None:
                 return None
             version = 0
-        if found := versions.note(one, version, value):
+        if found := versions.record_version(one, version, value):
             return found
     return versions.check_expected_values() or versions.check_real_time() or versions.check_missing_versions()
 
 
 @dataclass(slots=True)
-class _Versions:
+class _VersionTable:
     """Each version's creator and value, and the operations that bound its creation time."""
 
     made: dict[int, Operation] = field(default_factory=dict)
@@ -59,7 +59,7 @@ class _Versions:
     returned: dict[int, Operation] = field(default_factory=dict)  # the earliest return that must follow each version's creation
     pending: list[Operation] = field(default_factory=list)
 
-    def note(self, one: Operation, version: int, value: Value) -> Conflict | None:
+    def record_version(self, one: Operation, version: int, value: Value) -> Conflict | None:
         """Record an operation's version and value.  Return a conflict if they are impossible or contradict an earlier operation."""
         reads = one.function == "read"
         if version < (0 if reads else 1):
@@ -67,7 +67,7 @@ class _Versions:
         if not reads:
             shown, value = value, one.argument[1] if one.function == "cas" else one.argument  # type: ignore[index]  # checked to be a pair
             if shown not in (None, one.argument, value):
-                return Conflict((one,), f"it wrote {render(value)}", self._before(one))
+                return Conflict((one,), f"it wrote {render(value)}", self._register_before(one))
             if version in self.made:
                 return self._pair_conflict(self.made[version], one, f"version {version} was made twice")
             self.made[version] = one
@@ -99,7 +99,7 @@ class _Versions:
             if seen is not None and (first is None or returned(seen) < returned(first)):
                 first = seen
             if first is not None and late is not None and returned(first) < late.invoked:
-                return Conflict((first, late), "versions only rise", self._before(first))
+                return Conflict((first, late), "versions only rise", self._register_before(first))
         return None
 
     def check_missing_versions(self) -> Conflict | None:
@@ -135,10 +135,10 @@ class _Versions:
         """Build the conflict for two operations that disagree about a version.  `witness` is None for the initial version."""
         if witness is None:
             return Conflict((one,), why)
-        base = min(witness, one, key=lambda each: self._before(each).begins[0])
-        return Conflict((witness, one), why, self._before(base))
+        base = min(witness, one, key=lambda each: self._register_before(each).begins[0])
+        return Conflict((witness, one), why, self._register_before(base))
 
-    def _before(self, one: Operation) -> VersionedRegister:
+    def _register_before(self, one: Operation) -> VersionedRegister:
         """Return a register that starts in the state that this operation found."""
         version, value = VersionedRegister().answer(one)
         if one.function == "read":

@@ -28,7 +28,7 @@ def follow_producers(logs: Logs, findings: Findings) -> None:
         offset = describe
         if offset is None:
             log = logs.by_key[key]
-            if value not in log.several and log.sender(value) is not None:
+            if value not in log.several and log.find_sender(value) is not None:
                 offset = log.offsets.get(value)  # the offset that polls revealed
         offsets.append(offset)
         if offset is None:
@@ -41,23 +41,25 @@ def follow_producers(logs: Logs, findings: Findings) -> None:
         if before is not None and offset <= (earlier := offsets[before] or 0):
             sender, _key, (_offset, last) = logs.message_at(before)
             kind = "int-nonmonotonic-send" if sender is one else "nonmonotonic-send"
-            findings.note(kind, partial(_describe_order, "sent", key, (offset, value), one, (earlier, last), sender), sender, one)
+            findings.record_violation(
+                kind, partial(_describe_order, "sent", key, (offset, value), one, (earlier, last), sender), sender, one
+            )
 
 
 def follow_consumers(logs: Logs, findings: Findings) -> None:
     """Record each polled message that does not directly follow its process's previous one for the same key."""
-    consumers: dict[str, _Consumer] = {}
+    consumers: dict[str, _ConsumerPositions] = {}
     ends: list[int] = []
     for number, (one, key, messages) in enumerate(logs.polls()):
         consumer = consumers.get(one.process)
         if consumer is None:
-            consumer = consumers[one.process] = _Consumer(logs, findings, ends)
+            consumer = consumers[one.process] = _ConsumerPositions(logs, findings, ends)
         if messages is None:
-            consumer.move(one, parse_assignment(logs.name, one))
-        ends.append(consumer.poll(number, one, key, messages) if messages else -1)
+            consumer.handle_assignment(one, parse_assignment(logs.name, one))
+        ends.append(consumer.check_poll(number, one, key, messages) if messages else -1)
 
 
-class _Consumer:
+class _ConsumerPositions:
     """A process's position in each log.
 
     `_position` maps a key to the index of its last poll, and `ends` gives that poll's last log position.  `_rewound` holds reassigned keys,
@@ -76,18 +78,18 @@ class _Consumer:
         self._rewound: set[Value] = set()
         self._kept: tuple[Operation, dict[Value, int], set[Value]] | None = None
 
-    def move(self, one: Operation, keys: Sequence[Value]) -> None:
+    def handle_assignment(self, one: Operation, keys: Sequence[Value]) -> None:
         """Handle an `assign` or `subscribe`.  A current or previous subscription makes the positions unknown."""
-        self._restore()
+        self._restore_positions()
         moved = self._subscribed or one.function == "subscribe"
         self._subscribed = one.function == "subscribe"
         self._position = {} if moved else {key: self._position[key] for key in keys if key in self._position}
         self._rewound = {*self._position}
 
-    def poll(self, number: int, one: Operation, key: Value, messages: Sequence[Message]) -> int:
+    def check_poll(self, number: int, one: Operation, key: Value, messages: Sequence[Message]) -> int:
         """Check that each message follows the previous one.  Return the last message's position, or -1 if it is unknown."""
         if self._kept is not None and self._kept[0] is not one:
-            self._restore()
+            self._restore_positions()
         if one.outcome is not OK and self._kept is None:
             self._kept = one, self._position.copy(), self._rewound.copy()
         log = self._logs.by_key[key]
@@ -98,48 +100,48 @@ class _Consumer:
             end = place + len(messages)
             if end == place + 1 or log.order[place:end] == [*map(offset_of, messages)]:
                 return end - 1
-        last = self._walk(one, key, log, messages, None if before is None else self._place(before))
+        last = self._check_each_message(one, key, log, messages, None if before is None else self._position_after_poll(before))
         if last < 0:
             del self._position[key]
         return last
 
-    def _place(self, number: int) -> Place:
+    def _position_after_poll(self, number: int) -> Place:
         one, messages = self._logs.poll_at(number)
         return self._ends[number], one, messages[-1]
 
-    def _restore(self) -> None:
+    def _restore_positions(self) -> None:
         if self._kept is not None:
             _one, self._position, self._rewound = self._kept
             self._kept = None
 
-    def _walk(self, one: Operation, key: Value, log: PartitionLog, messages: Sequence[Message], before: Place | None) -> int:
-        """Check a poll one message at a time.  This is the slow path of `poll`."""
+    def _check_each_message(self, one: Operation, key: Value, log: PartitionLog, messages: Sequence[Message], before: Place | None) -> int:
+        """Check a poll one message at a time.  This is the slow path of `check_poll`."""
         anew = key in self._rewound
         for message in messages:
-            place = log.place(message)
+            place = log.find_position(message)
             if place is None:
                 before = None
                 continue
             if before is not None and place != before[0] + 1 and not (anew and place == 0):
-                self._note_jump(key, log, place, message, one, before)
+                self._record_jump(key, log, place, message, one, before)
             before = place, one, message
             anew = False
         self._rewound.discard(key)
         return -1 if before is None else before[0]
 
-    def _note_jump(self, key: Value, log: PartitionLog, place: int, message: Message, one: Operation, before: Place) -> None:
+    def _record_jump(self, key: Value, log: PartitionLog, place: int, message: Message, one: Operation, before: Place) -> None:
         """Record a skip or a nonmonotonic poll."""
         step = place - before[0]
         inside = "int-" if before[1] is one else ""
         describe = partial(_describe_order, "polled", key, message, one, before[2], before[1])
         if step < 1:
-            self._findings.note(f"{inside}nonmonotonic-poll", describe, before[1], one)
+            self._findings.record_violation(f"{inside}nonmonotonic-poll", describe, before[1], one)
             return
-        log.skip(before[0], place)
+        log.record_skip(before[0], place)
         between = log.order[before[0] + 1]
         more = f" and {count_noun(step - 2, 'more message')}" if step > 2 else ""
         missed = describe_message(key, (between, log.values[between])) + more
-        self._findings.note(f"{inside}poll-skip", partial(_describe_skip, describe, missed), before[1], one)
+        self._findings.record_violation(f"{inside}poll-skip", partial(_describe_skip, describe, missed), before[1], one)
 
 
 def _describe_order(what: str, key: Value, message: Message, one: Operation, earlier: Message, before: Operation) -> str:

@@ -31,7 +31,7 @@ def describe_message(key: Value, message: Message) -> str:
 
 @dataclass
 class PartitionLog:
-    """The reconstructed log of one key.  `settle` fills in `order`, `index`, `offsets` and `several`.
+    """The reconstructed log of one key.  `index_offsets` fills in `order`, `index`, `offsets` and `several`.
 
     Attributes:
         values: The first value reported for each offset.
@@ -63,18 +63,18 @@ class PartitionLog:
     several: dict[Value, set[int]] = field(default_factory=dict)
     skipped: dict[int, int] = field(default_factory=dict)
 
-    def learn(self, key: Value, offset: int, value: Value, one: Operation, findings: Findings) -> None:
+    def record_offset(self, key: Value, offset: int, value: Value, one: Operation, findings: Findings) -> None:
         """Store the value of an offset, and record a violation if the offset already has another value."""
         other = self.values.setdefault(offset, value)
         if other != value:
             describe = partial(
                 "offset {} of {} is {}, and {} to {}".format, offset, render(key), render(other), render(value), describe_completion(one)
             )
-            sender = self.sender(other)  # the sender may have received this offset too
-            findings.note("inconsistent-offsets", describe, *([sender] if sender is not None else []), one)
+            sender = self.find_sender(other)  # the sender may have received this offset too
+            findings.record_violation("inconsistent-offsets", describe, *([sender] if sender is not None else []), one)
             self.others.append((offset, value))
 
-    def settle(self) -> None:
+    def index_offsets(self) -> None:
         """Sort and index the known offsets, leaving out those whose values only failed sends wrote."""
         values, failed = self.values, self.failed
         self.offsets = dict(zip(values.values(), values, strict=True))
@@ -88,21 +88,21 @@ class PartitionLog:
         self.order = sorted(there)
         self.index = dict(zip(self.order, range(len(self.order)), strict=True))
 
-    def place(self, message: Message) -> int | None:
+    def find_position(self, message: Message) -> int | None:
         """Return the message's position in `order`, or None if it is unknown."""
         offset, value = message
         return self.index.get(self.offsets.get(value) if offset is None else offset)
 
-    def sender(self, value: Value) -> Operation | None:
+    def find_sender(self, value: Value) -> Operation | None:
         """Return the operation that sent `value`, or None if there is not exactly one candidate."""
         return None if value in self.repeated else self.attempts.get(value)
 
-    def skip(self, first: int, last: int) -> None:
+    def record_skip(self, first: int, last: int) -> None:
         """Record that a consumer polled positions `first` and `last` but none between them."""
         self.skipped[first + 1] = self.skipped.get(first + 1, 0) + 1
         self.skipped[last] = self.skipped.get(last, 0) - 1
 
-    def passed_over(self, offset: int | None) -> bool:
+    def was_skipped(self, offset: int | None) -> bool:
         """Return True if some consumer skipped this offset."""
         place = self.index.get(offset)
         if place is None:
@@ -139,12 +139,12 @@ class Logs:
         self._polled: tuple[list[Value], list[Sequence[Message] | None]] = [], []
         self._early: list[Sent] = []
         self._uncertain_sends: list[tuple[int, Sequence[Sending]]] = []
-        self._collect()
-        self._acknowledge_seen()
-        self._note_unsent()
+        self._index_operations()
+        self._accept_polled_unknown_sends()
+        self._record_unsent_reads()
         for key, log in self.by_key.items():
-            log.settle()
-            self._note_duplicates(key, log)
+            log.index_offsets()
+            self._record_duplicates(key, log)
 
     def sends(self) -> Iterator[tuple[Operation, Value, int | None, Value]]:
         """Yield (operation, key, offset, value) for each send that did not fail.  The offset is None unless it is certain."""
@@ -154,7 +154,7 @@ class Logs:
         """Yield (operation, key, messages) for each poll.  An `assign` or `subscribe` appears with None for key and messages."""
         return zip(self._pollers, *self._polled, strict=True)
 
-    def poller(self, key: Value, message: Message) -> list[Operation]:
+    def find_first_poll(self, key: Value, message: Message) -> list[Operation]:
         """Return a list of the first operation that polled a message, if any.  This scans all polls, so use it only for reports."""
         polls = (one for one, other, messages in self.polls() if other == key and messages and message in messages)
         return [*islice(polls, 1)]
@@ -177,7 +177,7 @@ class Logs:
 
     # -- reading the operations -------------------------------------------------------------------------
 
-    def _collect(self) -> None:
+    def _index_operations(self) -> None:
         name, (keys, rows) = self.name, self._polled
         manual: set[str] = set()
         for one in self._operations:
@@ -199,7 +199,7 @@ class Logs:
                 self._take_polls(one, polls)
                 if sends and one.outcome is not FAIL:
                     self.mixed = True
-                    self._note_own(one, sends, polls)
+                    self._record_precommitted_reads(one, sends, polls)
             if one.outcome is OK:
                 self.polled += bool(polls) or function == "poll" or (function == "txn" and has_poll(one))
             elif self.excuse is None and one.pending and has_poll(one) and one.process not in manual:
@@ -226,7 +226,7 @@ class Logs:
             else:
                 log.attempts[value] = one
             if certain and offset is not None and log.values.setdefault(offset, value) != value:
-                log.learn(key, offset, value, one, self._findings)
+                log.record_offset(key, offset, value, one, self._findings)
             self._senders.append(one)
             keys.append(key)
             offsets.append(offset if certain else None)
@@ -239,7 +239,7 @@ class Logs:
             if one.outcome is not OK:
                 for offset, value in messages:
                     if offset is not None:
-                        log.learn(key, offset, value, one, self._findings)
+                        log.record_offset(key, offset, value, one, self._findings)
             elif not log.shown.issuperset(messages):
                 self._take_new_messages(one, key, log, messages)
             self._pollers.append(one)
@@ -254,7 +254,7 @@ class Logs:
             offset, value = message
             log.seen.add(value)
             if offset is not None:
-                log.learn(key, offset, value, one, self._findings)
+                log.record_offset(key, offset, value, one, self._findings)
                 if log.highest[0] is None or offset > log.highest[0]:
                     log.highest = message
             if value not in log.attempts:
@@ -262,7 +262,9 @@ class Logs:
             elif offset is None or log.values[offset] == value:
                 log.shown.add(message)
 
-    def _note_own(self, one: Operation, sends: Sequence[Sending], polls: Sequence[tuple[Value, Sequence[Message]]]) -> None:
+    def _record_precommitted_reads(
+        self, one: Operation, sends: Sequence[Sending], polls: Sequence[tuple[Value, Sequence[Message]]]
+    ) -> None:
         """Record a `precommitted-read` for each message that an operation both sends and polls."""
         own = {(key, value, offset) for key, offset, value in sends} if one.ok else set()
         for key, message in [(key, message) for key, messages in polls for message in messages]:
@@ -270,20 +272,20 @@ class Logs:
             if own.isdisjoint({(key, message[1], None), (key, message[1], message[0])}):
                 continue
             describe = partial("{} polls {}, which it sends itself".format, describe_completion(one), describe_message(key, message))
-            self._findings.note("precommitted-read", describe, one)
+            self._findings.record_violation("precommitted-read", describe, one)
 
     # -- checks that need the whole history -------------------------------------------------------------
 
-    def _acknowledge_seen(self) -> None:
+    def _accept_polled_unknown_sends(self) -> None:
         """Accept the offsets of a send of unknown outcome if one of its messages was polled and has no other sender."""
         for begin, sends in self._uncertain_sends:
-            if any(value in self.by_key[key].seen and self.by_key[key].sender(value) for key, _offset, value in sends):
+            if any(value in self.by_key[key].seen and self.by_key[key].find_sender(value) for key, _offset, value in sends):
                 for number, (key, offset, value) in enumerate(sends, begin):
                     if offset is not None:
-                        self.by_key[key].learn(key, offset, value, self._senders[number], self._findings)
+                        self.by_key[key].record_offset(key, offset, value, self._senders[number], self._findings)
                         self._sent[1][number] = offset
 
-    def _note_unsent(self) -> None:
+    def _record_unsent_reads(self) -> None:
         """Record aborted and unexpected reads among the messages that were polled before any send of them was seen."""
         for one, key, message in self._early:
             log = self.by_key[key]
@@ -297,14 +299,14 @@ class Logs:
                     describe_message(key, message),
                     describe_completion(failed),
                 )
-                self._findings.note("aborted-read", describe, failed, one)
+                self._findings.record_violation("aborted-read", describe, failed, one)
             else:
                 describe = partial(
                     "{} polled {}, which had not been sent by then".format, describe_completion(one), describe_message(key, message)
                 )
-                self._findings.note("unexpected", describe, one)
+                self._findings.record_violation("unexpected", describe, one)
 
-    def _note_duplicates(self, key: Value, log: PartitionLog) -> None:
+    def _record_duplicates(self, key: Value, log: PartitionLog) -> None:
         for value, offsets in log.several.items():
             times = log.repeated.get(value, int(value in log.attempts))
             if len(offsets) > max(1, times):
@@ -312,11 +314,11 @@ class Logs:
                 where = ", ".join(map(str, sorted(offsets)))
                 describe = partial("{} in {} was {} and is at offsets {}".format, render(value), render(key), sends, where)
                 sender = [log.attempts[value]] if times else []
-                shown = sorted(offsets)[:MAX_DESCRIBED] if self._findings.wants("duplicate") else []
-                polls = [one for offset in shown for one in self.poller(key, (offset, value))]
-                self._findings.note("duplicate", describe, *sender, *polls)
+                shown = sorted(offsets)[:MAX_DESCRIBED] if self._findings.wants_example("duplicate") else []
+                polls = [one for offset in shown for one in self.find_first_poll(key, (offset, value))]
+                self._findings.record_violation("duplicate", describe, *sender, *polls)
 
-    def unpolled(self) -> tuple[list[int], list[int]]:
+    def unpolled_sends(self) -> tuple[list[int], list[int]]:
         """Return the acknowledged but unpolled sends, as two lists of indices for `message_at`.
 
         The first list has those at or below the highest polled offset.  The second has the rest.

@@ -58,14 +58,14 @@ def _parse_sends(name: str, operation: Operation, returned: Value) -> Sequence[S
             returned = None  # An echo of the argument has no offset, though it may look like one.
         elif isinstance(returned, tuple) and len(returned) == 2 and returned[0] == key and returned[1] != value:
             returned = returned[1]
-        return ((key, returned if type(returned) is int else _offset(name, operation, returned, value), value),)
+        return ((key, returned if type(returned) is int else _parse_offset(name, operation, returned, value), value),)
     results: Sequence[Value] = returned if isinstance(returned, tuple) and len(returned) == len(asked) else asked
     messages: list[Sending] = []
     for part, result in zip(asked, results, strict=True):
         if part[0] == "send":
             if len(part) != 3 or not isinstance(result, tuple) or len(result) != 3:
                 raise malformed_error(name, operation, "a send in a transaction must be (send, key, value)")
-            offset = None if result[2] == part[2] else _offset(name, operation, result[2], part[2])
+            offset = None if result[2] == part[2] else _parse_offset(name, operation, result[2], part[2])
             messages.append((part[1], offset, part[2]))
     return messages
 
@@ -93,9 +93,11 @@ def parse_polls(name: str, operation: Operation) -> Sequence[Polled]:
 def _parse_polls(name: str, operation: Operation) -> Sequence[Polled]:
     returned = operation.result
     if not _is_transaction(returned) and not _is_transaction(operation.argument):
-        return _by_key(name, operation, returned)
+        return _parse_poll_by_key(name, operation, returned)
     parts = returned if isinstance(returned, tuple) else ()
-    found = [_by_key(name, operation, part[1]) for part in parts if isinstance(part, tuple) and part[0] == "poll" and len(part) > 1]
+    found = [
+        _parse_poll_by_key(name, operation, part[1]) for part in parts if isinstance(part, tuple) and part[0] == "poll" and len(part) > 1
+    ]
     return found[0] if len(found) == 1 else [one for several in found for one in several]
 
 
@@ -124,7 +126,7 @@ def _is_micro(part: Value) -> bool:
     return isinstance(part, tuple) and bool(part) and part[0] in ("send", "poll")
 
 
-def _offset(name: str, operation: Operation, returned: Value, value: Value) -> int | None:
+def _parse_offset(name: str, operation: Operation, returned: Value, value: Value) -> int | None:
     if isinstance(returned, tuple) and len(returned) == 2 and returned[1] == value:
         returned = returned[0]
     if returned is None or type(returned) is int:
@@ -132,7 +134,7 @@ def _offset(name: str, operation: Operation, returned: Value, value: Value) -> i
     raise malformed_error(name, operation, f"a send returns an offset, or an offset and the value, not {render(returned)}")
 
 
-def _by_key(name: str, operation: Operation, returned: Value) -> Sequence[Polled]:
+def _parse_poll_by_key(name: str, operation: Operation, returned: Value) -> Sequence[Polled]:
     """Return the (key, messages) pairs of a poll result, given as a mapping or a tuple of pairs."""
     rows = tuple(returned.items()) if isinstance(returned, Mapping) else () if returned is None else returned
     if isinstance(rows, tuple):

@@ -42,7 +42,7 @@ from functools import partial
 from typing import ClassVar
 
 from ...history import Operation, Value
-from ...models.revealing import Revealing
+from ...models.revealing import RevealingOperations
 from ...verdict import Verdict
 from ..findings import Findings, count_noun, describe_completion
 from ..workload import Workload
@@ -81,8 +81,8 @@ class KafkaLog(Workload):
     functions: ClassVar[frozenset[str]] = frozenset({"send", "poll", "txn", "assign", "subscribe"})
     lasting: ClassVar[frozenset[str]] = frozenset(KINDS) - {"lost-write", "unseen"}
 
-    def _find_revealing(self) -> Revealing:
-        return Revealing(("poll", "txn"), has_poll, "poll, alone or in a txn")
+    def _find_revealing(self) -> RevealingOperations:
+        return RevealingOperations(("poll", "txn"), has_poll, "poll, alone or in a txn")
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:
         findings = Findings(self.name, *KINDS)
@@ -90,38 +90,40 @@ class KafkaLog(Workload):
         follow_producers(logs, findings)
         follow_consumers(logs, findings)
         note_cycles(logs, findings, self.isolated_sends)
-        passed, unseen = logs.unpolled()
-        excused = self._note_missing(logs, passed, unseen, findings)
+        passed, unseen = logs.unpolled_sends()
+        excused = self._record_missing_messages(logs, passed, unseen, findings)
         if findings:
             return findings.verdict()
         if not logs.polled:
-            return self._unknown("nothing was ever polled")
+            return self._unknown_verdict("nothing was ever polled")
         if excused:
             send, key, message = excused[0]
             maybe = f"and {describe_completion(logs.excuse)} may have polled it" if logs.excuse is not None else ""
-            return self._unknown(f"{_describe_lost(logs, send, key, message)}, {maybe} ({count_noun(len(excused), 'message')} like this)")
+            return self._unknown_verdict(
+                f"{_describe_lost(logs, send, key, message)}, {maybe} ({count_noun(len(excused), 'message')} like this)"
+            )
         if unseen and self.final_polls is None:
             send, key, message = logs.message_at(unseen[0])
             what = (
                 f"{describe_message(key, message)}, sent by {describe_completion(send)}, was never polled ("
                 f"{count_noun(len(unseen), 'message')} like this)"
             )
-            return self._unknown(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
+            return self._unknown_verdict(f"{what}: it is lost, or the history ends too early (set final_polls to decide)")
         besides = f"; {count_noun(len(unseen), 'acknowledged message')} not polled" if unseen else ""
-        return self._valid(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
+        return self._valid_verdict(f"{count_noun(logs.polled, 'poll')} in the order of {count_noun(len(logs.by_key), 'log')}{besides}")
 
-    def _note_missing(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
+    def _record_missing_messages(self, logs: Logs, passed: list[int], unseen: list[int], findings: Findings) -> list[Sent]:
         """Record lost and unseen messages.  Return the missing messages that a poll of unknown outcome may have consumed."""
         excused: list[Sent] = []
         for send, key, message in map(logs.message_at, passed):
-            if logs.excuse is None or self.final_polls or logs.by_key[key].passed_over(message[0]):
-                later = logs.poller(key, logs.by_key[key].highest) if findings.wants("lost-write") else []
-                findings.note("lost-write", partial(_describe_lost, logs, send, key, message), send, *later)
+            if logs.excuse is None or self.final_polls or logs.by_key[key].was_skipped(message[0]):
+                later = logs.find_first_poll(key, logs.by_key[key].highest) if findings.wants_example("lost-write") else []
+                findings.record_violation("lost-write", partial(_describe_lost, logs, send, key, message), send, *later)
             else:
                 excused.append((send, key, message))
         if self.final_polls:
             for send, key, message in map(logs.message_at, unseen):
-                findings.note("unseen", partial(_describe_unseen, send, key, message), send)
+                findings.record_violation("unseen", partial(_describe_unseen, send, key, message), send)
         return excused
 
 

@@ -42,19 +42,21 @@ def note_cycles(logs: Logs, findings: Findings, isolated_sends: bool) -> None:
     """Record one cycle of each kind, except kinds that are implied by one already found."""
     if not isolated_sends and not logs.mixed:
         return
-    graph = _Transactions(logs)
+    graph = _TransactionGraph(logs)
     if isolated_sends and not findings.counts["inconsistent-offsets"] + findings.counts["duplicate"]:
-        graph.order_sends()
-    if graph.dependencies.consistent():
+        graph.add_send_order_edges()
+    if graph.dependencies.is_acyclic():
         return
     by_id = {one.id: one for one in graph.operations}
     for kind, cycle in classify_cycles(graph.dependencies, [one.process for one in graph.operations]):
-        anomaly = build_cycle_anomaly(kind, cycle, graph.operations, graph.why)
+        anomaly = build_cycle_anomaly(kind, cycle, graph.operations, graph.explain_edge)
         involved = [by_id[number] for number in anomaly.operations]
-        findings.note(kind, partial(summarize_anomaly, anomaly), *involved, lines=(*graph.legend(involved), *anomaly.lines))
+        findings.record_violation(
+            kind, partial(summarize_anomaly, anomaly), *involved, lines=(*graph.format_legend(involved), *anomaly.lines)
+        )
 
 
-class _Transactions:
+class _TransactionGraph:
     """The dependency graph of all sending or polling operations that did not fail.  It starts with the `wr` edges."""
 
     def __init__(self, logs: Logs) -> None:
@@ -77,18 +79,18 @@ class _Transactions:
             for source in dict.fromkeys(sender for _key, _value, sender in self._iter_polled(one)):
                 self.dependencies.add(source, place, WR)
 
-    def order_sends(self) -> None:
+    def add_send_order_edges(self) -> None:
         """Add the `ww` edges."""
         for key, log in self._logs.by_key.items():
             last = None
             for offset in log.order:
-                sender = self._sender(key, log.values[offset])
+                sender = self._find_sender(key, log.values[offset])
                 if sender is not None:
                     if last is not None:
                         self.dependencies.add(last, sender, WW)
                     last = sender
 
-    def why(self, source: int, target: int, kind: int) -> EdgeExplanation:
+    def explain_edge(self, source: int, target: int, kind: int) -> EdgeExplanation:
         """Explain the edge from `source` to `target`."""
         one, other = (f"T{self.operations[place].id}" for place in (source, target))
         if kind == WR:
@@ -102,7 +104,7 @@ class _Transactions:
             format_txn_value(key),
         )
 
-    def legend(self, operations: Sequence[Operation]) -> Iterator[str]:
+    def format_legend(self, operations: Sequence[Operation]) -> Iterator[str]:
         """Yield one line per transaction, such as `T3 (c1, event 8): send 1 to k, poll l = [2 3] -> ok`."""
         for operation, place in zip(operations, in_history(operations), strict=True):
             did = [
@@ -116,7 +118,7 @@ class _Transactions:
         """Yield (key, value, sender) for each polled message whose sender is known."""
         for key, messages in self._polls.get(one.id, ()):
             for _offset, value in messages:
-                sender = self._sender(key, value)
+                sender = self._find_sender(key, value)
                 if sender is not None:
                     yield key, value, sender
 
@@ -124,15 +126,17 @@ class _Transactions:
         """Yield (key, value, next value) wherever a message of `target` directly follows one of `source`."""
         for key, offset, value in self._sends[self.operations[source].id]:
             log = self._logs.by_key[key]
-            place = log.place((offset, value))
-            if place is None or self._sender(key, value) is None:
+            place = log.find_position((offset, value))
+            if place is None or self._find_sender(key, value) is None:
                 continue
             after = (log.values[offset] for offset in islice(log.order, place + 1, None))
-            later, sender = next(((value, sender) for value in after if (sender := self._sender(key, value)) is not None), (None, None))
+            later, sender = next(
+                ((value, sender) for value in after if (sender := self._find_sender(key, value)) is not None), (None, None)
+            )
             if sender == target:
                 yield key, value, later
 
-    def _sender(self, key: Value, value: Value) -> int | None:
+    def _find_sender(self, key: Value, value: Value) -> int | None:
         """Return the node that sent `value`, or None if there is not exactly one candidate."""
-        sender = self._logs.by_key[key].sender(value)
+        sender = self._logs.by_key[key].find_sender(value)
         return None if sender is None else self._places[sender.id]

@@ -33,7 +33,7 @@ def filled(kind: type[Ledger] = Ledger) -> tuple[Ledger, list[bytes]]:
 
 
 LEDGER, CONTENTS = filled()
-CHECKPOINT = Checkpoint.of(LEDGER, LEDGER.snapshot(), 200.0)
+CHECKPOINT = Checkpoint.from_ledger(LEDGER, LEDGER.snapshot(), 200.0)
 WHOLE = b"".join(checkpoint_parts(CHECKPOINT, CONTENTS))
 
 
@@ -112,7 +112,7 @@ def test_a_revocation_missing_from_the_snapshot_is_detected() -> None:
             return {}
 
     ledger, _ = filled(Forgetful)
-    checkpoint = Checkpoint.of(ledger, ledger.snapshot(), 200.0)
+    checkpoint = Checkpoint.from_ledger(ledger, ledger.snapshot(), 200.0)
     restored = Forgetful.load(KEYS.public, checkpoint.state)
     assert check_state(checkpoint, restored) is None
     assert check_revocations(checkpoint, restored) == (

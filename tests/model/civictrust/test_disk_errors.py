@@ -67,7 +67,7 @@ def test_a_node_that_refuses_a_document_does_not_count_as_having_it():
         async with trio.open_nursery() as nursery:
             nursery.start_soon(copies.run)
             await trio.testing.wait_all_tasks_blocked()
-            enough = await copies.send(b"a document", peers, 1).kept_by_enough()
+            enough = await copies.send(b"a document", peers, 1).wait_for_enough_copies()
             nursery.cancel_scope.cancel()
         return enough
 

@@ -18,7 +18,7 @@ def signed(request: str, issuer: str = "registry", at: float = 1.0):
 
 def test_a_document_has_one_canonical_form_whatever_the_order_of_its_fields() -> None:
     document = Document(request="d1", issuer="court", subject='é"\n', issued_at=1.0)
-    assert document.canonical() == b'{"issued_at":1,"issuer":"court","request":"d1","subject":"\xc3\xa9\\"\\n"}'
+    assert document.to_canonical_json() == b'{"issued_at":1,"issuer":"court","request":"d1","subject":"\xc3\xa9\\"\\n"}'
 
 
 def test_issuing_the_same_request_twice_makes_the_same_bytes() -> None:
@@ -45,8 +45,8 @@ def test_content_from_before_documents_named_their_key_keeps_its_bytes() -> None
 
 def test_the_digest_covers_the_id_of_the_key() -> None:
     document = signed("d1").document
-    assert document.signed_by("registry") == document
-    second = document.signed_by("registry-2")
+    assert document.with_signing_key("registry") == document
+    second = document.with_signing_key("registry-2")
     assert digest_of(second) != digest_of(document)
     assert parse_signed(content_of(issue_document(second, KEYS.secrets["court"]))).key == "registry-2"
 
@@ -150,7 +150,7 @@ def test_a_logged_document_gets_its_index() -> None:
     entry = ledger.find("d1")
     assert entry is not None
     assert entry.index == 3
-    assert ledger.has(signed("d1").digest)
+    assert ledger.has_document(signed("d1").digest)
 
 
 @pytest.mark.parametrize("claimed", [0.0, 1.0, 1e9])

@@ -36,7 +36,7 @@ def test_no_bit_of_a_sealed_secret_can_be_changed() -> None:
 
 
 def test_adding_a_key_to_one_ring_does_not_change_others() -> None:
-    own = RING.own()
+    own = RING.copy_for_node()
     own.take_all({"registry-2": RING.seal("registry-2", SECRET)})
     assert verify(own.public["registry-2"], b"message", sign(own.secrets["registry-2"], b"message"))
     assert "registry-2" not in RING.secrets

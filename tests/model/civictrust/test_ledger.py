@@ -17,7 +17,7 @@ SECOND = b"2" * 32
 @cache
 def signed(request: str, key: str = "registry", replaces: str = "") -> Signed:
     document = Document(request, "court" if key == "court" else "registry", f"subject of {request}", 1.0, replaces=replaces)
-    return issue_document(document.signed_by(key), KEYS.secrets.get(key, SECOND))
+    return issue_document(document.with_signing_key(key), KEYS.secrets.get(key, SECOND))
 
 
 def issue(request: str, key: str = "registry", at: float | None = None, replaces: str = "") -> tuple[object, ...]:
@@ -116,8 +116,8 @@ def test_only_suspect_documents_are_replaced() -> None:
 
 def test_reissuing_is_deterministic() -> None:
     old = signed("d3").document
-    successor = old.successor("second")
-    assert successor == old.successor("second")
+    successor = old.make_successor("second")
+    assert successor == old.make_successor("second")
     assert (successor.request, successor.replaces, successor.signer) == (f"reissue/{signed('d3').digest}", signed("d3").digest, "second")
 
 
@@ -125,15 +125,15 @@ def test_a_retry_after_a_rotation_gets_the_first_document() -> None:
     ledger = ledger_after(issue("a", at=1.0), rotate(2.0, overlap=5.0))
     assert ledger.apply(3, issue("a", "second", 3.0)) == ("issued", 1)
     assert len(ledger.entries) == 1
-    assert ledger.hopeless("a", "second", signed("a", "second").digest)
-    assert not ledger.hopeless("a", "registry", signed("a").digest)
+    assert ledger.can_never_be_issued("a", "second", signed("a", "second").digest)
+    assert not ledger.can_never_be_issued("a", "registry", signed("a").digest)
 
 
 def test_a_document_is_hopeless_when_its_key_has_ended_or_its_request_was_aborted() -> None:
     ledger = ledger_after(rotate(2.0), ("abort", "b", ""))
-    assert ledger.hopeless("a", "registry")
-    assert ledger.hopeless("b", "second")
-    assert not ledger.hopeless("a", "second")
+    assert ledger.can_never_be_issued("a", "registry")
+    assert ledger.can_never_be_issued("b", "second")
+    assert not ledger.can_never_be_issued("a", "second")
 
 
 def test_a_key_signs_for_its_own_issuer_only() -> None:
@@ -174,11 +174,16 @@ def test_each_rule_is_a_method_that_a_planted_bug_can_break() -> None:
 def test_documents_wait_for_a_leaf_in_the_order_of_the_log_and_get_one() -> None:
     a, b, c = (signed(request).digest for request in "abc")
     ledger = ledger_after(issue("a"), issue("b"), issue("c"))
-    assert ledger.unanchored() == (a, b, c)
+    assert ledger.unanchored_digests() == (a, b, c)
     assert ledger.apply(4, ("anchored", ((b, 0), (a, 1)))) == ("anchored", 2)
     assert ledger.apply(5, ("anchored", ((b, 0),))) == ("anchored", 0)
     assert ledger.apply(6, ("anchor-failed", c, "the log is gone")) == ("anchor-failed", 6)
-    assert (ledger.unanchored(), ledger.leaf(a), ledger.leaf(c), ledger.anchoring_failure(c)) == ((), 1, None, "the log is gone")
+    assert (ledger.unanchored_digests(), ledger.leaf_index(a), ledger.leaf_index(c), ledger.anchoring_failure(c)) == (
+        (),
+        1,
+        None,
+        "the log is gone",
+    )
 
 
 def test_anchoring_is_final_and_a_bad_row_rejects_its_batch() -> None:
@@ -195,7 +200,7 @@ def test_anchoring_is_final_and_a_bad_row_rejects_its_batch() -> None:
         6,
     ):
         assert ledger.apply(index, command)[0] == "rejected"
-    assert (ledger.unanchored(), ledger.leaf(a)) == ((c,), 0)
+    assert (ledger.unanchored_digests(), ledger.leaf_index(a)) == ((c,), 0)
 
 
 # -- snapshots ------------------------------------------------------------------------------------------
@@ -222,11 +227,11 @@ def views(ledger: Ledger) -> tuple[object, ...]:
     """Return the results of all of a ledger's queries."""
     digests = [entry.digest for entry in ledger.entries]
     return (
-        (ledger.state_hash, ledger.index, ledger.time, ledger.entries, ledger.keys(), ledger.documents(), ledger.unanchored()),
-        (ledger.next_deadline(), ledger.revocations, ledger.sealed()),
+        (ledger.state_hash, ledger.index, ledger.time, ledger.entries, ledger.keys(), ledger.documents(), ledger.unanchored_digests()),
+        (ledger.next_deadline(), ledger.revocations, ledger.sealed_secrets()),
         [ledger.suspect_since(key) for key in ("registry", "court", "second")],
-        [(ledger.leaf(digest), ledger.anchoring_failure(digest), ledger.successor(digest)) for digest in digests],
-        [(ledger.find(request), ledger.aborted(request)) for request in "abcdef"],
+        [(ledger.leaf_index(digest), ledger.anchoring_failure(digest), ledger.successor(digest)) for digest in digests],
+        [(ledger.find(request), ledger.is_aborted(request)) for request in "abcdef"],
     )
 
 

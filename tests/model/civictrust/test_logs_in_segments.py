@@ -34,7 +34,7 @@ def test_a_log_of_intents_does_not_grow_for_ever(monkeypatch, tmp_path):
     async def read():
         log = IntentLog(disk)
         await log.recover()
-        return [intent.digest for intent in log.open]
+        return [intent.digest for intent in log.open_intents]
 
     trio.run(issue_many)
     assert sum(path.stat().st_size for path in tmp_path.iterdir()) < 4000

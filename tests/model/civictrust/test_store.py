@@ -26,7 +26,7 @@ def opened(disk, then):
 
     async def main():
         store = ContentStore(disk)
-        damage = await store.clean()
+        damage = await store.rebuild_index()
         return await then(store, damage)
 
     return trio.run(main)
@@ -129,7 +129,7 @@ def test_a_damaged_document_is_quarantined_and_the_rest_of_its_pack_stays(disk, 
     async def put_aside(store, _):
         _, damaged = await store.check()
         for digest in damaged:
-            await store.put_aside(digest)
+            await store.quarantine(digest)
         return damaged, await store.digests()
 
     damaged, left = opened(disk, put_aside)

@@ -23,17 +23,17 @@ class Cluster:
 
     def __init__(self) -> None:
         self.ledger = Ledger(KEYS.public)
-        self.keys = KEYS.own()
+        self.keys = KEYS.copy_for_node()
         self.documents: dict[str, Signed] = {}
 
     def tell(self, *command: object) -> tuple[str, object]:
         outcome = self.ledger.apply(self.ledger.index + 1, command)
-        self.keys.take_all(self.ledger.sealed())
+        self.keys.take_all(self.ledger.sealed_secrets())
         return outcome
 
     def issue(self, request: str, at: float, issuer: str = "registry") -> Signed:
         key = self.ledger.active_key(issuer)
-        signed = issue_document(Document(request, issuer, "a deed", 1.0).signed_by(key), self.keys.secrets[key])
+        signed = issue_document(Document(request, issuer, "a deed", 1.0).with_signing_key(key), self.keys.secrets[key])
         assert self.tell("issue", request, key, signed.digest, signed.signature, at, "")[0] == "issued"
         self.documents[request] = signed
         return signed

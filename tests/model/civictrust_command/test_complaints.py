@@ -52,7 +52,7 @@ def complaint(monkeypatch, tmp_path):
         node = Node(clock, *answers)
         monkeypatch.setattr(cluster, "monotonic", clock.monotonic)
         monkeypatch.setattr(cluster, "sleep", clock.sleep)
-        monkeypatch.setattr(Client, "_connection", lambda *_: nullcontext(node))
+        monkeypatch.setattr(Client, "_create_connection", lambda *_: nullcontext(node))
         write(tmp_path / CLUSTER, Cluster("town", {"n1": "127.0.0.1:1"}, "127.0.0.1:2", "", "", {}))
         with pytest.raises(UnknownOutcomeError) as caught:
             Client(Namespace(cluster=tmp_path, key=None, timeout=5.0)).ask(("issue",))

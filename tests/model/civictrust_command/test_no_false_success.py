@@ -118,7 +118,7 @@ HEALTHY = {"role": "leader", "mode": "normal", "members": ("n1", "n2"), "applied
     ],
 )
 def test_status_reports_data_problems(tmp_path, monkeypatch, facts, problem):
-    def ask_one(_client, name, body, **_):
+    def request_from_one(_client, name, body, **_):
         match body:
             case ("service",):
                 return (("heard", (("n1", 0.1), ("n2", 0.1), ("log", 0.1))),)
@@ -128,7 +128,7 @@ def test_status_reports_data_problems(tmp_path, monkeypatch, facts, problem):
                 return tuple((digest, None) for digest in digests)
         return "a checkpoint"
 
-    monkeypatch.setattr(Client, "ask_one", ask_one)
+    monkeypatch.setattr(Client, "request_from_one", request_from_one)
     with cluster(tmp_path / "cluster", "--nodes", 2, start=False) as made:
         problems = made.status()["problems"]
     assert [found[: len(problem or "")] for found in problems] == ([problem] if problem else [])

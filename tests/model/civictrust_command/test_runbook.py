@@ -139,7 +139,7 @@ def signed_by_thief(made: RealCluster) -> bytes:
 def submit(made: RealCluster, content: bytes) -> str:
     """Submit a signed document as an operator and return the reason for its rejection."""
     client = Client(Namespace(cluster=made.folder, key=None, timeout=10.0))
-    kind, why = client.ask(("submit", content), client.signer())
+    kind, why = client.ask(("submit", content), client.load_signer())
     assert kind == "rejected"
     return str(why)
 

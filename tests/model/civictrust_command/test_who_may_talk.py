@@ -59,7 +59,7 @@ class Wire:
 
     def hear(self) -> bytes | None:
         """Return the next frame, or None if the peer closes the connection."""
-        while (body := self.frames.take()) is None:
+        while (body := self.frames.pop_frame()) is None:
             data = self.socket.recv(65536)
             if not data:
                 return None

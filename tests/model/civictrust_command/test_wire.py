@@ -66,4 +66,4 @@ def test_a_frame_that_is_too_long_is_refused_by_its_first_four_bytes():
     frames = Frames(50)
     frames.feed(frame(bytes(51))[:4])
     with pytest.raises(WireError, match="51 bytes was announced, but only 50"):
-        frames.take()
+        frames.pop_frame()

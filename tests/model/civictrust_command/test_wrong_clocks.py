@@ -10,9 +10,9 @@ import pytest
 from clusters import RealCluster, cluster
 
 from killpoint.model.civictrust.command import keys
-from killpoint.model.civictrust.command.clocks import NodeClock, clock_problems
+from killpoint.model.civictrust.command.clocks import NodeClock, find_clock_problems
 from killpoint.model.civictrust.command.cluster import Client
-from killpoint.model.civictrust.command.suspects import Logged, first_by_ledger_time
+from killpoint.model.civictrust.command.suspects import LoggedDocument, find_first_document_after_theft
 from killpoint.model.civictrust.document import Document, issue_document
 from killpoint.model.civictrust.keys import KeyRing
 from killpoint.model.civictrust.ledger import Ledger
@@ -34,8 +34,8 @@ HOURS = 3 * 3600
     ],
 )
 def test_a_stalled_time_does_not_prove_that_a_document_precedes_the_theft(documents, first):
-    ledger = [Logged(word[0], "", index, float(word[1:])) for index, word in enumerate(documents.split())]
-    found = first_by_ledger_time(ledger, "a", theft=50.0)
+    ledger = [LoggedDocument(word[0], "", index, float(word[1:])) for index, word in enumerate(documents.split())]
+    found = find_first_document_after_theft(ledger, "a", theft=50.0)
     assert (found and found.log_index) == first
 
 
@@ -51,10 +51,10 @@ def test_the_ledger_separates_documents_with_the_same_time():
 
 
 def test_status_names_each_wrong_clock():
-    assert list(clock_problems({"n1": NodeClock(29.0, 1000.0, 1020.0, 3)})) == []
-    ahead, behind = clock_problems({"n1": NodeClock(40.0, 1000.0, 0.0, 3), "n2": NodeClock(-90.0, 870.0, 0.0, 3)})
+    assert list(find_clock_problems({"n1": NodeClock(29.0, 1000.0, 1020.0, 3)})) == []
+    ahead, behind = find_clock_problems({"n1": NodeClock(40.0, 1000.0, 0.0, 3), "n2": NodeClock(-90.0, 870.0, 0.0, 3)})
     assert ("n1 is 40 s ahead" in ahead, "n2 is 90 s behind" in behind) == (True, True)
-    (stalled,) = clock_problems({"n1": NodeClock(0.0, 1000.0, 2000.0, 3)})
+    (stalled,) = find_clock_problems({"n1": NodeClock(0.0, 1000.0, 2000.0, 3)})
     assert "behind the ledger's time" in stalled
 
 
@@ -82,7 +82,7 @@ def set_lag(made: RealCluster, seconds: int) -> None:
 
 def issue(made: RealCluster, issuer: str, request: str, dated: float) -> None:
     client = Client(Namespace(cluster=made.folder, key=None, timeout=10.0))
-    assert client.ask(("issue", f"{request} {issuer}", issuer, "a deed", dated), client.signer())[0] == "issued"
+    assert client.ask(("issue", f"{request} {issuer}", issuer, "a deed", dated), client.load_signer())[0] == "issued"
 
 
 def revoke(made: RealCluster, key: str, since: float) -> list[str]:

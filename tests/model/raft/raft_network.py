@@ -96,9 +96,9 @@ class Network:
         self.rafts[name] = raft = self.core(name, peers, Random(self.random.random()), self.now, saved, self.config)
         self.states[name] = (0, ())
         if saved.snapshot is None:
-            self.tell(name, log=(1, raft.log.summary(1)))
+            self.tell(name, log=(1, raft.log.terms_and_hashes(1)))
         else:
-            self.tell_snapshot(name, saved.snapshot, raft.log.summary(saved.snapshot.index + 1))
+            self.tell_snapshot(name, saved.snapshot, raft.log.terms_and_hashes(saved.snapshot.index + 1))
             self.restore(name, saved.snapshot)
         self.tell_state(name)
 
@@ -120,8 +120,8 @@ class Network:
         raft, (index, state) = self.rafts[name], self.states[name]
         taken = raft.snapshot.index if raft.snapshot else 0
         if self.config.snapshot_every and not raft.is_installing and index >= taken + self.config.snapshot_every:
-            members = tuple(sorted(raft.membership.at(index)))
-            raft.compact(Snapshot(index, raft.log.term(index), raft.log.chain(index), members, (), encode_value(state)))
+            members = tuple(sorted(raft.membership.members_at(index)))
+            raft.compact(Snapshot(index, raft.log.term(index), raft.log.chain_hash(index), members, (), encode_value(state)))
 
     def tell(self, name, **values):
         self.events += 1
@@ -143,7 +143,7 @@ class Network:
         """Perform a host's effects; with this probability it crashes between two of their steps."""
         while True:
             self.compact(name)
-            effects = self.rafts[name].take()
+            effects = self.rafts[name].take_effects()
             if effects is None:
                 break
             crash_at = self.random.randrange(3) if self.random.random() < crash else None
@@ -243,7 +243,7 @@ class Network:
         except MembershipError:
             return
         if other not in raft.members and not raft.has_caught_up(other):
-            raft.welcome(self.now, other)
+            raft.start_joining(self.now, other)
         elif raft.change_members(self.now, members) is not None:
             self.changed += 1
 

@@ -35,12 +35,12 @@ def elect(raft, now=1.0):
         for peer in raft._progress:
             raft.receive(now, peer, VoteReply(raft.term + pre, True, pre))
     assert raft.role is Role.LEADER
-    raft.take()
+    raft.take_effects()
     return raft
 
 
 def replies(raft):
-    effects = raft.take()
+    effects = raft.take_effects()
     return [message for _, message in effects.messages] if effects else []
 
 
@@ -56,7 +56,7 @@ def reply(raft, now, sender, message):
 def test_a_timeout_asks_for_pre_votes_without_a_new_term():
     raft = member([1, 1])
     raft.tick(raft.deadline)
-    effects = raft.take()
+    effects = raft.take_effects()
     assert (raft.role, raft.term) == (Role.PRE_CANDIDATE, 1)
     assert effects.persist is None
     assert effects.messages == [(peer, VoteRequest(2, 2, 1, True)) for peer in ("n2", "n3")]
@@ -65,9 +65,9 @@ def test_a_timeout_asks_for_pre_votes_without_a_new_term():
 def test_a_majority_of_pre_votes_begins_an_election_whose_own_vote_is_persisted():
     raft = member()
     raft.tick(raft.deadline)
-    raft.take()
+    raft.take_effects()
     raft.receive(raft.deadline, "n3", VoteReply(1, True, True))
-    effects = raft.take()
+    effects = raft.take_effects()
     assert effects.persist == Persist(HardState(1, "n1"))
     assert effects.messages == [(peer, VoteRequest(1, 0, 0, False)) for peer in ("n2", "n3")]
 
@@ -85,7 +85,7 @@ def test_a_vote_is_given_once_in_a_term_and_remembered_over_a_restart():
 def test_a_vote_is_persisted_in_the_batch_that_sends_it():
     raft = member()
     raft.receive(0, "n2", VoteRequest(4, 0, 0))
-    effects = raft.take()
+    effects = raft.take_effects()
     assert effects.persist == Persist(HardState(4, "n2"))
     assert effects.messages == [("n2", VoteReply(4, True))]
 
@@ -142,7 +142,7 @@ def test_a_higher_term_in_any_message_ends_leadership():
         raft = elect(member())
         raft.receive(1.0, "n2", message)
         assert (raft.role, raft.term) == (Role.FOLLOWER, 9)
-        assert raft.take().persist.hard_state.term == 9
+        assert raft.take_effects().persist.hard_state.term == 9
 
 
 def test_a_leader_that_hears_from_no_majority_steps_down():
@@ -188,9 +188,9 @@ def terms(raft):
 def test_matching_entries_are_persisted_before_the_reply():
     raft = member([1])
     raft.receive(0, "n2", Append(1, 1, 1, 0, 1, (Entry(1, "a"), Entry(1, "b"))))
-    effects = raft.take()
+    effects = raft.take_effects()
     assert (effects.persist.first, effects.persist.entries) == (2, (Entry(1, "a"), Entry(1, "b")))
-    assert effects.persist.summary == tuple((1, raft.log.chain(index)) for index in (2, 3))
+    assert effects.persist.summary == tuple((1, raft.log.chain_hash(index)) for index in (2, 3))
     assert effects.messages == [("n2", AppendReply(1, True, 3, 1))]
 
 
@@ -206,7 +206,7 @@ def test_an_old_append_that_comes_late_truncates_nothing():
 def test_a_conflict_truncates_from_there():
     raft = member([1, 1, 2, 2])
     raft.receive(0, "n2", Append(3, 1, 1, 0, 1, (Entry(1, "1.2"), Entry(3, "x"))))
-    effects = raft.take()
+    effects = raft.take_effects()
     assert terms(raft) == [1, 1, 3]
     assert (effects.persist.first, effects.persist.entries) == (3, (Entry(3, "x"),))
 
@@ -241,7 +241,7 @@ def test_a_deposed_leaders_append_is_refused_with_the_new_term():
 def test_non_members_are_ignored():
     raft = member()
     raft.receive(0, "n9", VoteRequest(8, 9, 9))
-    assert raft.take() is None
+    assert raft.take_effects() is None
     assert raft.term == 0
 
 

@@ -180,22 +180,22 @@ def test_an_unknown_candidate_gets_a_vote_if_it_lists_the_voter_and_no_leader_is
     for ignored in (CandidateRequest(5, 3, 2, False, ("n2", "n4")), VoteRequest(5, 3, 2)):
         raft = member([1, 1])
         raft.receive(0, "n4", ignored)
-        assert raft.take() is None
+        assert raft.take_effects() is None
     raft = member([1, 1])
     reply(raft, 1.0, "n2", Append(1, 2, 1, 0, 1))
     raft.receive(1.1, "n4", request)
-    assert raft.take() is None
+    assert raft.take_effects() is None
 
 
 def test_a_member_that_lost_its_disk_has_no_vote_until_it_was_added_again():
     raft = member(peers=None)
     raft.receive(0, "n2", CandidateRequest(5, 3, 2, False, ("n1", "n2", "n3")))
-    assert raft.take() is None
+    assert raft.take_effects() is None
 
 
 def test_a_joining_host_does_not_campaign():
     raft = member(peers=None)
     for _ in range(5):
         raft.tick(raft.deadline)
-    assert raft.take() is None
+    assert raft.take_effects() is None
     assert (raft.role, raft.members, raft.reaches_majority(9.0)) == (Role.FOLLOWER, (), False)

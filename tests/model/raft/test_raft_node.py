@@ -213,9 +213,9 @@ def test_the_observations_made_for_one_command():
         index = leader.core.log.last
         assert mine == [
             {"phase": "commit"},
-            {"log": (index, ((leader.core.term, leader.core.log.chain(index)),))},
+            {"log": (index, ((leader.core.term, leader.core.log.chain_hash(index)),))},
             {"commit": index},
-            {"applied": (index, leader.core.log.chain(index))},
+            {"applied": (index, leader.core.log.chain_hash(index))},
             {"phase": "idle"},
         ]
 
@@ -226,7 +226,7 @@ def test_a_restarted_host_reports_its_whole_log():
     async def scenario(cluster):
         leader = await cluster.leader()
         await leader.propose("x")
-        log = leader.core.log.summary(1)
+        log = leader.core.log.terms_and_hashes(1)
         cluster.power_loss(leader.host.name)
         told = len(cluster.events)
         await cluster.start(leader.host.name)
@@ -359,10 +359,10 @@ def promises(node_class):
 
 
 class SendsBeforePersist(RaftNode):
-    async def perform(self, effects):
+    async def perform_effects(self, effects):
         self.send(effects)
         effects.messages = []
-        await super().perform(effects)
+        await super().perform_effects(effects)
 
 
 def test_nothing_is_promised_before_it_is_durable():

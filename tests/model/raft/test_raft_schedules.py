@@ -63,7 +63,7 @@ def test_when_faults_end_one_leader_commits_everything_and_all_logs_agree(n):
         network.propose(leader)
         network.perform(leader)
         network.calm(0.3)
-        (chain,) = {raft.log.chain(raft.log.last) for raft in network.rafts.values()}
+        (chain,) = {raft.log.chain_hash(raft.log.last) for raft in network.rafts.values()}
         (commit,) = {raft.commit for raft in network.rafts.values()}
         assert commit == network.rafts[leader].log.last
         assert chain
@@ -95,7 +95,9 @@ def test_when_faults_end_every_member_catches_up_despite_compaction():
         network.calm(0.5)
         members = [network.rafts[name] for name in network.rafts[leader].members]
         assert {raft.members for raft in members} == {network.rafts[leader].members}
-        assert {raft.log.chain(raft.log.last) for raft in members} == {network.rafts[leader].log.chain(network.rafts[leader].log.last)}
+        assert {raft.log.chain_hash(raft.log.last) for raft in members} == {
+            network.rafts[leader].log.chain_hash(network.rafts[leader].log.last)
+        }
         assert {raft.commit for raft in members} == {network.rafts[leader].log.last}
         installed += network.installed
     assert installed > 10
@@ -145,7 +147,7 @@ class ComparesLengthBeforeTerm(Raft):
 
 
 class CountsStaleVotes(Raft):
-    def counts_vote(self, reply):
+    def is_current_vote(self, reply):
         return reply.granted
 
 
@@ -198,8 +200,8 @@ class SeveralChangesAtOnce(Raft):
 
 
 class ForgetsTheMembersOfASnapshot(Raft):
-    def install(self, snapshot):
-        super().install(replace(snapshot, members=(self.name,)))
+    def install_snapshot(self, snapshot):
+        super().install_snapshot(replace(snapshot, members=(self.name,)))
 
 
 class KeepsAnOldSnapshot(Storage):

@@ -105,7 +105,7 @@ def test_a_snapshot_can_be_taken_at_any_time():
         assert taken.index >= done.index
         await trio.sleep(0.1)
         last = await leader.take_snapshot()
-        assert (last.index, last.chain) == (leader.core.log.last, leader.core.log.chain(leader.core.log.last))
+        assert (last.index, last.chain) == (leader.core.log.last, leader.core.log.chain_hash(leader.core.log.last))
         assert await leader.take_snapshot() == last
 
     simulate(scenario)
@@ -139,13 +139,13 @@ def test_a_leader_keeps_a_bounded_log_for_a_responsive_lagging_follower():
         raft.receive(1.0, "n2", AppendReply(1, True, number, 1))
         if number % 10 == 0:
             assert raft.commit == number
-            raft.compact(Snapshot(number, 1, raft.log.chain(number), raft.members, (), b""))
+            raft.compact(Snapshot(number, 1, raft.log.chain_hash(number), raft.members, (), b""))
             bases.append(raft.log.base)
-            first = raft.take().persist.first
+            first = raft.take_effects().persist.first
             assert first == number + 1  # the disk keeps none of it
     assert bases == [1, 10, 20, 30]
     raft.receive(2.0, "n2", AppendReply(1, True, 40, 1))
     raft.propose(2.0, "x")
     raft.receive(2.0, "n2", AppendReply(1, True, 41, 1))
-    raft.compact(Snapshot(41, 1, raft.log.chain(41), raft.members, (), b""))
+    raft.compact(Snapshot(41, 1, raft.log.chain_hash(41), raft.members, (), b""))
     assert raft.log.base == 41  # n3 has been silent for longer than an election timeout

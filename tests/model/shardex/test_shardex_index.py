@@ -111,7 +111,7 @@ def test_the_space_of_removed_documents_is_reclaimed(tmp_path):
 @settings(max_examples=30, deadline=None)
 @given(seed=st.integers(0, 10**6), count=st.integers(1, 200), size=st.integers(2, 30), alike=st.booleans())
 def test_placing_loses_nothing_and_keeps_to_the_size(seed, count, size, alike):
-    rows = Rows.room(count, 3)
+    rows = Rows.allocate(count, 3)
     rows.vectors[:] = np.random.default_rng(seed).normal(size=(1 if alike else count, 3))
     rows.vectors /= np.linalg.norm(rows.vectors, axis=1)[:, None]
     rows.documents[:, 1] = np.arange(count)

@@ -109,13 +109,13 @@ def test_each_reported_outcome_is_true(seed: int) -> None:
 
 @pytest.mark.slow
 def test_a_daemon_that_forgets_its_commits_is_detected(monkeypatch: pytest.MonkeyPatch) -> None:
-    apply = Service._apply
+    apply = Service._handle_apply
     fresh = count(1)
 
     def forgetful(self: Service, data: bytes, reply: Reply) -> None:
         txn_id, changes = decode_apply(data)
         apply(self, encode_apply(f"{txn_id}-{next(fresh)}", changes), reply)
 
-    monkeypatch.setattr(Service, "_apply", forgetful)
+    monkeypatch.setattr(Service, "_handle_apply", forgetful)
     with pytest.raises(AssertionError, match="applied twice"):
         deque(map(play, range(4, 8)), maxlen=0)

@@ -74,7 +74,7 @@ class CutsBeforeArchiving(ShortLog):
         pass
 
     def compact(self, commit_ts):
-        covered = self._covered(commit_ts)
+        covered = self._tail_up_to(commit_ts)
         if covered:
             self.cut(commit_ts)
             super().archive(commit_ts)
@@ -95,7 +95,7 @@ class LabelsTooOld(Engine):
 class ReplaysTheLastAgain(Recovery):
     def replay(self, records):
         replayed = super().replay(records)
-        for last in self._storage.since(records.commit_ts - 1):
+        for last in self._storage.transactions_since(records.commit_ts - 1):
             for item in last.operations:
                 record = RecordKey(item.namespace, item.agent_id, item.key)
                 cell = records.cell(record)

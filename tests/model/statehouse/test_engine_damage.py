@@ -169,7 +169,7 @@ def test_a_mark_ahead_of_the_events_is_reported_with_its_number():
     class MarkFirst(Engine):
         """A buggy engine whose commit mark reaches the disk without the commit."""
 
-        def _append(self, batch):
+        def _append_batch(self, batch):
             self._mark.write(self.commit_ts + len(batch))
             raise OSError("the commit is not written")
 

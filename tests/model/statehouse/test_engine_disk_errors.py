@@ -196,7 +196,7 @@ def test_a_snapshot_that_cannot_be_written_is_tried_again_and_harms_nothing(host
         for number in range(5, 9):
             await commit(engine, number)
         await trio.sleep(1)
-        assert engine._snapshots.found()
+        assert engine._snapshots.list_newest_first()
         return await state(engine)
 
     assert host.run(program) == 8

@@ -206,7 +206,7 @@ JSON = st.recursive(
 @given(st.dictionaries(st.text(), JSON, max_size=4), st.tuples(st.text(min_size=1), st.text(), st.text()))
 def test_any_json_object_comes_back_under_any_name_also_from_a_snapshot(value, name):
     records = Records()
-    for transaction in records.number([("id", {RecordKey(*name): encode_value(value)})]):
+    for transaction in records.number_transactions([("id", {RecordKey(*name): encode_value(value)})]):
         records.apply(transaction)
     again = decode_snapshot(encode_snapshot(records, 0, 1), 1)
     assert decode_cell(again.cell(RecordKey(*name))) == State(value, 1, 1, True)

@@ -76,7 +76,7 @@ def test_calls_of_the_library_are_served_and_large_bodies_wait_for_room_both_way
 def test_calls_are_made_to_the_library() -> None:
     ours, theirs = Http2(client=True), library(client=False)
     for _ in range(3):
-        stream = ours.request(encode_header_block(REQUEST), b"question" * 20_000)
+        stream = ours.send_request(encode_header_block(REQUEST), b"question" * 20_000)
         _, told = settle(ours, theirs)
         assert body(told) == b"question" * 20_000
         theirs.send_headers(stream, [(b":status", b"200"), (b"content-type", b"application/grpc")])
@@ -96,10 +96,10 @@ def test_a_window_that_shrinks_while_data_wait_is_respected() -> None:
     ours.send_fields(1, ANSWER)
     ours.send(1, b"x" * 1000)
     ours.finish(1, DONE)
-    assert ours.waiting(1) == 900
+    assert ours.blocked_bytes(1) == 900
     _, told = settle(ours, theirs)
     assert body(told) == b"x" * 1000
-    assert ours.waiting(1) == 0
+    assert ours.blocked_bytes(1) == 0
 
 
 def test_the_same_bytes_mean_other_fields_once_the_table_has_changed() -> None:
@@ -191,7 +191,7 @@ def test_more_streams_than_allowed_are_refused_and_a_reset_makes_room() -> None:
 def test_after_goaway_open_streams_finish_and_new_ones_are_ignored() -> None:
     ours = server()
     ours.receive(frame(1, 4, 1, BLOCK))
-    ours.leave()
+    ours.send_goaway()
     assert ours.receive(frame(1, 4, 3, BLOCK) + frame(0, 1, 3, b"x")) == []
     assert ours.receive(frame(0, 1, 1, b"x")) == [Data(1, b"x", ended=True)]
     client = Http2(client=True)

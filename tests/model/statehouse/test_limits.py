@@ -110,7 +110,7 @@ def test_large_requests_run_in_threads_with_the_same_results(monkeypatch: pytest
     used: list[str] = []
     monkeypatch.setattr(engines, "LARGE", 1)
     monkeypatch.setattr(server, "LARGE", 1)
-    prepare = engines.Records.prepare
-    monkeypatch.setattr(engines.Records, "prepare", lambda *arguments: used.append("prepare") or prepare(*arguments))
+    prepare = engines.Records.compute_changes
+    monkeypatch.setattr(engines.Records, "compute_changes", lambda *arguments: used.append("prepare") or prepare(*arguments))
     assert played() == usual
     assert len(used) == 4

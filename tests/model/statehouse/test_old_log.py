@@ -47,7 +47,7 @@ def events(directory, committed=6, more=()):
     """Return the events that a start recovers, then append some more."""
     log = EventLog(directory)
     log.open(committed)
-    found = list(log.since(0))
+    found = list(log.transactions_since(0))
     log.append(more)
     log.close()
     return found

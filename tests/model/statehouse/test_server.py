@@ -105,7 +105,7 @@ def test_garbage_is_answered_with_a_reason_and_a_closed_connection() -> None:
 def test_a_client_that_stalls_in_its_preface_is_disconnected(size: int) -> None:
     async def act(stream: trio.SocketStream) -> float:
         http = Http2(client=True)
-        http.request(block("Health"), frame(b""))
+        http.send_request(block("Health"), frame(b""))
         await stream.send_all(bytes(http.out[:size]))
         began = trio.current_time()
         await until_closed(stream)
@@ -119,7 +119,7 @@ def test_a_client_that_stalls_in_its_preface_is_disconnected(size: int) -> None:
 def test_a_disconnect_within_a_message_is_harmless() -> None:
     async def act(stream: trio.SocketStream) -> None:
         http = Http2(client=True)
-        http.request(block("Write"), frame(m.encode(m.WriteRequest("t", "", "a", "k", {"x": "y" * 1000}))))
+        http.send_request(block("Write"), frame(m.encode(m.WriteRequest("t", "", "a", "k", {"x": "y" * 1000}))))
         await stream.send_all(bytes(http.out[:-500]))
         await stream.aclose()
 
@@ -129,7 +129,7 @@ def test_a_disconnect_within_a_message_is_harmless() -> None:
 def test_a_message_beyond_the_limit_is_refused_before_it_has_come() -> None:
     async def act(stream: trio.SocketStream) -> tuple[int, str]:
         http = Http2(client=True)
-        http.request(block("Write"), b"\0" + (100_000_000).to_bytes(4, "big") + bytes(100_000))
+        http.send_request(block("Write"), b"\0" + (100_000_000).to_bytes(4, "big") + bytes(100_000))
         events = await talk(stream, http, ended)
         error = read_status(events[0].fields)  # type: ignore[union-attr]
         assert error is not None
@@ -154,10 +154,10 @@ def test_a_wrong_call_ends_with_a_status_and_the_next_one_on_the_connection_is_a
 
     async def act(stream: trio.SocketStream) -> tuple[int, str]:
         http = Http2(client=True)
-        http.request(block(method, *more), body)
+        http.send_request(block(method, *more), body)
         events = await talk(stream, http, ended)
         error = read_status(events[0].fields)  # type: ignore[union-attr]
-        http.request(block("Health"), frame(b""))
+        http.send_request(block("Health"), frame(b""))
         answered = await talk(stream, http, ended)
         assert m.decode(m.HealthResponse, answered[1].data[5:]).status == "ok"  # type: ignore[union-attr]
         assert error is not None
@@ -186,7 +186,7 @@ def test_calls_that_come_together_are_answered_in_order() -> None:
     async def act(stream: trio.SocketStream) -> tuple[int, ...]:
         http = Http2(client=True)
         for _ in range(50):
-            http.request(block("Health"), frame(b""))
+            http.send_request(block("Health"), frame(b""))
         events = await talk(stream, http, lambda events: sum(isinstance(event, Fields) and event.ended for event in events) == 50)
         return tuple(event.stream for event in events if isinstance(event, Data))
 
@@ -204,11 +204,11 @@ def test_a_replay_follows_its_readers_pace_and_stops_on_cancel() -> None:
         await fill(statehouse, 40)
         stream = await trio.open_tcp_stream("server", 50051)
         http = Http2(client=True)
-        first = http.request(block("Replay"), frame(m.encode(m.ReplayRequest("default", "much"))))
+        first = http.send_request(block("Replay"), frame(m.encode(m.ReplayRequest("default", "much"))))
         events = await talk(stream, http, lambda events: len(events) > 3)
         await trio.sleep(5.0)  # virtual time: the server must cope with output that it cannot send
         http.reset(first, 8)
-        http.request(block("Health"), frame(b""))
+        http.send_request(block("Health"), frame(b""))
         assert not ended(events)
         await talk(stream, http, lambda events: any(isinstance(event, Fields) and event.stream == 3 for event in events))
         assert [event.commit_ts async for event in statehouse.replay("much")] == list(range(1, 41))
@@ -230,10 +230,10 @@ def test_a_stopping_server_finishes_open_calls_and_accepts_no_new_ones() -> None
         await fill(statehouse, 40)
         stream = await trio.open_tcp_stream("server", 50051)
         http = Http2(client=True)
-        http.request(block("Replay"), frame(m.encode(m.ReplayRequest("default", "much"))))
+        http.send_request(block("Replay"), frame(m.encode(m.ReplayRequest("default", "much"))))
         events = await talk(stream, http, lambda events: len(events) > 3)
         await trio.sleep_until(later)
-        http.request(block("Health"), frame(b""))
+        http.send_request(block("Health"), frame(b""))
         events += await talk(stream, http, ended)
         assert [event.last for event in events if isinstance(event, GoAway)] == [1]
         assert [event.stream for event in events if isinstance(event, Fields)] == [1, 1]
@@ -253,7 +253,7 @@ def test_a_call_ends_at_its_deadline_however_long_its_reader_sleeps() -> None:
         await fill(statehouse, 40)
         stream = await trio.open_tcp_stream("server", 50051)
         http = Http2(client=True)
-        http.request(block("Replay", (b"grpc-timeout", format_grpc_timeout(1.5))), frame(m.encode(m.ReplayRequest("default", "much"))))
+        http.send_request(block("Replay", (b"grpc-timeout", format_grpc_timeout(1.5))), frame(m.encode(m.ReplayRequest("default", "much"))))
         await stream.send_all(bytes(http.out))
         http.out = bytearray()
         await trio.sleep(3.0)
@@ -268,7 +268,7 @@ def test_a_call_ends_at_its_deadline_however_long_its_reader_sleeps() -> None:
 def test_a_silent_client_is_pinged_and_dropped_if_it_does_not_answer() -> None:
     async def act(stream: trio.SocketStream) -> tuple[float, int]:
         http = Http2(client=True)
-        http.request(block("Health"), frame(b""))
+        http.send_request(block("Health"), frame(b""))
         await talk(stream, http, ended)
         began = trio.current_time()
         asked = await stream.receive_some()

@@ -133,19 +133,19 @@ def test_a_transaction_that_expires_after_being_decided_is_reported_as_expired()
     known.begin("txn", 0, 1)
     known.undecided("txn")
     now = transactions.KEPT + 2
-    known.expire(now)
+    known.discard_expired(now)
     with pytest.raises(UnknownOutcomeError):
-        known.open("txn", now)
-    known.decided()
+        known.get_open("txn", now)
+    known.clear_undecided()
     with pytest.raises(transactions.Expired):
-        known.open("txn", now)
+        known.get_open("txn", now)
     assert known.held == 0
 
 
 def test_a_running_commit_cannot_be_aborted():
     known = transactions.Transactions()
     known.begin("txn", 0, 10)
-    known.open("txn", 0).committing = True
+    known.get_open("txn", 0).committing = True
     with pytest.raises(UnknownOutcomeError, match="being committed"):
         known.abort("txn", 0)
 

@@ -66,7 +66,7 @@ class Logged(Scenario):
     async def receipts(self, client: Client, number: int) -> tuple[bytes, ...]:
         """Fetch and verify the receipts."""
         digests = digests_of(number)
-        found = await LogClient(client, timeout=0.1).receipts(digests, within=1.5)
+        found = await LogClient(client, timeout=0.1).fetch_receipts(digests, within=1.5)
         if len(found) < len(digests):
             raise Unknown("not all receipts came")
         for digest, receipt in found.items():
@@ -202,8 +202,8 @@ class ForgetsAtRestart(TransparencyLog):
 class LatestCheckpoint(TransparencyLog):
     """Builds every receipt from the latest checkpoint."""
 
-    def announce(self, first: int, size: int) -> None:
-        super().announce(first, size)
+    def report_checkpoint(self, first: int, size: int) -> None:
+        super().report_checkpoint(first, size)
         self.state._sizes[1:] = [size] if size else []
         self.state._notes[1:] = [self.state.checkpoint] if size else []
 
@@ -248,12 +248,12 @@ def test_the_log_answers_about_what_it_published() -> None:
         log = LogClient(host)
         answers.append(await question("log-checkpoint"))
         assert await log.submit(digests_of(1))
-        assert await log.receipts(digests_of(1)) == {}  # no checkpoint covers them yet
+        assert await log.fetch_receipts(digests_of(1)) == {}  # no checkpoint covers them yet
         assert await question("log-entries", 0, 100) == ()
-        assert len(await log.receipts(digests_of(1), within=1.0)) == 20
+        assert len(await log.fetch_receipts(digests_of(1), within=1.0)) == 20
         answers.append(await question("log-checkpoint"))
         assert await log.submit(digests_of(2))
-        assert len(await log.receipts(digests_of(2), within=1.0)) == 20
+        assert len(await log.fetch_receipts(digests_of(2), within=1.0)) == 20
         answers.append(await question("log-checkpoint"))
         answers.append(await question("log-consistency", 20, 40))
         assert await question("log-entries", 19, 2) == (digests_of(1)[19], digests_of(2)[0])
@@ -290,7 +290,7 @@ def test_a_client_tolerates_a_log_that_is_down() -> None:
         log = LogClient(host, timeout=0.5)
         found.append(await log.submit(digests_of(1)))
         began = trio.current_time()
-        found.append(await log.receipts(digests_of(1), within=4.0))
+        found.append(await log.fetch_receipts(digests_of(1), within=4.0))
         found.append(3.0 < trio.current_time() - began < 6.0)
 
     asked(ask, log=deaf)

@@ -9,7 +9,7 @@ from zlib import crc32
 import pytest
 
 from killpoint.model.wal import DamageError, EndMark, SegmentedLog
-from killpoint.model.wal.end_mark import End
+from killpoint.model.wal.end_mark import LogEnd
 from killpoint.model.wal.examining import read_log
 
 RECORD = b"x" * 150
@@ -43,15 +43,15 @@ def test_missing_newest_segments_are_damage(tmp_path, removed, first_lost):
 
 def test_a_mark_that_is_behind_or_unreadable_is_not_damage(tmp_path):
     write(tmp_path, 6)
-    for content in (End().encode(), End(2, 3, 4).encode(), b"", bytes(32), End(9, 9, 9).encode()[:-1] + b"\1"):
+    for content in (LogEnd().encode(), LogEnd(2, 3, 4).encode(), b"", bytes(32), LogEnd(9, 9, 9).encode()[:-1] + b"\1"):
         (tmp_path / "end").write_bytes(content)
         with open_log(tmp_path, strict=True) as log:
             assert log.next_sequence == 7
-        assert EndMark(tmp_path / "end").read() == End(3, 5, 7)
+        assert EndMark(tmp_path / "end").read() == LogEnd(3, 5, 7)
 
 
 def test_a_mark_of_a_newer_version_is_refused(tmp_path):
-    body = End().encode()[8:]
+    body = LogEnd().encode()[8:]
     (tmp_path / "end").write_bytes(b"KWE\2" + crc32(body, 2).to_bytes(4, "little") + body)
     with pytest.raises(DamageError, match="use a newer Killpoint"):
         open_log(tmp_path)

@@ -50,7 +50,9 @@ async def not_synced(disk, path, data):
     return f"{path}.partial"
 
 
-@pytest.mark.parametrize(("detail", "without"), [("_draft", not_synced), ("_folder", lambda _path: "")], ids=["content", "name"])
+@pytest.mark.parametrize(
+    ("detail", "without"), [("_write_temporary_file", not_synced), ("_parent_directory", lambda _path: "")], ids=["content", "name"]
+)
 def test_a_file_must_be_durable_before_records_are_appended_to_it(monkeypatch, detail, without):
     monkeypatch.setattr(wal_file, detail, without)
     with pytest.raises(Violation):

@@ -117,7 +117,7 @@ def test_every_kind_of_cycle_is_found_and_no_other() -> None:
                     expected.append(f"{kind}{suffix}")
         found = dict(classify_cycles(dependencies, processes))
         assert [*found] == expected
-        assert dependencies.consistent() is not bool(expected)
+        assert dependencies.is_acyclic() is not bool(expected)
         for kind, cycle in found.items():
             assert [edge[1] for edge in cycle] == [*(edge[0] for edge in cycle[1:]), cycle[0][0]]
             assert kind_of([name for _source, _target, name in cycle if name != FREE]) == kind

@@ -59,8 +59,8 @@ def test_the_subhistory_on_cycles_has_the_same_verdict() -> None:
     for seed in range(HISTORIES // 2):
         source = random.Random(seed)
         history = ListAppendHistory(random_history(source, "list-append", source.choice(DATABASES), source.randrange(4, 40), keys="xyz"))
-        if history.ordered:
-            suspects = history.dependencies.suspects([operation.process for operation in history.operations])
+        if history.has_complete_version_order:
+            suspects = history.dependencies.find_possible_cycle_nodes([operation.process for operation in history.operations])
             few = Subhistory(history, (node for node in suspects if node < history.dependencies.transactions))
             whole, part = weak_anomaly(CommitIndex(history)), weak_anomaly(CommitIndex(few))
             assert (whole and whole.kind) == (part and part.kind), told(history.operations)

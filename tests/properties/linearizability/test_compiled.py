@@ -56,9 +56,9 @@ def judged(specification: Specification, history: list[Operation]) -> list[Opera
 
 def everything(search: LinearizationSearch) -> tuple[object, ...]:
     """Return all observable results of a search."""
-    deepest = search.deepest()
+    deepest = search.longest_partial_linearization()
     stopped = None if deepest is None else (deepest.placed, deepest.state, deepest.stuck, deepest.candidates)
-    return search.outcome, search.steps, search.passed, search.returns, stopped, search.linearization()
+    return search.outcome, search.steps, search.passed_returns, search.return_count, stopped, search.linearization()
 
 
 def finished(search: LinearizationSearch, turn: int) -> tuple[object, ...]:

@@ -43,7 +43,7 @@ def test_pairs_agree_with_the_search() -> None:
         assert verdict is not None
         assert bool(verdict.operations) is not expected, told
         if expected:
-            assert is_linearization(FifoQueue(), history, pairs.order()), told
+            assert is_linearization(FifoQueue(), history, pairs.linearization()), told
         else:
             assert LinearizationSearch(FifoQueue(), verdict.operations).run(1 << 30) is False, told
             assert verdict.deepest is not None
@@ -86,7 +86,7 @@ def test_a_long_history_is_decided_however_long_the_queue_is(clients: int, crash
     assert verdict.status is Status.VALID
     pairs = QueueMatcher(FifoQueue(), history)
     assert pairs.search()
-    assert is_linearization(FifoQueue(), history, pairs.order())
+    assert is_linearization(FifoQueue(), history, pairs.linearization())
 
 
 @pytest.mark.parametrize("clients", [5, 20])

@@ -36,11 +36,11 @@ def test_a_history_refuted_by_a_segment_is_invalid(which: str, crashes: bool, mo
         history = judged(specification, random_history(source, specification, invent, answer, size + 3, **options))
         returns = sum(one.completed is not None for one in history)
         looks = SegmentChecker(specification, history)
-        at = next((rank for rank in range(returns) if looks.refute(rank, 10_000)), None)
+        at = next((rank for rank in range(returns) if looks.refute_around(rank, 10_000)), None)
         found = at is not None
         if found:
             # The search must confirm that this return cannot be passed.
-            assert LinearizationSearch(specification, history, goal=looks.first(10_000) + 1).run(1_000_000) is False
+            assert LinearizationSearch(specification, history, goal=looks.find_first_impassable_return(10_000) + 1).run(1_000_000) is False
         valid = brute_force(specification, history)
         assert not (found and valid), "\n".join(f"{one.describe()} [{one.invoked}, {one.completed}]" for one in history)
         refuted += found
@@ -54,9 +54,9 @@ def test_an_optional_operation_cannot_be_placed_after_its_return() -> None:
     others = [operation(number, "write", 2, None, (2 * number, 2 * number + 1)) for number in range(1, 40)]
     read = operation(99, "read", None, 1, (100, 101))
     history = [write, *others, read]
-    assert SegmentChecker(Register(), history).refute(len(history) - 1, 10_000)
+    assert SegmentChecker(Register(), history).refute_around(len(history) - 1, 10_000)
     explained = [operation(0, "write", 1, None, (0, 200)), *others, read]
-    assert not SegmentChecker(Register(), explained).refute(len(history) - 1, 10_000)
+    assert not SegmentChecker(Register(), explained).refute_around(len(history) - 1, 10_000)
 
 
 def long_history(returns: int) -> list[Operation]:
@@ -104,13 +104,13 @@ def test_steps_do_not_grow_with_the_valid_prefix() -> None:
 def test_too_little_budget_concludes_nothing() -> None:
     history = long_history(800)
     looks = SegmentChecker(CasRegister(), history)
-    assert not looks.refute(len(history) - 1, 0)
-    assert looks.refute(len(history) - 1, 10_000)
+    assert not looks.refute_around(len(history) - 1, 0)
+    assert looks.refute_around(len(history) - 1, 10_000)
 
 
 def test_segments_do_not_apply_to_unbounded_models() -> None:
     steps = [operation(number, "inc", None, None, (2 * number, 2 * number + 1)) for number in range(400)]
     history = [*steps, operation(400, "read", None, 7, (1000, 1001))]
     looks = SegmentChecker(Counter(), history)
-    assert not looks.refute(400, 100_000)
+    assert not looks.refute_around(400, 100_000)
     assert looks.steps == 0

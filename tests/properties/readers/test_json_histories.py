@@ -160,7 +160,7 @@ def test_lines_are_read_the_same_many_at_once_and_one_by_one(monkeypatch: pytest
         text = "".join(lines)
         monkeypatch.setattr(maps, "BLOCK", source.choice([100, 1000, maps.BLOCK]))
         together = read(text)
-        monkeypatch.setattr(maps.Lines, "rows", lambda _self, _block, _lines: NO_ROWS)
+        monkeypatch.setattr(maps.Lines, "parse_block", lambda _self, _block, _lines: NO_ROWS)
         one_by_one = read(text)
         monkeypatch.undo()
         assert together == one_by_one, text

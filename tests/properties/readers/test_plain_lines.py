@@ -75,7 +75,7 @@ def test_plain_lines_are_read_as_the_full_reader_reads_them() -> None:
             shapes = Shapes()
         text = line(source)
         try:
-            taken = shapes.take(text.encode())
+            taken = shapes.parse_line(text.encode())
         except ValueError as error:
             assert complaint(text) == str(error)  # noqa: PT017  # the test compares the two errors
             continue
@@ -129,7 +129,7 @@ def test_files_are_read_the_same_with_and_without_a_shortcut(monkeypatch: pytest
         monkeypatch.setattr(jepsen, "LONG", source.choice([80, jepsen.LONG]))
         gaps = source.random() < 0.3
         fast = history_of(text, gaps=gaps)
-        monkeypatch.setattr(Shapes, "take", lambda _self, _line: None)
+        monkeypatch.setattr(Shapes, "parse_line", lambda _self, _line: None)
         slow = history_of(text, gaps=gaps)
         monkeypatch.undo()
         assert fast == slow, text
@@ -141,24 +141,24 @@ def test_files_are_read_the_same_with_and_without_a_shortcut(monkeypatch: pytest
 def test_a_line_costs_time_in_proportion_to_its_length() -> None:
     """Long, almost valid lines provoke backtracking."""
     shapes = Shapes()
-    assert shapes.take(b"{:process 1, :type :ok, :f :read, :value [1]}\n") is not None
+    assert shapes.parse_line(b"{:process 1, :type :ok, :f :read, :value [1]}\n") is not None
     before = time.process_time()
     for middle in (b"[" * 50_000, b"1 " * 30_000, b"[[] " * 15_000, b'"" ' * 20_000, b":a 1 " * 12_000, b" " * 60_000, b"[1] " * 15_000):
         for head in (b"{", b"{:process 1, :type :ok, :f :read, :value ", b"{:process 1, :type :ok, :f :read, :value [", b"{:x "):
-            assert shapes.take(head + middle + b"!") is None
+            assert shapes.parse_line(head + middle + b"!") is None
     assert time.process_time() - before < 10  # it takes under a second; with quadratic backtracking, minutes
 
 
 def test_few_shapes_are_learnt() -> None:
     shapes = Shapes()
     for number in range(3 * MOST_SHAPES):
-        taken = shapes.take(b"{:process 1, :type :ok, :f :read, :x%d nil}\n" % number)
+        taken = shapes.parse_line(b"{:process 1, :type :ok, :f :read, :x%d nil}\n" % number)
         assert (taken is None) == (number >= MOST_SHAPES)
 
 
 def test_values_of_vectors_are_those_of_the_full_reader() -> None:
     (form,) = EdnReader(io.BytesIO(b'[[:r 1 [2 "x"]]]'), "h", spread=False)
-    taken = Shapes().take(b'{:process 1, :type :ok, :f :txn, :value [[:r 1 [2 "x"]]]}')
+    taken = Shapes().parse_line(b'{:process 1, :type :ok, :f :txn, :value [[:r 1 [2 "x"]]]}')
     assert taken is not None
     assert taken[3] == as_value(form)
 
