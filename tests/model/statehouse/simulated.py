@@ -48,7 +48,7 @@ def world(programs: Mapping[str, Callable[[Host], Awaitable[None]]], *, seconds:
 
 def check(made: World) -> None:
     """Assert that no host failed and that all finished."""
-    assert [event.detail["message"] for event in made.trace if event.kind == "crash"] == []
+    assert [event.detail["message"] for event in made.event_log.trace if event.kind == "crash"] == []
     assert [line for line in made.machines["server"].observed.get("log", ()) if "defect" in line] == []
     for name, machine in made.machines.items():
         assert name == "server" or machine.observed.get("done"), f"{name} has not ended: {machine.observed}"

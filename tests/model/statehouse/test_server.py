@@ -177,7 +177,7 @@ def test_a_compressed_message_is_answered_with_the_accepted_encodings() -> None:
 
 def test_the_same_clients_make_the_same_run() -> None:
     def digest() -> str:
-        return world({"a": client(steady)}, seconds=30.0).digest.hexdigest()
+        return world({"a": client(steady)}, seconds=30.0).event_log.digest.hexdigest()
 
     assert digest() == digest()
 

@@ -77,4 +77,4 @@ def test_a_defect_is_not_hidden_by_restarts() -> None:
         raise ZeroDivisionError("a defect")
 
     made = play(service)
-    assert "a defect" in str([event.detail for event in made.trace if event.kind == "crash"])
+    assert "a defect" in str([event.detail for event in made.event_log.trace if event.kind == "crash"])
