@@ -12,7 +12,7 @@ from .formatting import clean, duration, format_count, seconds, short
 __all__ = ["DisturbanceKind", "Interleaving", "Interruption", "Place", "RaceReport", "RaceStep", "SharedVariable", "TextRow"]
 __all__ += ["build_text", "closing_lines", "heading_text", "race_report_lines", "text_rows"]
 
-DisturbanceKind = Literal["preemption", "order", "timer", "job", "timeout", "cancellation"]
+DisturbanceKind = Literal["preemption", "order", "timer", "wakeup", "sockets", "job", "timeout", "cancellation"]
 
 _SOURCE_WIDTH, _NAME_WIDTH = 72, 48
 
@@ -34,6 +34,7 @@ class RaceStep(msgspec.Struct, frozen=True, tag_field="row", tag="step"):
         kind: `thread` or `task`.
         reads: The shared variables that it read.
         writes: The shared variables that it wrote.
+        raises: The type of the exception that it raised or passed on, such as `CancelledError`, or "".
         skipped: The number of steps directly before it that are not shown.
     """
 
@@ -43,6 +44,7 @@ class RaceStep(msgspec.Struct, frozen=True, tag_field="row", tag="step"):
     place: Place
     reads: tuple[str, ...] = ()
     writes: tuple[str, ...] = ()
+    raises: str = ""
     skipped: int = 0
 
 
@@ -54,6 +56,7 @@ class Interruption(msgspec.Struct, frozen=True, tag_field="row", tag="interrupti
         place: The line at which the actor was preempted or was waiting.  None if it had not started.
         within_line: Whether a preemption came after a part of that line.
         ahead: The actors that ran first, although they became runnable later.
+        origin: The line that set the late timer or the timeout that was made to expire, as `file:line`.
     """
 
     actor: str
@@ -63,6 +66,7 @@ class Interruption(msgspec.Struct, frozen=True, tag_field="row", tag="interrupti
     place: Place | None = None
     within_line: bool = False
     ahead: tuple[str, ...] = ()
+    origin: str = ""
 
 
 class SharedVariable(msgspec.Struct, frozen=True):
@@ -199,6 +203,8 @@ def _describe_accesses(step: RaceStep) -> str:
         "reads and writes": [name for name in step.reads if name in step.writes],
         "writes": [name for name in step.writes if name not in step.reads],
     }
+    if step.raises:
+        groups["raises"] = [step.raises]
     return "; ".join(f"{verb} {', '.join(short(name, _NAME_WIDTH) for name in names)}" for verb, names in groups.items() if names)
 
 
@@ -207,10 +213,14 @@ def _describe_interruption(row: Interruption) -> str:
     place = "its start" if row.place is None else _locate(row.place)
     if row.kind == "order":
         return f"is ready at {place}, but {_join(row.ahead)} {'run' if len(row.ahead) > 1 else 'runs'} first"
+    if row.kind == "preemption":
+        return f"preempted {f'for {length} ' if row.seconds else ''}{'within' if row.within_line else 'before'} {place}"
+    expiry = f", so the timeout set at {row.origin} expires" if row.origin else ""
     return {
-        "preemption": f"preempted for {length} {'within' if row.within_line else 'before'} {place}",
-        "timer": f"its timer at {place} is {length} late",
-        "job": f"its job at {place} takes {length}",
-        "timeout": f"stalls for {length} at {place}, so that a timeout expires",
+        "timer": f"its timer at {row.origin or place} is {length} late",
+        "wakeup": f"wakes up {length} late at {place}",
+        "sockets": f"runs first at {place}, because ready sockets are handled in reverse order",
+        "job": f"its job from {place} takes {length}{expiry}",
+        "timeout": f"is delayed by {length}{expiry}",
         "cancellation": f"cancelled at {place}",
     }[row.kind]

@@ -3,18 +3,22 @@
 from __future__ import annotations
 
 import asyncio
-from types import CoroutineType
+from types import CoroutineType, FrameType
 
 import trio
 
+from ....sim.interpose.threaded import asyncio_api
 from ....sim.runtime import host_threads
 from ....sim.threaded.context import here
 from ....sim.threaded.thread import SimThread
 from .files import is_observed
 from .identities import Identities
+from .operands import read_slot
 from .timeline import Actor, Timeline
 
 __all__ = ["Actors"]
+
+_CONSTRUCTORS = {id(vars(kind)["__init__"].__code__) for kind in (SimThread, asyncio_api.Task, trio.lowlevel.Task)}
 
 
 class Actors:
@@ -24,6 +28,16 @@ class Actors:
         self._timeline = timeline
         self._identities = Identities()
         self._known: dict[int, Actor] = {}
+        self._created: dict[int, int] = {}
+
+    @staticmethod
+    def is_constructor(frame: FrameType) -> bool:
+        """Return True if a frame initializes a new thread or task."""
+        return id(frame.f_code) in _CONSTRUCTORS
+
+    def record_creation(self, frame: FrameType) -> None:
+        """Record the position at which such a frame starts."""
+        self._created[self._identities.number(read_slot(frame, 0))] = len(self._timeline.steps)
 
     def find_running(self) -> Actor | None:
         """Return the calling task, or else the calling thread.  Return None in trio's scheduler."""
@@ -47,6 +61,7 @@ class Actors:
         actor = self._known.get(number)
         if actor is None:
             actor = self._known[number] = _create_actor(runner)
+            actor.created = self._created.pop(number, 0)
             self._timeline.actors.append(actor)
         return actor
 

@@ -9,9 +9,9 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from ....sim.base.frames import is_installed
-from .timeline import WHOLE, Access, Actor, Timeline, Variable
+from .timeline import LOCK, WHOLE, Access, Actor, Timeline, Variable
 
-__all__ = ["Conflict", "Gap", "PlacedAccess", "find_conflicts", "find_gap", "find_indivisible", "overlap"]
+__all__ = ["Conflict", "Gap", "PlacedAccess", "find_conflicts", "find_gap", "find_indivisible", "find_lock_users", "overlap"]
 
 REACH = 60
 """How many of the actor's steps on each side of a gap are examined."""
@@ -69,9 +69,9 @@ class Conflict:
         return [each for each in (self.before, *self.inside, self.after) if each is not None]
 
 
-def overlap(first: Variable | None, second: Variable | None) -> bool:
+def overlap(first: Variable, second: Variable) -> bool:
     """Return True if two variables are the same, or one is a container and the other is its item."""
-    if first is None or second is None or first.owner != second.owner:
+    if first.owner != second.owner:
         return False
     return first.member == second.member or {first.member[0], second.member[0]} == {"whole", "item"}
 
@@ -96,7 +96,7 @@ def _list_accesses(timeline: Timeline, positions: Iterable[int]) -> Iterator[Pla
 def _group_by_owner(accesses: Iterable[PlacedAccess]) -> dict[int, list[PlacedAccess]]:
     groups = defaultdict(list)
     for each in accesses:
-        if each.access.variable is not None:
+        if each.access.variable.member != LOCK:
             groups[each.access.variable.owner].append(each)
     return groups
 
@@ -108,7 +108,6 @@ def find_conflicts(timeline: Timeline, gap: Gap) -> list[Conflict]:
     conflicts = []
     for owner, accesses in own.items():
         for variable in dict.fromkeys(each.access.variable for each in accesses):
-            assert variable is not None
             inside = [each for each in foreign.get(owner, ()) if overlap(each.access.variable, variable)]
             if inside and (conflict := _find_conflict(timeline, gap, variable, accesses, inside)):
                 conflicts.append(conflict)
@@ -123,20 +122,19 @@ def find_conflicts(timeline: Timeline, gap: Gap) -> list[Conflict]:
 def _find_conflict(
     timeline: Timeline, gap: Gap, variable: Variable, own: list[PlacedAccess], inside: list[PlacedAccess]
 ) -> Conflict | None:
-    foreign_writes = [each for each in inside if each.access.writes]
+    """Return the conflict between the actor's nearest accesses to a variable and the accesses inside a gap, or None."""
+    # The first read and write of each item by each actor stand for the others, because a gap may have thousands.
+    distinct = {(timeline.steps[each.position].actor, each.access.variable, each.access.writes): each for each in reversed(inside)}
     own = [each for each in own if overlap(each.access.variable, variable)]
-    # An item and its container overlap, but two items do not.
-    own = [each for each in own if any(_conflict(each.access, other.access) for other in foreign_writes or inside)]
+    own = [each for each in own if any(_conflict(timeline, each, other) for other in distinct.values())]
     if not own:
         return None
     before = next((each for each in reversed(own) if each.position < gap.start), None)
-    later = [each for each in own if each.position >= gap.end]
-    after = later[0] if later else None
+    after = next((each for each in own if each.position >= gap.end), None)
     nearest = [each for each in (before, after) if each is not None]
-    inside = [each for each in inside if any(_conflict(each.access, other.access) for other in nearest) or foreign_writes]
     inside = [each for each in inside if any(overlap(each.access.variable, other.access.variable) for other in nearest)]
-    shown = [inside[0]]
     last_write = next((each for each in reversed(inside) if each.access.writes), None)
+    shown = [inside[0]]
     if last_write is not None and last_write is not inside[0]:
         shown.append(last_write)
     write = next(each for each in (*nearest, *shown) if each.access.writes)
@@ -148,20 +146,30 @@ def _find_conflict(
     return Conflict(variable, before, shown, after, write, rank)
 
 
-def _conflict(first: Access, second: Access) -> bool:
-    return (first.writes or second.writes) and overlap(first.variable, second.variable)
+def _conflict(timeline: Timeline, own: PlacedAccess, foreign: PlacedAccess) -> bool:
+    """Return True if the order of two accesses matters.  A write that prepares a variable for an actor that does not exist yet is safe."""
+    if not foreign.access.writes and own.position < timeline.steps[foreign.position].actor.created:
+        return False
+    return (own.access.writes or foreign.access.writes) and overlap(own.access.variable, foreign.access.variable)
+
+
+def find_lock_users(timeline: Timeline, gap: Gap) -> list[int]:
+    """Return the positions inside a gap at which another actor uses one of the locks that the actor uses around it."""
+    locks = {each.access.variable for each in _list_accesses(timeline, (*gap.before, *gap.after)) if each.access.variable.member == LOCK}
+    inside = _list_accesses(timeline, range(gap.start, min(gap.end, gap.start + MAX_GAP)))
+    return [each.position for each in inside if each.access.variable in locks]
 
 
 def find_indivisible(timeline: Timeline, gap: Gap, conflicts: list[Conflict]) -> tuple[int, int] | None:
     """Return the positions of two steps around a preemption between which CPython with the GIL cannot switch threads, or None.
 
-    A preemption has the same effect anywhere between the thread's nearest conflicting accesses or `with` statements.  So the GIL allows
+    A preemption has the same effect anywhere between the thread's nearest conflicting accesses or uses of a lock.  So the GIL allows
     the interleaving if that stretch contains a call, the start of a function or a backward jump.
     """
     if any(conflict.surrounds for conflict in conflicts):
         # The order of two writes that nobody reads in between, as of two appends to a log, is not part of such a race.
         conflicts = [each for each in conflicts if each.surrounds or not all(placed.access.writes for placed in each.accesses)]
-    locks = [each for each in _list_accesses(timeline, (*gap.before, *gap.after)) if each.access.variable is None]
+    locks = [each for each in _list_accesses(timeline, (*gap.before, *gap.after)) if each.access.variable.member == LOCK]
     bounds = [*locks, *(each for conflict in conflicts for each in (conflict.before, conflict.after) if each is not None)]
     earlier = [each for each in bounds if each.position < gap.start]
     later = [each for each in bounds if each.position >= gap.end]

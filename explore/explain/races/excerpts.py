@@ -6,11 +6,13 @@ from bisect import bisect_left
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
+from itertools import islice
 from types import CodeType
 
 from ....report.races import Interleaving, Interruption, Place, RaceStep, SharedVariable
 from ....sim.base.frames import is_installed
-from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, overlap
+from .attribution import list_turns
+from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, find_lock_users, overlap
 from .files import shorten_path
 from .names import name_variable, read_source_line
 from .timeline import WHOLE, Actor, Disturbance, Timeline
@@ -23,6 +25,10 @@ VARIABLES = 3
 """The most variables that an interleaving names."""
 _TAIL = 200
 """How many of the last steps are searched for a conflict if nothing has disturbed the run."""
+_TURNS = 3
+"""How many turns of actors after a delay are shown."""
+_SOON = 12
+"""How many steps after a gap are searched for an exception."""
 _CHECK_REACH = 8
 """How many steps before a write are searched for a read of the same variable."""
 _CONTEXT = 3
@@ -31,13 +37,19 @@ _CONTEXT = 3
 
 @dataclass(eq=False)
 class Focus:
-    """A gap that may explain the failure.  `essential` holds the positions of the steps that show it, apart from its conflicts."""
+    """A gap that may explain the failure.
+
+    Attributes:
+        essential: The positions of the steps that show it, apart from its conflicts.
+        outcome: The positions of further steps, which show its result and need no context.
+    """
 
     timeline: Timeline
     disturbance: Disturbance | None
     gap: Gap
     conflicts: list[Conflict]
     essential: list[int]
+    outcome: list[int]
 
     @property
     def span(self) -> tuple[int, int]:
@@ -49,22 +61,49 @@ class Focus:
 
 def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
     """Return the conflicts across a disturbance, and the steps at which the actors stopped and continued."""
-    gap = find_gap(timeline, disturbance.actor, disturbance.position)
+    gap = _find_disturbed_gap(timeline, disturbance)
     essential = [*gap.before[-1:], *gap.after[:1]]
+    if disturbance.submission is not None and disturbance.submission.position is not None:
+        essential.append(disturbance.submission.position)
+    if disturbance.kind not in ("preemption", "order", "cancellation"):
+        # A delay changes which actors continue next.
+        for position in islice(list_turns(timeline, disturbance.position), _TURNS):
+            essential += [position, *find_gap(timeline, timeline.steps[position].actor, position).before[-1:]]
     for other in disturbance.ahead:
         waited = find_gap(timeline, other, disturbance.position)
         essential += [*waited.before[-1:], *waited.after[:1]]
     conflicts = find_conflicts(timeline, gap)
+    outcome = _find_exception(timeline, gap)
     if not conflicts:
-        essential += _list_last_steps(timeline, range(gap.start, gap.end))[-3:]
-    return Focus(timeline, disturbance, gap, conflicts, essential)
+        for position in find_lock_users(timeline, gap)[:2]:
+            essential += [position, *find_gap(timeline, timeline.steps[position].actor, position).before[-1:]]
+        if all(timeline.steps[position].actor is gap.actor for position in essential):
+            essential += _list_last_steps(timeline, range(gap.start, gap.end))[-3:]
+    return Focus(timeline, disturbance, gap, conflicts, essential, outcome)
+
+
+def _find_disturbed_gap(timeline: Timeline, disturbance: Disturbance) -> Gap:
+    """Return the gap of the actor that waits because of a disturbance.  For the job of a task, that is the task and not the worker."""
+    submission = disturbance.submission
+    if submission is None or submission.actor.kind != "task":
+        return find_gap(timeline, disturbance.actor, disturbance.position)
+    return find_gap(timeline, submission.actor, disturbance.position)
+
+
+def _find_exception(timeline: Timeline, gap: Gap) -> list[int]:
+    """Return the position of the first exception of the user's code in a gap or soon after it, or nothing."""
+    for position in range(gap.start, min(gap.end + _SOON, len(timeline.steps))):
+        step = timeline.steps[position]
+        if step.raised and not is_installed(step.code.co_filename):
+            return [position]
+    return []
 
 
 def examine_end(timeline: Timeline) -> Focus:
     """Return the last steps of a timeline, and the last variable that changed while an actor that used it was waiting."""
     steps = timeline.steps
     tail = range(max(len(steps) - _TAIL, 0), len(steps))
-    essential = _list_last_steps(timeline, tail)[-4:]
+    ending = _list_last_steps(timeline, tail)[-4:]
     for position in reversed(tail[1:]):
         waiting = steps[position - 1].actor
         if waiting is steps[position].actor:
@@ -72,8 +111,8 @@ def examine_end(timeline: Timeline) -> Focus:
         gap = find_gap(timeline, waiting, position)
         conflicts = [each for each in find_conflicts(timeline, gap) if _is_stale_read(each)]
         if conflicts:
-            return Focus(timeline, None, gap, conflicts, [*essential, position - 1])
-    return Focus(timeline, None, find_gap(timeline, steps[-1].actor, len(steps)), [], essential)
+            return Focus(timeline, None, gap, conflicts, [position - 1], ending)
+    return Focus(timeline, None, find_gap(timeline, steps[-1].actor, len(steps)), [], ending, [])
 
 
 def _is_stale_read(conflict: Conflict) -> bool:
@@ -97,7 +136,7 @@ def build_interleaving(foci: Sequence[Focus]) -> Interleaving:
     essential |= {each.position for conflict in conflicts for each in conflict.accesses}
     essential |= {position for conflict in conflicts[:1] for position in _find_earlier_reads(timeline, conflict)}
     essential |= {caller for position in essential if (caller := _find_own_step(timeline, position)) is not None}
-    shown = _add_context(timeline, essential)
+    shown = sorted(_add_context(timeline, essential).union(*(focus.outcome for focus in foci)))
     labels = _label_actors(timeline.actors)
     disturbances = _choose_disturbances(foci, shown)
     rows: list[tuple[int, RaceStep | Interruption]] = [(each.position, _describe(timeline, each, labels)) for each in disturbances]
@@ -159,11 +198,9 @@ def _find_own_step(timeline: Timeline, position: int) -> int | None:
     return None
 
 
-def _add_context(timeline: Timeline, essential: set[int]) -> list[int]:
+def _add_context(timeline: Timeline, essential: set[int]) -> set[int]:
     """Return the essential positions and their nearest neighbours in the same actors and functions, up to `STEPS` in all."""
     steps, shown = timeline.steps, set(essential)
-    if not essential:
-        return []
     actors = {steps[position].actor for position in essential}
     functions = {id(steps[position].code) for position in essential}
     first = min(essential)
@@ -174,8 +211,7 @@ def _add_context(timeline: Timeline, essential: set[int]) -> list[int]:
             if id(steps[position].code) in functions:
                 shown.add(position)
     # A single step takes no more room than the note that it is left out.
-    shown |= {position + 1 for position in shown if position + 2 in shown}
-    return sorted(shown)
+    return shown | {position + 1 for position in shown if position + 2 in shown}
 
 
 def _label_actors(actors: Sequence[Actor]) -> dict[Actor, str]:
@@ -189,7 +225,7 @@ def _label_actors(actors: Sequence[Actor]) -> dict[Actor, str]:
 
 
 def _name_conflict(timeline: Timeline, conflict: Conflict) -> str:
-    whole = any(each.access.variable is not None and each.access.variable.member == WHOLE for each in conflict.accesses)
+    whole = any(each.access.variable.member == WHOLE for each in conflict.accesses)
     return name_variable(timeline.steps[conflict.write.position].code, conflict.write.access, whole=whole)
 
 
@@ -217,17 +253,22 @@ def _describe_step(
             reads.append(name)
         if any(access.writes for access in accesses):
             writes.append(name)
-    return RaceStep(labels[step.actor], step.actor.kind, step.time, _place_step(timeline, position), tuple(reads), tuple(writes), skipped)
+    return RaceStep(
+        labels[step.actor], step.actor.kind, step.time, _place_step(timeline, position), tuple(reads), tuple(writes), step.raised, skipped
+    )
 
 
 def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, str]) -> Interruption:
-    place = None
+    actor, place = disturbance.actor, None
+    last = max(find_gap(timeline, actor, disturbance.position).before, default=None)
+    if disturbance.submission is not None:
+        actor, last = disturbance.submission
     if disturbance.place is not None:
         place = _place(*disturbance.place)
-    elif before := find_gap(timeline, disturbance.actor, disturbance.position).before:
-        own = _find_own_step(timeline, before[-1])
-        place = _place_step(timeline, before[-1] if own is None else own)
+    elif last is not None:
+        own = _find_own_step(timeline, last)
+        place = _place_step(timeline, last if own is None else own)
     ahead = tuple(labels[actor] for actor in disturbance.ahead)
     return Interruption(
-        labels[disturbance.actor], disturbance.kind, disturbance.time, disturbance.seconds, place, disturbance.within_line, ahead
+        labels[actor], disturbance.kind, disturbance.time, disturbance.seconds, place, disturbance.within_line, ahead, disturbance.origin
     )

@@ -15,6 +15,7 @@ from ....sim.rerun import rerun
 from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
 from ....sim.schedule import DelayNoise, Inject, PreemptNoise, TaskNoise
+from .attribution import attribute_decisions
 from .excerpts import Focus, build_interleaving, examine, examine_end
 from .instructions import NoToolError, watch_instructions
 from .recorder import MAX_INSTRUCTIONS, RaceRecorder
@@ -58,6 +59,9 @@ def explain_races(record: Record, scenario: type[Scenario]) -> RaceReport | None
     if recorder is None:
         return RaceReport(notes=(_DIFFERED,))
     timelines = list(recorder.timelines.values())
+    for timeline in timelines:
+        timeline.disturbances += attribute_decisions(timeline)
+        timeline.disturbances.sort(key=lambda disturbance: (disturbance.position, disturbance.time))
     foci = _choose_foci(timelines)
     if record.schedule.noise and not alone:
         foci = [focus for focus in foci if focus.conflicts]

@@ -33,6 +33,9 @@ class Listener(Protocol):
     def execute(self, frame: FrameType, offset: int) -> None:
         """Look at an instruction of an observed file before it runs."""
 
+    def fail(self, frame: FrameType, error: type[BaseException]) -> None:
+        """Look at an exception that is raised in, or passes through, a frame of an observed file."""
+
 
 @contextmanager
 def _monitor(listener: Listener) -> Iterator[None]:
@@ -55,13 +58,17 @@ def _monitor(listener: Listener) -> Iterator[None]:
     def execute(_code: CodeType, offset: int) -> None:
         listener.execute(sys._getframe(1), offset)
 
-    callbacks = {events.PY_START: start, events.PY_RESUME: start, events.INSTRUCTION: execute}
+    def fail(code: CodeType, _offset: int, error: BaseException) -> None:
+        if id(code) in watched:
+            listener.fail(sys._getframe(1), type(error))
+
+    callbacks = {events.PY_START: start, events.PY_RESUME: start, events.INSTRUCTION: execute, events.RAISE: fail}
     monitoring.use_tool_id(tool, "killpoint races")
     monitoring.use_tool_id(idle_tool, "killpoint races")
     try:
         for event, callback in callbacks.items():
             monitoring.register_callback(tool, event, callback)
-        monitoring.set_events(tool, events.PY_START | events.PY_RESUME)
+        monitoring.set_events(tool, events.PY_START | events.PY_RESUME | events.RAISE)
         yield
     finally:
         monitoring.set_events(tool, 0)
@@ -83,9 +90,11 @@ def _trace(listener: Listener) -> Iterator[None]:
         frame.f_trace_opcodes = True
         return execute
 
-    def execute(frame: FrameType, event: str, _argument: object) -> Any:
+    def execute(frame: FrameType, event: str, argument: Any) -> Any:
         if event == "opcode":
             listener.execute(frame, frame.f_lasti)
+        elif event == "exception":
+            listener.fail(frame, argument[0])
         return execute
 
     outer = sys.gettrace(), RealCarrier.trace

@@ -21,7 +21,6 @@ def read_source_line(code: CodeType, line: int) -> str:
 def name_variable(code: CodeType, write: Access, *, whole: bool) -> str:
     """Return a name such as `self.hits['page']` for the variable of a write, or for its container if `whole` is true."""
     instruction, variable = write.instruction, write.variable
-    assert variable is not None
     if instruction.name.endswith(("_GLOBAL", "_DEREF")):
         return instruction.symbol
     target = _parse_target(code, instruction)

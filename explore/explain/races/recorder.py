@@ -2,11 +2,14 @@
 
 from __future__ import annotations
 
+import asyncio
 import sys
 from collections.abc import Callable, Collection
 from functools import partial
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any
+
+import trio
 
 from ....report.races import DisturbanceKind
 from ....sim.base.frames import is_simulator
@@ -14,11 +17,13 @@ from ....sim.noise import NoiseSource
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
+from ....sim.schedule import DelayNoise, Override
 from .actors import Actors
 from .bytecode import Instruction, describe_code
 from .files import is_observed
-from .timeline import Access, Actor, Disturbance, Step, Timeline
-from .variables import VariableFinder
+from .jobs import JobTracker
+from .timeline import Access, Actor, Decision, Disturbance, Step, Timeline
+from .variables import VariableFinder, get_type_name
 
 if TYPE_CHECKING:
     from ....sim.world import World
@@ -27,6 +32,22 @@ __all__ = ["MAX_INSTRUCTIONS", "RaceRecorder"]
 
 MAX_INSTRUCTIONS = 2_000_000
 """The most instructions that are recorded.  Each takes a few microseconds."""
+
+_DELAYS: dict[str, DisturbanceKind] = {"timer": "timer", "wakeup": "wakeup", "timeout": "timeout", "job": "job", "order": "sockets"}
+"""The kind of disturbance for each `DelayNoise.what`."""
+
+
+class _ObservedDecisions(list[Override]):
+    """The list of a run's noise decisions, which reports each delay when it is decided."""
+
+    def __init__(self, on_delay: Callable[[DelayNoise], None]) -> None:
+        super().__init__()
+        self._on_delay = on_delay
+
+    def append(self, decision: Override) -> None:
+        super().append(decision)
+        if isinstance(decision, DelayNoise):
+            call_as_debugger(self._on_delay, decision)
 
 
 class RaceRecorder(Observer):
@@ -49,6 +70,7 @@ class RaceRecorder(Observer):
         self._actors: dict[Timeline, Actors] = {}
         self._world: World | None = None
         self._codes: dict[int, tuple[CodeType, dict[int, Instruction]]] = {}
+        self._jobs = JobTracker()
         self._count = 0
 
     # -- the run ----------------------------------------------------------------------------------
@@ -57,6 +79,7 @@ class RaceRecorder(Observer):
         """Start recording, and intercept the decisions about the order of threads and tasks."""
         self._world = world
         world.trap.order = partial(self._order, world.trap.order)
+        world.noise.keep, world.noise.kept = True, _ObservedDecisions(self._delay)
         recorder = self
 
         class Watched(NoiseSource):
@@ -92,6 +115,10 @@ class RaceRecorder(Observer):
             self._actors[timeline] = Actors(timeline)
         return timeline
 
+    def _find_actor(self) -> Actor | None:
+        timeline = self._find_timeline()
+        return None if timeline is None else self._actors[timeline].find_running()
+
     def _now(self) -> float:
         assert self._world is not None
         return self._world.now
@@ -100,8 +127,7 @@ class RaceRecorder(Observer):
 
     def _disturb(self, kind: DisturbanceKind, seconds: float) -> Disturbance | None:
         """Record a disturbance of the running actor."""
-        timeline = self._find_timeline()
-        actor = None if timeline is None else self._actors[timeline].find_running()
+        timeline, actor = self._find_timeline(), self._find_actor()
         if timeline is None or actor is None:
             return None
         disturbance = Disturbance(kind, actor, len(timeline.steps), self._now(), seconds)
@@ -116,6 +142,18 @@ class RaceRecorder(Observer):
         if disturbance is not None:
             disturbance.place = frame.f_code, frame.f_lineno
             disturbance.actor.preempted = True
+
+    def _delay(self, decision: DelayNoise) -> None:
+        timeline, kind = self._find_timeline(), _DELAYS[decision.what]
+        if timeline is None:
+            return
+        worker = self._actors[timeline].find_running()
+        submission = None if worker is None else self._jobs.running.get(worker)
+        if submission is not None and kind in ("job", "timeout") and (disturbance := self._disturb("job", decision.seconds)):
+            disturbance.submission = submission
+            disturbance.origin = decision.where if kind == "timeout" else ""
+        else:
+            timeline.decisions.append(Decision(kind, len(timeline.steps), self._now(), decision.seconds, decision.where))
 
     def _order(self, arrange: Callable[[list[Any]], None], batch: list[Any]) -> None:
         usual = batch[::-1]
@@ -138,12 +176,25 @@ class RaceRecorder(Observer):
     def enter(self, frame: FrameType) -> None:
         """Count the start of a function as a point where the GIL can pass.  The simulator's functions stand for functions in C."""
         caller = frame.f_back
-        if caller is None or not is_observed(caller.f_code.co_filename) or is_simulator(frame.f_code.co_filename):
-            return
-        timeline = self._find_timeline()
-        actor = None if timeline is None else self._actors[timeline].find_running()
-        if actor is not None:
+        if Actors.is_constructor(frame) and (timeline := self._find_timeline()):
+            self._actors[timeline].record_creation(frame)
+        if is_simulator(frame.f_code.co_filename):
+            if self._jobs.concerns(frame) and (actor := self._find_actor()):
+                self._jobs.enter(frame, actor)
+        elif caller is not None and is_observed(caller.f_code.co_filename) and (actor := self._find_actor()):
             actor.switches += 1
+
+    def fail(self, frame: FrameType, error: type[BaseException]) -> None:
+        """Record an exception, unless it only ends an iteration or an `await`."""
+        timeline, actor = self._find_timeline(), self._find_actor()
+        if timeline is None or actor is None or not frame.f_lineno or issubclass(error, StopIteration | StopAsyncIteration | GeneratorExit):
+            return
+        cancelled = issubclass(error, asyncio.CancelledError | trio.Cancelled)
+        if cancelled:  # the task has waited since the first part of the line
+            step = self._add_step(timeline, actor, frame.f_code, frame.f_lineno)
+        else:
+            step = self._find_step(timeline, actor, frame.f_code, frame.f_lineno)
+        step.raised, step.cancelled = get_type_name(error), cancelled
 
     def execute(self, frame: FrameType, offset: int) -> None:
         """Record an instruction."""
@@ -176,15 +227,15 @@ class RaceRecorder(Observer):
                 return last
         elif not actor.preempted:  # it has waited, and so released the GIL
             actor.switches += 1
+        return self._add_step(timeline, actor, code, line)
+
+    def _add_step(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> Step:
         actor.preempted = False
-        actor.steps.append(len(steps))
-        steps.append(Step(actor, code, line, now))
-        return steps[-1]
+        actor.steps.append(len(timeline.steps))
+        timeline.steps.append(Step(actor, code, line, self._now()))
+        return timeline.steps[-1]
 
     def _add_accesses(self, step: Step, frame: FrameType, instruction: Instruction) -> None:
-        switches = step.actor.switches
-        if instruction.name == "BEFORE_WITH":
-            step.accesses.append(Access(None, False, switches, instruction))
-        elif self._variables is not None:
+        if self._variables is not None:
             for use in self._variables.find(frame, instruction):
-                step.accesses.append(Access(use.variable, use.writes, switches, instruction, use.owner_type))
+                step.accesses.append(Access(use.variable, use.writes, step.actor.switches, instruction, use.owner_type))

@@ -9,10 +9,12 @@ from typing import NamedTuple
 from ....report.races import DisturbanceKind
 from .bytecode import Instruction
 
-__all__ = ["WHOLE", "Access", "Actor", "Disturbance", "Step", "Timeline", "Variable"]
+__all__ = ["LOCK", "WHOLE", "Access", "Actor", "Decision", "Disturbance", "Step", "Submission", "Timeline", "Variable"]
 
 WHOLE = ("whole",)
 """The member of a variable that stands for all items of a container."""
+LOCK = ("lock",)
+"""The member of a variable that stands for the state of a lock."""
 
 
 class Variable(NamedTuple):
@@ -20,7 +22,7 @@ class Variable(NamedTuple):
 
     Attributes:
         owner: The number of the object, class, namespace or cell.
-        member: `("attribute", name)`, `("item", key)`, or `WHOLE`.
+        member: `("attribute", name)`, `("item", key)`, `WHOLE` or `LOCK`.
     """
 
     owner: int
@@ -28,14 +30,14 @@ class Variable(NamedTuple):
 
 
 class Access(NamedTuple):
-    """A read or write of a variable.  Entering a `with` block has no variable, but it may take a lock.
+    """A read or write of a variable.
 
     Attributes:
         switches: How many points the thread had passed before at which CPython with the GIL can switch threads.
         owner_type: The name of the type of the variable's owner.
     """
 
-    variable: Variable | None
+    variable: Variable
     writes: bool
     switches: int
     instruction: Instruction
@@ -48,6 +50,7 @@ class Actor:
 
     Attributes:
         thread: The thread that runs an asyncio task.
+        created: The position at which it was created, or 0 if that is not known.
         switches: See `Access`.
         steps: The positions of its steps in the timeline.
         preempted: Whether it was preempted after its last instruction.
@@ -56,6 +59,7 @@ class Actor:
     name: str
     kind: str
     thread: Actor | None = None
+    created: int = 0
     switches: int = 0
     steps: list[int] = field(default_factory=list)
     preempted: bool = False
@@ -67,13 +71,37 @@ class Actor:
 
 @dataclass(eq=False, slots=True)
 class Step:
-    """An uninterrupted part of the execution of one line, at `time` in virtual seconds."""
+    """An uninterrupted part of the execution of one line, at `time` in virtual seconds.
+
+    Attributes:
+        raised: The name of the type of the last exception that it raised or passed on, or "".
+        cancelled: Whether that was the cancellation of a task.
+    """
 
     actor: Actor
     code: CodeType
     line: int
     time: float
     accesses: list[Access] = field(default_factory=list)
+    raised: str = ""
+    cancelled: bool = False
+
+
+class Submission(NamedTuple):
+    """The actor that gave a job to a worker thread, and the position of the step that did so."""
+
+    actor: Actor
+    position: int | None
+
+
+class Decision(NamedTuple):
+    """A delay or cancellation whose actor is not known yet.  `where` is the line of its timer as `file:line`, or ""."""
+
+    kind: DisturbanceKind
+    position: int
+    time: float
+    seconds: float
+    where: str
 
 
 @dataclass(eq=False)
@@ -84,6 +112,8 @@ class Disturbance:
         place: The code and line at which the actor was stopped, if that is known.
         within_line: Whether the actor had executed a part of that line.
         ahead: The actors that ran first, although they became runnable later.
+        origin: The line that set the timer or timeout, as `file:line`.
+        submission: The origin of the job that the actor runs.
     """
 
     kind: DisturbanceKind
@@ -94,6 +124,8 @@ class Disturbance:
     place: tuple[CodeType, int] | None = None
     within_line: bool = False
     ahead: tuple[Actor, ...] = ()
+    origin: str = ""
+    submission: Submission | None = None
 
 
 @dataclass(eq=False)
@@ -103,4 +135,5 @@ class Timeline:
     host: str
     steps: list[Step] = field(default_factory=list)
     disturbances: list[Disturbance] = field(default_factory=list)
+    decisions: list[Decision] = field(default_factory=list)
     actors: list[Actor] = field(default_factory=list)

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import gc
 import sys
-from _thread import _local
+from _thread import LockType, RLock, _local
 from collections import OrderedDict, deque
 from collections.abc import Callable
 from types import (
@@ -20,19 +20,23 @@ from types import (
     GetSetDescriptorType,
     MemberDescriptorType,
     MethodDescriptorType,
+    MethodType,
     ModuleType,
     WrapperDescriptorType,
 )
 from typing import Any, NamedTuple
 
+from ....sim.base.frames import is_simulator
+from ....sim.interpose.mutexes import HostLock
 from .bytecode import Instruction
 from .identities import Identities
 from .operands import EMPTY, read_slot
-from .timeline import WHOLE, Variable
+from .timeline import LOCK, WHOLE, Variable
 
-__all__ = ["ObjectKey", "Use", "VariableFinder"]
+__all__ = ["ObjectKey", "Use", "VariableFinder", "get_type_name"]
 
 _CONTAINERS = (dict, list, set, deque, bytearray)
+_LOCKS = (LockType, RLock, HostLock)
 _PLAIN_KEYS = (str, int, bytes, float, bool, type(None))
 _IMMUTABLE = (*_PLAIN_KEYS, tuple, frozenset)
 _ITERATORS = tuple(type(iter(each)) for each in ({}, {}.values(), {}.items(), [], set(), deque(), OrderedDict()))
@@ -52,7 +56,7 @@ _TESTS_OF_3_11 = tuple(f"POP_JUMP_{way}_IF_{value}" for way in ("FORWARD", "BACK
 
 _get_bases = vars(type)["__mro__"].__get__
 _get_namespace = vars(type)["__dict__"].__get__
-_get_type_name = vars(type)["__name__"].__get__
+get_type_name = vars(type)["__name__"].__get__
 _get_module_namespace = vars(ModuleType)["__dict__"].__get__
 
 
@@ -81,6 +85,7 @@ class VariableFinder:
             **dict.fromkeys(("LOAD_DEREF", "STORE_DEREF", "DELETE_DEREF"), self._find_cell),
             **dict.fromkeys(("BINARY_SUBSCR", "STORE_SUBSCR", "DELETE_SUBSCR"), self._find_item),
             **dict.fromkeys((*_TESTS, *_TESTS_OF_3_11), self._find_tested),
+            "BEFORE_WITH": self._find_entered,
             "COMPARE_OP": self._find_compared,
             "CONTAINS_OP": self._find_member,
             "FOR_ITER": self._find_iterated,
@@ -95,7 +100,7 @@ class VariableFinder:
         return finder(frame, instruction)
 
     def _use(self, owner: object, member: tuple[object, ...], *, writes: bool) -> Use:
-        return Use(Variable(self._identities.number(owner), member), writes, _get_type_name(type(owner)))
+        return Use(Variable(self._identities.number(owner), member), writes, get_type_name(type(owner)))
 
     def _find_global(self, frame: FrameType, instruction: Instruction) -> list[Use]:
         return [self._use(frame.f_globals, ("item", instruction.symbol), writes=_is_store(instruction))]
@@ -141,6 +146,10 @@ class VariableFinder:
             return self._use_item(container, read_slot(frame, instruction.top - 2), writes=False)
         return self._read_whole(container)
 
+    def _find_entered(self, frame: FrameType, instruction: Instruction) -> list[Use]:
+        manager = read_slot(frame, instruction.top - 1)
+        return [self._use(manager, LOCK, writes=True)] if issubclass(type(manager), _LOCKS) else []
+
     def _find_tested(self, frame: FrameType, instruction: Instruction) -> list[Use]:
         return self._read_whole(read_slot(frame, instruction.top - 1))
 
@@ -163,9 +172,11 @@ class VariableFinder:
         function, *arguments = (each for each in slots if each is not EMPTY)
         if any(function is reader for reader in _READERS):
             return self._read_whole(arguments[0]) if arguments else []
-        if type(function) is BuiltinFunctionType:
+        if _is_one_of(type(function), (BuiltinFunctionType, MethodType)):
             arguments.insert(0, function.__self__)
-        elif type(function) is not MethodDescriptorType:
+        if arguments and issubclass(type(arguments[0]), _LOCKS) and _is_lock_method(function):
+            return [self._use(arguments[0], LOCK, writes=True)]
+        if not _is_one_of(type(function), (BuiltinFunctionType, MethodDescriptorType)):
             return []
         if not arguments or not issubclass(type(arguments[0]), _CONTAINERS):
             return []
@@ -202,6 +213,11 @@ class VariableFinder:
 
 def _is_store(instruction: Instruction) -> bool:
     return instruction.name.startswith(("STORE", "DELETE"))
+
+
+def _is_lock_method(function: Any) -> bool:
+    """Return False for a function of the program that merely gets a lock as its first argument."""
+    return type(function) is not FunctionType or is_simulator(function.__code__.co_filename)
 
 
 def _is_one_of(kind: type, kinds: tuple[type, ...]) -> bool:

@@ -1,0 +1,66 @@
+"""Find the task or thread that a delay or cancellation has affected.  Such a decision is made in an event loop, outside every task."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from ....sim.base.frames import is_installed
+from .conflicts import find_gap
+from .files import shorten_path
+from .timeline import Actor, Decision, Disturbance, Step, Timeline
+
+__all__ = ["attribute_decisions", "list_turns"]
+
+_DECISIONS = 200
+"""How many of the last decisions are attributed."""
+_HORIZON = 5_000
+"""How many steps after a decision are searched."""
+_DELIVERY = 0.01
+"""The virtual seconds after the end of a delay within which its timeout must have cancelled a task."""
+
+
+def attribute_decisions(timeline: Timeline) -> list[Disturbance]:
+    """Return a disturbance for each of the last decisions of a timeline whose actor is found."""
+    disturbances = []
+    for decision in timeline.decisions[-_DECISIONS:]:
+        actor = _find_actor(timeline, decision)
+        if actor is not None:
+            disturbances.append(
+                Disturbance(decision.kind, actor, decision.position, decision.time, decision.seconds, origin=decision.where)
+            )
+    return disturbances
+
+
+def list_turns(timeline: Timeline, start: int) -> Iterator[int]:
+    """Yield the positions from `start` on at which another actor takes over or time has passed."""
+    steps = timeline.steps
+    for position in range(start, min(start + _HORIZON, len(steps))):
+        step, previous = steps[position], steps[position - 1]
+        if position == start or step.actor is not previous.actor or step.time != previous.time:
+            yield position
+
+
+def _find_actor(timeline: Timeline, decision: Decision) -> Actor | None:
+    steps = timeline.steps
+    resumed = [steps[position] for position in list_turns(timeline, decision.position)]
+    if decision.kind in ("timeout", "cancellation"):
+        later = steps[decision.position : decision.position + _HORIZON]
+        due = decision.time + decision.seconds
+        cancelled = [step for step in later if step.cancelled and (decision.kind == "cancellation" or due <= step.time <= due + _DELIVERY)]
+        if cancelled:
+            return cancelled[0].actor
+    if decision.kind in ("wakeup", "sockets"):
+        return resumed[0].actor if resumed else None
+    for actor in dict.fromkeys(step.actor for step in resumed):
+        before = find_gap(timeline, actor, decision.position).before
+        if any(_locate(steps[position]) == decision.where for position in before):
+            return actor
+    return next((step.actor for step in reversed(steps[: decision.position]) if _locate(step) == decision.where), None)
+
+
+def _locate(step: Step) -> str:
+    """Return the place of a step as `DelayNoise.where` gives it."""
+    path = shorten_path(step.code.co_filename)
+    if not is_installed(step.code.co_filename):
+        path = path.rpartition("/")[2]
+    return f"{path}:{step.line}"
