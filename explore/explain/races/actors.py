@@ -28,7 +28,7 @@ class Actors:
         self._timeline = timeline
         self._identities = Identities()
         self._known: dict[int, Actor] = {}
-        self._created: dict[int, int] = {}
+        self._created: dict[int, tuple[Actor | None, int]] = {}
 
     @staticmethod
     def is_constructor(frame: FrameType) -> bool:
@@ -36,8 +36,8 @@ class Actors:
         return id(frame.f_code) in _CONSTRUCTORS
 
     def record_creation(self, frame: FrameType) -> None:
-        """Record the position at which such a frame starts."""
-        self._created[self._identities.number(read_slot(frame, 0))] = len(self._timeline.steps)
+        """Record the actor that calls such a frame, and when."""
+        self._created[self._identities.number(read_slot(frame, 0))] = self.find_running(), len(self._timeline.steps)
 
     def find_running(self) -> Actor | None:
         """Return the calling task, or else the calling thread.  Return None in trio's scheduler."""
@@ -61,7 +61,7 @@ class Actors:
         actor = self._known.get(number)
         if actor is None:
             actor = self._known[number] = _create_actor(runner)
-            actor.created = self._created.pop(number, 0)
+            actor.creator, actor.created = self._created.pop(number, (None, 0))
             self._timeline.actors.append(actor)
         return actor
 

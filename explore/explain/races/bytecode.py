@@ -21,6 +21,8 @@ _SILENT = frozenset(
 )
 """The instructions that do not show that a line runs.  Many of them only pass control through a frame, as each `await` of a chain does."""
 _SUBSCRIPT = "[]"
+_AWAITS_EXIT = 2
+"""The argument of the `GET_AWAITABLE` that follows a call of `__aexit__`."""
 
 
 class Instruction(NamedTuple):
@@ -82,7 +84,7 @@ def _find_exit_calls(listed: list[dis.Instruction]) -> set[int]:
             continue
         if all(each.positions == call.positions for each in arguments):  # written arguments have their own columns
             offsets.update(each.offset for each in listed[place : place + 2] if each.opname in ("PRECALL", "CALL"))
-    return offsets
+    return offsets | {each.offset for each in listed if each.opname == "GET_AWAITABLE" and each.arg == _AWAITS_EXIT}
 
 
 def _compute_depths(code: CodeType, listed: list[dis.Instruction]) -> dict[int, int]:

@@ -147,8 +147,8 @@ def _find_conflict(
 
 
 def _conflict(timeline: Timeline, own: PlacedAccess, foreign: PlacedAccess) -> bool:
-    """Return True if the order of two accesses matters.  A write that prepares a variable for an actor that does not exist yet is safe."""
-    if not foreign.access.writes and own.position < timeline.steps[foreign.position].actor.created:
+    """Return True if the order of two accesses matters.  An actor may safely prepare a variable for another that it starts later."""
+    if not foreign.access.writes and timeline.steps[foreign.position].actor.starts_after(timeline.steps[own.position], own.position):
         return False
     return (own.access.writes or foreign.access.writes) and overlap(own.access.variable, foreign.access.variable)
 

@@ -102,7 +102,10 @@ def _find_exception(timeline: Timeline, gap: Gap) -> list[int]:
 def examine_end(timeline: Timeline) -> Focus:
     """Return the last steps of a timeline, and the last variable that changed while an actor that used it was waiting."""
     steps = timeline.steps
-    tail = range(max(len(steps) - _TAIL, 0), len(steps))
+    end = len(steps)
+    while end > 1 and steps[end - 1].raised and steps[end - 2].raised and steps[end - 1].actor is steps[end - 2].actor:
+        end -= 1  # the exception only passes through this line
+    tail = range(max(end - _TAIL, 0), end)
     ending = _list_last_steps(timeline, tail)[-4:]
     for position in reversed(tail[1:]):
         waiting = steps[position - 1].actor
@@ -112,7 +115,9 @@ def examine_end(timeline: Timeline) -> Focus:
         conflicts = [each for each in find_conflicts(timeline, gap) if _is_stale_read(each)]
         if conflicts:
             return Focus(timeline, None, gap, conflicts, [position - 1], ending)
-    return Focus(timeline, None, find_gap(timeline, steps[-1].actor, len(steps)), [], ending, [])
+    last_turn = max(list_turns(timeline, tail.start))
+    gap = find_gap(timeline, steps[last_turn].actor, last_turn)
+    return Focus(timeline, None, gap, [], [*ending, *gap.before[-1:]], [])
 
 
 def _is_stale_read(conflict: Conflict) -> bool:

@@ -50,7 +50,7 @@ class Actor:
 
     Attributes:
         thread: The thread that runs an asyncio task.
-        created: The position at which it was created, or 0 if that is not known.
+        creator: The actor that started it, if that is known, and `created` is the position at which it did.
         switches: See `Access`.
         steps: The positions of its steps in the timeline.
         preempted: Whether it was preempted after its last instruction.
@@ -59,14 +59,20 @@ class Actor:
     name: str
     kind: str
     thread: Actor | None = None
+    creator: Actor | None = None
     created: int = 0
     switches: int = 0
     steps: list[int] = field(default_factory=list)
     preempted: bool = False
 
-    def includes(self, other: Actor) -> bool:
-        """Return True if `other` is this actor, or a task that this thread runs."""
-        return other is self or other.thread is self
+    def starts_after(self, step: Step, position: int) -> bool:
+        """Return True if the actor of a step has created this actor, or one of its creators, after that step."""
+        actor = self
+        while actor.creator is not None:
+            if actor.creator is step.actor:
+                return position < actor.created
+            actor = actor.creator
+        return False
 
 
 @dataclass(eq=False, slots=True)
