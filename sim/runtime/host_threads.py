@@ -18,7 +18,7 @@ from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from math import inf
 from types import FrameType
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, ClassVar
 
 import outcome
 import trio
@@ -52,6 +52,9 @@ class _EndedError(BaseException):
 class HostThread:
     """A reusable thread that runs one call at a time, and only while the driving thread waits for it."""
 
+    trace: ClassVar[Callable[..., Any] | None] = None
+    """A trace function that each thread has during a call.  `sys.settrace` reaches only the thread that calls it."""
+
     def __init__(self) -> None:
         self._call: Callable[[], object] | None = None
         self._result: outcome.Outcome[object] | None = None
@@ -77,7 +80,12 @@ class HostThread:
                 self._go.acquire()
                 assert self._call is not None
                 call, self._call = self._call, None
+                trace, usual = HostThread.trace, sys.gettrace()
+                if trace is not None:
+                    sys.settrace(trace)
                 result = outcome.capture(call)
+                if trace is not None:
+                    sys.settrace(usual)
                 del call  # before handing back control, because this may run finalizers
                 self._result = result
                 del result
