@@ -5,6 +5,7 @@ from __future__ import annotations
 import inspect
 import logging
 import os
+import tempfile
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
 from functools import partial
@@ -190,7 +191,7 @@ def _is_per_run(name: str, function: Callable[..., Any], arguments: dict[str, ob
 
 def _create_folder(test: str) -> Path:
     """Replace `tmp_path` with a folder on the host's disk.  Its name is the same in every process."""
-    folder = Path("/tmp/pytest", sanitize_name(test)[:30])  # noqa: S108  # on the simulated disk
+    folder = Path(tempfile.gettempdir(), "pytest", sanitize_name(test)[:30])
     folder.mkdir(parents=True)
     return folder
 
