@@ -11,6 +11,7 @@ from contextlib import contextmanager
 from types import CodeType, FrameType
 from typing import Any, Protocol
 
+from ....sim.runtime.host_threads import HostThread
 from ....sim.threaded.carriers import RealCarrier
 from .files import is_observed
 
@@ -97,14 +98,14 @@ def _trace(listener: Listener) -> Iterator[None]:
             listener.fail(frame, argument[0])
         return execute
 
-    outer = sys.gettrace(), RealCarrier.trace
-    RealCarrier.trace = start
+    outer = sys.gettrace(), RealCarrier.trace, HostThread.trace
+    RealCarrier.trace = HostThread.trace = start
     sys.settrace(start)
     try:
         yield
     finally:
         sys.settrace(outer[0])
-        RealCarrier.trace = outer[1]
+        RealCarrier.trace, HostThread.trace = outer[1:]
 
 
 if sys.version_info >= (3, 12):

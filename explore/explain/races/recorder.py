@@ -138,6 +138,7 @@ class RaceRecorder(Observer):
         disturbance = self._disturb("preemption", seconds)
         frame = sys._getframe(1)
         while not is_observed(frame.f_code.co_filename):
+            assert frame.f_back is not None
             frame = frame.f_back
         if disturbance is not None:
             disturbance.place = frame.f_code, frame.f_lineno

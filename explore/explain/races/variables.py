@@ -11,7 +11,7 @@ import gc
 import sys
 from _thread import LockType, RLock, _local
 from collections import OrderedDict, deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from types import (
     BuiltinFunctionType,
     CellType,
@@ -39,7 +39,8 @@ _CONTAINERS = (dict, list, set, deque, bytearray)
 _LOCKS = (LockType, RLock, HostLock)
 _PLAIN_KEYS = (str, int, bytes, float, bool, type(None))
 _IMMUTABLE = (*_PLAIN_KEYS, tuple, frozenset)
-_ITERATORS = tuple(type(iter(each)) for each in ({}, {}.values(), {}.items(), [], set(), deque(), OrderedDict()))
+_VIEWS: tuple[Iterable[object], ...] = ({}, {}.values(), {}.items(), [], set(), deque(), OrderedDict())
+_ITERATORS = tuple(type(iter(each)) for each in _VIEWS)
 _C_METHODS = (WrapperDescriptorType, MethodDescriptorType)
 _MUTATORS = frozenset(
     {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
