@@ -412,7 +412,10 @@ def _check_override(override: Override) -> Override:
                 raise ValueError(f"{str(override.order)[:60]} is not an order of {len(override.order)} tasks: list each position once")
         case DiskNoise():
             seconds = (override.latency,)
-        case PreemptNoise() | DelayNoise():
+        case PreemptNoise():
+            _check_preemption(override)
+            seconds = (override.seconds,)
+        case DelayNoise():
             seconds = (override.seconds,)
         case TcpNoise():
             if override.first < 0:
@@ -422,6 +425,17 @@ def _check_override(override: Override) -> Override:
         if not 0 <= number < 1e9:
             raise ValueError(f"{number} s is not a valid delay: it must be at least 0 and below 1e9")
     return override
+
+
+def _check_preemption(decision: PreemptNoise) -> None:
+    """Raise ValueError for an address that no run can reach."""
+    if decision.thread is None:
+        if decision.call or decision.store or decision.place.is_in_package:
+            raise ValueError("a preemption inside a line or a package needs `thread`: the number of a thread, or 0 for any")
+        return
+    decision.place.check()
+    if decision.thread < 0 or decision.ordinal < 0:
+        raise ValueError(f"a preemption needs thread >= 0 and ordinal >= 0, not {decision.thread} and {decision.ordinal}")
 
 
 def _convert_argument(value: object, annotation: object) -> Value:

@@ -3,10 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
 __all__ = ["DelayNoise", "DiskNoise", "MessageNoise", "Noise", "Override", "PreemptNoise", "PreemptionScope", "TaskNoise", "TcpNoise"]
+__all__ += ["PACKAGE_PREFIX", "CodeUse", "Place"]
+
+PACKAGE_PREFIX = "site-packages/"
+"""The start of the name that schedules use for a file of an installed package."""
 
 
 class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -23,7 +29,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         tcp: The probability that a TCP write is split in two, or held back and merged with the following writes.
         timers: The probability that a timer of asyncio or trio is late, or that a timeout expires at an `await`.
         jobs: The probability that a job in an executor or a worker thread takes some virtual time.
-        threads: How often threads are preempted within lines and inside installed packages.
+        threads: How often threads are preempted at random within lines, in operations and in marked tests.
     """
 
     latency: float = 0.0
@@ -42,10 +48,65 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
 
 
 class PreemptionScope(msgspec.Struct, frozen=True):
-    """The installed packages in which threads are preempted: those in `include`, or all if it is None, except those in `exclude`."""
+    """A scenario's options for preemption.
+
+    Attributes:
+        include: The installed packages or modules in which threads are preempted, or None for all.
+        exclude: The exceptions to `include`.
+        brief: Whether all preemptions of a run together take only milliseconds, as in a marked test.
+    """
 
     include: Sequence[str] | None = None
     exclude: Sequence[str] = ()
+    brief: bool = False
+
+    def includes(self, module: str) -> bool:
+        """Return True if threads may be preempted in an installed module."""
+        if any(f"{module}.".startswith(f"{name}.") for name in self.exclude):
+            return False
+        return self.include is None or any(f"{module}.".startswith(f"{name}.") for name in self.include)
+
+
+class Place(NamedTuple):
+    """A place of a preemption: after call number `call` of a line, before its store number `store`, or before the line if both are 0."""
+
+    file: str
+    line: int
+    call: int = 0
+    store: int = 0
+
+    @property
+    def is_in_package(self) -> bool:
+        """Whether the file belongs to an installed package."""
+        return self.file.startswith(PACKAGE_PREFIX)
+
+    def describe(self) -> str:
+        """Return a phrase such as `before pool.py:12` or `after call 1 of pool.py:12`."""
+        if self.call:
+            return f"after call {self.call} of {self.file}:{self.line}"
+        if self.store:
+            return f"before store {self.store} of {self.file}:{self.line}"
+        return f"before {self.file}:{self.line}"
+
+    def check(self) -> None:
+        """Raise ValueError if a number is out of range."""
+        if self.line < 1 or self.call < 0 or self.store < 0:
+            raise ValueError(f"a preemption needs line >= 1, call >= 0 and store >= 0, not {self.line}, {self.call} and {self.store}")
+        if self.call and self.store:
+            raise ValueError("a preemption comes either after a call or before a store: set only one of `call` and `store`")
+
+
+class CodeUse(StrEnum):
+    """A fact about the code that the threads of a run executed."""
+
+    SHARED = "shared"
+    """A package ran in several threads of a host."""
+    EXCLUDED = "excluded"
+    """A package ran in several threads of a host, but is outside the scenario's `PreemptionScope`."""
+    PREEMPTED = "preempted"
+    """A thread was preempted inside a package."""
+    OPTED_OUT = "opted out"
+    """A host had several threads, but the scenario turns preemption off."""
 
 
 class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message", omit_defaults=True, forbid_unknown_fields=True):
@@ -101,8 +162,15 @@ class DiskNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="disk", forb
         return ("disk", self.host, self.ordinal)
 
 
-class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt", forbid_unknown_fields=True):
-    """A thread is suspended for `seconds` before it executes a line.  `ordinal` counts the host's hits on that line at that `time`."""
+class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt", omit_defaults=True, forbid_unknown_fields=True):
+    """A thread is suspended for `seconds` at a `Place`.  With 0 seconds it waits until the host's other threads wait.
+
+    Attributes:
+        thread: Selects one of two addresses.  With None, `ordinal` counts the host's hits on the line at that `time`.  Otherwise `ordinal`
+            counts the visits of this thread (`SimThread.number`, or 0 for all threads) since the incarnation began.  `time` is then only
+            information, and the incarnation 0 means every incarnation.
+        free_threaded: Whether the GIL prevents a switch at this place.  In a package, only such a decision applies at such a place.
+    """
 
     host: str
     incarnation: int
@@ -111,11 +179,22 @@ class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt"
     line: int
     ordinal: int
     seconds: float
+    thread: int | None = None
+    call: int = 0
+    store: int = 0
+    free_threaded: bool = False
+
+    @property
+    def place(self) -> Place:
+        """The place in the source."""
+        return Place(self.file, self.line, self.call, self.store)
 
     @property
     def key(self) -> tuple[object, ...]:
         """The identity of the decision."""
-        return ("preempt", self.host, self.incarnation, self.time, self.file, self.line, self.ordinal)
+        if self.thread is None:
+            return ("preempt", self.host, self.incarnation, self.time, self.file, self.line, self.ordinal)
+        return ("preempt visit", self.host, self.incarnation, self.thread, self.place, self.ordinal)
 
 
 class TcpNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="tcp", forbid_unknown_fields=True):

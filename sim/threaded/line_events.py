@@ -1,4 +1,4 @@
-"""Call a function before each line of the user's own files that a simulated thread executes.
+"""Call a listener before each line of the watched functions that a simulated thread executes, and at chosen points inside lines.
 
 From Python 3.12 on this uses a `sys.monitoring` tool, which is independent of debuggers and coverage.  Python 3.11 has one trace function
 per thread, so `_Tracer` takes its place while a simulated thread runs, and forwards every event to it.
@@ -6,91 +6,109 @@ per thread, so `_Tracer` takes its place while a simulated thread runs, and forw
 
 from __future__ import annotations
 
+import inspect
 import os
 import sys
-from collections.abc import Callable, Iterable
-from functools import cache
-from pathlib import Path
-from types import CodeType, FrameType
-from typing import TYPE_CHECKING, Any
+from collections.abc import Iterable
+from types import CodeType, FrameType, FunctionType, MethodType
+from typing import TYPE_CHECKING, Any, ClassVar, Protocol
 
-from ..base.frames import is_program
 from ..runtime.watchdog import watchdog
+from .code_files import CodeFile, classify
 from .context import here
 
 if TYPE_CHECKING:
+    from .switch_points import InnerPoint
     from .thread import SimThread
+    from .watchlist import WatchedCode, Watchlist
 
-__all__ = ["LineEvents", "can_suspend", "own_file_name"]
+__all__ = ["FrameState", "LineEvents", "Listener"]
 
-_ROOTS = dict.fromkeys(f"{top.as_posix()}/" for top in (Path(__file__).parents[2], Path(__file__).resolve().parents[2]))
-_KILLPOINT = tuple(f"{root}{name}/" for root in _ROOTS for name in ("sim", "real", "properties", "explore", "report", "killpoint"))
-_RUNTIME = tuple(f"{root}sim/{name}/" for root in _ROOTS for name in ("threaded", "apps"))
-_EVENT_LOG = tuple(f"{root}sim/recording/event_log.py" for root in _ROOTS)
 _TOOL_IDS = (4, 3)
 """The `sys.monitoring` ids that are not reserved for debuggers, coverage, profilers and optimizers."""
 _DISPLACED = (
     "killpoint: a debugger replaced the trace function that preempts threads on Python 3.11, so this run may differ from the recorded one; "
     "debug it on Python 3.12 or later\n"
 )
+_RESUMABLE = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+_monitoring: Any = getattr(sys, "monitoring", None)
 
 
-@cache
-def own_file_name(filename: str) -> str:
-    """Return the name of a user's file in schedules, or "" for a file of Python, Killpoint or an installed package.
+class FrameState:
+    """The recent past of a watched frame, which decides whether the GIL can switch threads at its next point.
 
-    The name has no folder, so that a schedule replays in another checkout.
+    Attributes:
+        previous_line: The line of its latest line event, or -1.
+        python_call: The offset of its latest call of a Python function outside the standard library, or -1.
     """
-    if not is_program(filename) or filename.startswith(_KILLPOINT) or "/site-packages/" in filename or "/dist-packages/" in filename:
-        return ""
-    parts = filename.split("/")
-    return "/".join(parts[-2:]) if parts[-1] == "__init__.py" else parts[-1]
+
+    __slots__ = ("previous_line", "python_call", "watched")
+
+    def __init__(self, watched: WatchedCode) -> None:
+        self.watched = watched
+        self.previous_line = self.python_call = -1
 
 
-def can_suspend(frame: FrameType | None) -> bool:
-    """Return False inside an import, and in user code that the simulator has called, such as a property or a `__repr__`."""
-    called_by_simulator = False
-    while frame is not None:
-        filename = frame.f_code.co_filename
-        if filename.startswith(("<frozen importlib", *_EVENT_LOG)):
-            return False
-        if filename.startswith(_KILLPOINT):
-            called_by_simulator |= not filename.startswith(_RUNTIME)
-        elif called_by_simulator and is_program(filename):
-            return False
-        frame = frame.f_back
-    return True
+class Listener(Protocol):
+    """The receiver of one incarnation's events.
+
+    Attributes:
+        counts_packages: Whether to call `on_package`.
+        tracks_calls: Whether `FrameState.python_call` is needed.
+    """
+
+    watchlist: Watchlist
+    counts_packages: bool
+    tracks_calls: bool
+
+    def on_line(self, thread: SimThread, frame: FrameType, state: FrameState, line: int) -> None:
+        """Handle the start of a line."""
+
+    def on_inner_point(self, thread: SimThread, frame: FrameType, state: FrameState, point: InnerPoint) -> None:
+        """Handle a point inside a line."""
+
+    def on_package(self, thread: SimThread, file: CodeFile) -> None:
+        """Handle the start of any function of an installed package."""
 
 
 class _Monitor:
-    """The line events of one incarnation, from `sys.monitoring`.  All instances share one tool."""
+    """The events of one incarnation, from `sys.monitoring`.  All instances share one tool.
 
-    users = 0
+    Only the starts of functions are monitored globally.  The first start of a watched function turns on its own events.
+    """
+
+    instances: ClassVar[list[_Monitor]] = []
     tool = 0
+    examined: ClassVar[dict[int, CodeType]] = {}
+    """The functions whose events suit the watchlists of all instances, by `id`."""
+    instrumented: ClassVar[dict[int, CodeType]] = {}
 
-    def __init__(self, on_line: Callable[[SimThread, str, int], None]) -> None:
-        self.on_line = on_line
-        if not _Monitor.users:
-            monitoring: Any = vars(sys)["monitoring"]
-            free = [number for number in _TOOL_IDS if monitoring.get_tool(number) is None]
-            if not free:
-                raise RuntimeError("preempting threads needs the sys.monitoring tool id 3 or 4; stop one of the tools that use them")
-            tool = _Monitor.tool = free[0]
-            monitoring.use_tool_id(tool, "killpoint")
-            monitoring.register_callback(tool, monitoring.events.LINE, _on_monitored_line)
-            # The first line of a one-line function has an event only while some tool monitors starts, as a profiler does.
-            for event in (monitoring.events.PY_START, monitoring.events.PY_RESUME):
-                monitoring.register_callback(tool, event, _on_monitored_start)
-            monitoring.set_events(tool, monitoring.events.LINE | monitoring.events.PY_START | monitoring.events.PY_RESUME)
-        _Monitor.users += 1
+    def __init__(self, listener: Listener) -> None:
+        self.listener = listener
+        self.states: dict[int, FrameState] = {}  # by the `id` of the frame
+        if not _Monitor.instances:
+            _claim_tool()
+        _Monitor.instances.append(self)
 
     def include(self, frames: Iterable[FrameType]) -> None:
-        """Instrument the code of suspended frames.  Python does that by itself only for frames of OS threads, not of greenlets."""
-        monitoring: Any = vars(sys)["monitoring"]
+        """Apply a new watchlist, also to the code of suspended frames."""
+        _Monitor.examined.clear()
+        self.states.clear()
+        if self.listener.counts_packages or self.listener.watchlist.has_packages:
+            _monitoring.restart_events()  # the starts of packages' functions may have been disabled
         for frame in frames:
-            if own_file_name(frame.f_code.co_filename):
-                monitoring.set_local_events(_Monitor.tool, frame.f_code, monitoring.events.LINE)
-                monitoring.set_local_events(_Monitor.tool, frame.f_code, 0)
+            if classify(frame.f_code.co_filename).name:
+                _instrument(frame.f_code)
+
+    def state_of(self, frame: FrameType) -> FrameState | None:
+        """Return the state of a frame, or None if this incarnation does not watch it."""
+        state = self.states.get(id(frame))
+        if state is None or state.watched.code is not frame.f_code:
+            watched = self.listener.watchlist.find(frame.f_code)
+            if watched is None:
+                return None
+            state = self.states[id(frame)] = FrameState(watched)
+        return state
 
     def attach(self) -> None:
         """Do nothing, because the tool sees all threads."""
@@ -100,32 +118,109 @@ class _Monitor:
 
     def close(self) -> None:
         """Free the tool if no other incarnation uses it."""
-        _Monitor.users -= 1
-        if not _Monitor.users:
-            monitoring: Any = vars(sys)["monitoring"]
-            monitoring.set_events(_Monitor.tool, 0)
-            monitoring.free_tool_id(_Monitor.tool)
+        _Monitor.instances.remove(self)
+        if not _Monitor.instances:
+            for code in _Monitor.instrumented.values():
+                _monitoring.set_local_events(_Monitor.tool, code, 0)
+            _Monitor.instrumented.clear()
+            _Monitor.examined.clear()
+            _monitoring.set_events(_Monitor.tool, 0)
+            _monitoring.free_tool_id(_Monitor.tool)
 
 
-def _on_monitored_start(code: CodeType, _offset: int) -> object:
-    return None if own_file_name(code.co_filename) else vars(sys)["monitoring"].DISABLE
+def _claim_tool() -> None:
+    free = [number for number in _TOOL_IDS if _monitoring.get_tool(number) is None]
+    if not free:
+        raise RuntimeError("preempting threads needs the sys.monitoring tool id 3 or 4; stop one of the tools that use them")
+    tool = _Monitor.tool = free[0]
+    events = _monitoring.events
+    _monitoring.use_tool_id(tool, "killpoint")
+    _monitoring.register_callback(tool, events.PY_START, _on_monitored_start)
+    _monitoring.register_callback(tool, events.PY_RESUME, _on_monitored_resume)
+    _monitoring.register_callback(tool, events.PY_THROW, _on_monitored_throw)
+    _monitoring.register_callback(tool, events.LINE, _on_monitored_line)
+    _monitoring.register_callback(tool, events.INSTRUCTION, _on_monitored_instruction)
+    _monitoring.register_callback(tool, events.CALL, _on_monitored_call)
+    _monitoring.set_events(tool, events.PY_START | events.PY_RESUME | events.PY_THROW)
 
 
-def _on_monitored_line(code: CodeType, line: int) -> object:
-    name = own_file_name(code.co_filename)
-    if not name:
-        return vars(sys)["monitoring"].DISABLE
+def _instrument(code: CodeType) -> None:
+    """Turn on the events of a function that any incarnation needs."""
+    _Monitor.examined[id(code)] = code
+    events = 0
+    for monitor in _Monitor.instances:
+        watched = monitor.listener.watchlist.find(code)
+        if watched is None:
+            continue
+        events |= _monitoring.events.LINE
+        if watched.inner:
+            events |= _monitoring.events.INSTRUCTION
+        if monitor.listener.tracks_calls:
+            events |= _monitoring.events.CALL
+    if events:
+        _Monitor.instrumented[id(code)] = code
+        _monitoring.set_local_events(_Monitor.tool, code, events)
+
+
+def _on_monitored_start(code: CodeType, offset: int) -> object:
     thread = here.thread
-    if thread is not None and thread.lines is not None:
-        thread.lines.on_line(thread, name, line)
+    if thread is not None and isinstance(thread.lines, _Monitor):
+        thread.lines.states.pop(id(sys._getframe(1)), None)  # an earlier frame may have had this address
+    return _on_monitored_resume(code, offset)
+
+
+def _on_monitored_resume(code: CodeType, _offset: int) -> object:
+    # The first line of a one-line function has an event only while its start is monitored, so watched functions are never disabled.
+    file = classify(code.co_filename)
+    if not file.name:
+        return _monitoring.DISABLE
+    if file.module:
+        thread = here.thread
+        if thread is not None and thread.lines is not None and thread.lines.listener.counts_packages:
+            thread.lines.listener.on_package(thread, file)
+        elif not any(monitor.listener.counts_packages or monitor.listener.watchlist.covers(file) for monitor in _Monitor.instances):
+            return _monitoring.DISABLE
+    if id(code) not in _Monitor.examined:
+        _instrument(code)
     return None
 
 
-class _Tracer:
-    """The line events of one incarnation, from `sys.settrace`.  `other` is the trace function of a debugger or of coverage."""
+def _on_monitored_throw(code: CodeType, offset: int, _error: BaseException) -> None:
+    _on_monitored_resume(code, offset)  # this event cannot be disabled
 
-    def __init__(self, on_line: Callable[[SimThread, str, int], None]) -> None:
-        self.on_line = on_line
+
+def _on_monitored_line(_code: CodeType, line: int) -> None:
+    thread = here.thread
+    if thread is not None and isinstance(monitor := thread.lines, _Monitor):
+        frame = sys._getframe(1)
+        if (state := monitor.state_of(frame)) is not None:
+            monitor.listener.on_line(thread, frame, state, line)
+            state.previous_line = line
+
+
+def _on_monitored_instruction(_code: CodeType, offset: int) -> None:
+    thread = here.thread
+    if thread is not None and isinstance(monitor := thread.lines, _Monitor):
+        frame = sys._getframe(1)
+        if (state := monitor.state_of(frame)) is not None:
+            for point in state.watched.inner.get(offset, ()):
+                monitor.listener.on_inner_point(thread, frame, state, point)
+
+
+def _on_monitored_call(_code: CodeType, offset: int, function: object, _argument: object) -> None:
+    thread = here.thread
+    if thread is not None and isinstance(monitor := thread.lines, _Monitor) and (state := monitor.state_of(sys._getframe(1))):
+        if type(function) is MethodType:
+            function = function.__func__
+        is_python = type(function) is FunctionType and classify(function.__code__.co_filename).name
+        state.python_call = offset if is_python else -1
+
+
+class _Tracer:
+    """The events of one incarnation, from `sys.settrace`.  `other` is the trace function of a debugger or of coverage."""
+
+    def __init__(self, listener: Listener) -> None:
+        self.listener = listener
         self.other: Any = None
         self._attached = self._warned = self.raised = False
 
@@ -135,17 +230,23 @@ class _Tracer:
     def attach(self) -> None:
         """Start tracing the calling thread, including the frames that are already on its stack."""
         self.other, self._attached = sys.gettrace(), True
+        find = self.listener.watchlist.find
         frame: FrameType | None = sys._getframe()
         while frame is not None:
-            if (name := own_file_name(frame.f_code.co_filename)) and not isinstance(frame.f_trace, _FrameTracer):
-                frame.f_trace = _FrameTracer(self, name, frame.f_trace)
+            if (watched := find(frame.f_code)) is not None:
+                if isinstance(frame.f_trace, _FrameTracer):
+                    frame.f_trace.watched = watched  # a fault may have changed the watchlist
+                else:
+                    frame.f_trace = _FrameTracer(self, watched, frame.f_trace)
+                if watched.inner:
+                    frame.f_trace_opcodes = True
             frame = frame.f_back
-        sys.settrace(self)
+        sys.settrace(self.trace)
 
     def detach(self) -> None:
         """Put the other trace function back.  Warn if a debugger has taken over, because lines were then missed."""
         attached, self._attached = self._attached, False
-        if sys.gettrace() is self or self.raised or watchdog.alarmed:
+        if sys.gettrace() == self.trace or self.raised or watchdog.alarmed:
             self.raised = False
             sys.settrace(self.other)
         elif attached and not self._warned:
@@ -155,35 +256,71 @@ class _Tracer:
     def close(self) -> None:
         """Do nothing, because no thread is attached between slices."""
 
-    def __call__(self, frame: FrameType, event: str, argument: object) -> Any:
+    def trace(self, frame: FrameType, event: str, argument: object) -> Any:
+        """Handle the start of a function, and return its local trace function."""
         local = None
         if self.other is not None:
             local = self.other(frame, event, argument)
-            if sys.gettrace() is not self:  # coverage installs itself again at each call
+            if sys.gettrace() != self.trace:  # coverage installs itself again at each call
                 self.other = sys.gettrace()
-                sys.settrace(self)
-        name = own_file_name(frame.f_code.co_filename)
-        return _FrameTracer(self, name, local) if name else local
+                sys.settrace(self.trace)
+        code = frame.f_code
+        file = classify(code.co_filename)
+        if not file.name:
+            return local
+        listener = self.listener
+        if listener.tracks_calls:
+            _note_python_call(frame)
+        if file.module:
+            if listener.counts_packages and here.thread is not None:
+                listener.on_package(here.thread, file)
+            if not listener.watchlist.has_packages:
+                return local
+        watched = listener.watchlist.find(code)
+        if watched is None:
+            return local
+        if watched.inner:
+            frame.f_trace_opcodes = True
+        return _FrameTracer(self, watched, local)
 
 
-class _FrameTracer:
-    """The local trace function of a frame in a user's file."""
+def _note_python_call(frame: FrameType) -> None:
+    """Record the start of a function in its caller's state.  Constructors and generators are started by C code, so they do not count."""
+    caller = frame.f_back
+    if caller is not None and isinstance(caller.f_trace, _FrameTracer):
+        code = frame.f_code
+        if not code.co_flags & _RESUMABLE and code.co_name not in ("__init__", "__new__"):
+            caller.f_trace.python_call = caller.f_lasti
 
-    __slots__ = ("_name", "_other", "_tracer")
 
-    def __init__(self, tracer: _Tracer, name: str, other: Any) -> None:
-        self._tracer, self._name, self._other = tracer, name, other
+class _FrameTracer(FrameState):
+    """The local trace function of a watched frame."""
+
+    __slots__ = ("_other", "_tracer")
+
+    def __init__(self, tracer: _Tracer, watched: WatchedCode, other: Any) -> None:
+        self.watched, self._tracer, self._other = watched, tracer, other
+        self.previous_line = self.python_call = -1
 
     def __call__(self, frame: FrameType, event: str, argument: object) -> Any:
-        if self._other is not None and self._tracer.other is not None:
+        if self._other is not None and self._tracer.other is not None and event != "opcode":
             self._other = self._other(frame, event, argument) or self._other
         thread = here.thread
-        if event == "line" and thread is not None and thread.lines is not None:
-            try:
-                thread.lines.on_line(thread, self._name, frame.f_lineno)
-            except BaseException:
-                self._tracer.raised = True  # Python now removes the trace function
-                raise
+        if thread is None or thread.lines is None:
+            return self
+        try:
+            if event == "line":
+                line = frame.f_lineno
+                thread.lines.listener.on_line(thread, frame, self, line)
+                self.previous_line = line
+                if self.watched.inner:
+                    frame.f_trace_opcodes = line in self.watched.inner_lines
+            elif event == "opcode":
+                for point in self.watched.inner.get(frame.f_lasti, ()):
+                    thread.lines.listener.on_inner_point(thread, frame, self, point)
+        except BaseException:
+            self._tracer.raised = True  # Python now removes the trace function
+            raise
         return self
 
 

@@ -1,43 +1,91 @@
-"""Preempt simulated threads between the lines of the user's own files, so that data races show.
+"""Preempt simulated threads, so that data races show.
 
-A preempted thread stays suspended for some virtual time.  Merely yielding would find little, because requests rarely arrive at one instant.
-`NoiseSource.preemption` makes the decisions.
+A preempted thread stays suspended for some virtual time.  In a server that must be milliseconds, because requests rarely arrive at one
+instant.  The shortest preemption takes a microsecond, and lets the host's other threads run until they wait or are preempted too.
 
-Cost: about a microsecond per line of the user's files, and only while a host has several threads and the run has preemptions.
+There are four sources of preemptions:
+
+- `Preemption` faults.
+- Overrides.  The generator plans most preemptions as overrides, and all those in installed packages.
+- The `tasks` noise, which preempts before the lines of the user's files.  Its decisions are addressed by their time.
+- The `threads` noise, which also preempts inside those lines and in operations.  Its decisions are addressed by the number of the visit.
+
+Cost: a few microseconds per watched line, and only while a host has several threads and the run has preemptions.
 """
 
 from __future__ import annotations
 
+import ctypes
 import sys
+from _thread import RLock
 from collections.abc import Callable
+from types import FrameType
 from typing import TYPE_CHECKING
 
+from msgspec.structs import replace
+
+from ..base.decisions import CodeUse, Place, PreemptNoise
 from ..base.tracing import callback_depth
-from .line_events import LineEvents, can_suspend
+from .code_files import CodeFile, can_suspend
+from .line_events import FrameState, LineEvents
+from .switch_points import InnerPoint, find_switch_points
+from .thread import EndedError
+from .watchlist import Watchlist
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine
     from .thread import SimThread
 
-__all__ = ["Preemptor"]
+__all__ = ["HAS_GIL", "Preemptor"]
+
+HAS_GIL: bool = getattr(sys, "_is_gil_enabled", lambda: True)()
+
+_CLIENT_SHARE, _INNER_SHARE, _CENSUS_SHARE = 0.3, 0.5, 0.25
+"""The shares of runs in which the noise preempts operations, preempts inside one function's lines, and counts packages."""
+_BRIEF_TOTAL = 0.005
+"""The seconds that the random preemptions of a marked test may take together."""
+_TURN = 1e-6
+"""The seconds of the shortest preemption."""
+_TIME_SLICE = 10_000
+"""The number of own lines at one instant after which a thread lets preempted threads run.  It may be spinning until one of them has."""
 
 
 class Preemptor:
-    """The preemptions of one incarnation."""
+    """The preemptions of one incarnation.  It is the `Listener` of its line events."""
+
+    watchlist: Watchlist
 
     def __init__(self, engine: ThreadEngine) -> None:
-        self._host, self._incarnation = engine.machine.name, engine.machine.incarnation
-        self._lines = LineEvents(self._on_line)
-        self._lines.include(frame for thread in engine.threads for frame in thread.frames())
+        machine, noise = engine.machine, engine.world.noise
+        self._host, self._incarnation, self._is_client = machine.name, machine.incarnation, machine.role == "client"
+        self._noise, self._scope = noise, engine.world.preemption
+        self._is_brief = self._scope is not None and self._scope.brief
+        self._uses_task_noise = not self._is_client and not self._is_brief
+        self._uses_thread_noise = noise.amount.threads > 0 and (not self._is_client or noise.draw("clients")[0] < _CLIENT_SHARE)
+        self._planned = noise.list_planned_preemptions(self._host, self._incarnation)
+        takes_census = self._is_brief or noise.draw("census")[0] < _CENSUS_SHARE
+        self.counts_packages = takes_census and not self._is_client and bool(self._uses_thread_noise or self._planned)
+        self.tracks_calls = False
+        self._lines: LineEvents | None = None
+        self._faults_seen = -1
         self._time = -1.0
-        self._hits: dict[tuple[str, int], int] = {}  # at `_time`
+        self._hits: dict[tuple[str, int, int, int], int] = {}  # at `_time`
+        self._own_lines = 0  # at `_time`
+        self._visits: dict[tuple[int, Place], int] = {}  # by the number of the thread, where 0 stands for all
+        self._first_threads: dict[str, int] = {}  # by module
+        self._deadlines: dict[int, float] = {}  # of the suspended threads, by their numbers
+        self._last_turn = 0.0
+        self._drawn_seconds = 0.0
+        self._slices_time = False
 
     def enter(self, thread: SimThread) -> None:
         """Run a thread until it waits, ends or is preempted."""
         assert thread.carrier is not None
+        if self._faults_seen != self._noise.forced_count:
+            self._update_watchlist(thread.engine)
         thread.lines = self._lines
         try:
-            if callback_depth():
+            if self._lines is not None and callback_depth():
                 _call_from_prompt(thread.carrier.enter)
             else:
                 thread.carrier.enter()
@@ -46,22 +94,174 @@ class Preemptor:
 
     def close(self) -> None:
         """Stop receiving line events."""
-        self._lines.close()
-        del self._lines
+        if self._lines is not None:
+            self._lines.close()
+        self._lines = None
+        vars(self).pop("watchlist", None)  # it refers back to this object
 
-    def _on_line(self, thread: SimThread, file: str, line: int) -> None:
-        world = thread.engine.world
-        if world.now != self._time:
-            self._time = world.now
+    def _update_watchlist(self, engine: ThreadEngine) -> None:
+        noise = self._noise
+        self._faults_seen = noise.forced_count
+        if self._scope is None:
+            noise.threaded_code.add((CodeUse.OPTED_OUT, self._host))
+            return
+        places = [*self._planned, *(forced.place for forced in noise.forced if forced.host == self._host)]
+        is_observed = noise.observer is not None
+        if self._lines is None and not (places or is_observed or self._uses_task_noise or self._uses_thread_noise):
+            return
+        self.watchlist = Watchlist(self._scope, places, self._has_inner_noise, all_packages=is_observed)
+        self.tracks_calls = self.watchlist.has_packages or noise.keep
+        self._lines = self._lines or LineEvents(self)
+        self._lines.include(frame for thread in engine.threads for frame in thread.frames())
+
+    def _has_inner_noise(self, file: str, first_line: int) -> bool:
+        return self._uses_thread_noise and (self._is_brief or self._noise.draw(f"inner|{file}|{first_line}")[0] < _INNER_SHARE)
+
+    # -- events -----------------------------------------------------------------------------------
+
+    def on_package(self, thread: SimThread, file: CodeFile) -> None:
+        """Record a package once a second thread has run one of its modules."""
+        first = self._first_threads.setdefault(file.module, thread.number)
+        if first and first != thread.number:
+            self._first_threads[file.module] = 0
+            assert self._scope is not None
+            self._noise.threaded_code.add((CodeUse.SHARED if self._scope.includes(file.module) else CodeUse.EXCLUDED, file.package))
+
+    def on_line(self, thread: SimThread, frame: FrameType, state: FrameState, line: int) -> None:
+        """Preempt the thread before a line if a fault, an override or the noise decides so."""
+        file = state.watched.file
+        decision = self._decide(thread, file, Place(file.name, line), has_noise=self._uses_thread_noise and not self._uses_task_noise)
+        if decision is not None:
+            switch = find_switch_points(frame.f_code).state_at_line(frame.f_lasti, state.previous_line)
+            self._preempt(thread, frame, file, decision, with_gil=switch.allows_switch(state.python_call))
+        elif self._slices_time and not file.module:  # the lines of packages are watched only in some runs, so they must not count
+            self._own_lines += 1
+            if self._own_lines >= _TIME_SLICE:
+                self._end_time_slice(thread, frame)
+        if self._noise.observer is not None:
+            self._noise.observer.on_line(thread, frame)
+
+    def on_inner_point(self, thread: SimThread, frame: FrameType, state: FrameState, point: InnerPoint) -> None:
+        """Preempt the thread inside a line if a fault, an override or the noise decides so."""
+        file = state.watched.file
+        place = Place(file.name, point.line, point.call, point.store)
+        decision = self._decide(thread, file, place, has_noise=state.watched.has_inner_noise and point.is_distinct)
+        if decision is not None:
+            self._preempt(thread, frame, file, decision, with_gil=point.state.allows_switch(state.python_call))
+
+    # -- deciding ---------------------------------------------------------------------------------
+
+    def _decide(self, thread: SimThread, file: CodeFile, place: Place, *, has_noise: bool) -> PreemptNoise | None:
+        """Count a visit to a place, and return its preemption or None.  `has_noise` is whether the `threads` noise applies there."""
+        noise, now = self._noise, thread.engine.world.now
+        if now != self._time:
+            self._time, self._own_lines = now, 0
             self._hits.clear()
-        ordinal = self._hits.get((file, line), 0)
-        self._hits[file, line] = ordinal + 1
-        decision = world.noise.preemption(self._host, self._incarnation, world.now, file, line, ordinal, thread.preempted)
-        if decision is not None and not thread.engine.halted and can_suspend(sys._getframe(2)):
-            if decision.time >= 0:  # kept in every run, so that the shrinker knows the lines
-                world.noise.kept.append(decision)
+        hits = self._hits.get(place, 0)
+        self._hits[place] = hits + 1
+        has_noise = has_noise and not file.module
+        planned = self._planned.get(place)
+        visit = host_visit = 0
+        if planned or has_noise:
+            visit, host_visit = self._count_visit(thread.number, place), self._count_visit(0, place)
+        if noise.forced and (forced := noise.find_forced(self._host, thread.number, place)) is not None:
+            is_plain = not (self._is_client or self._is_brief or file.module or forced.thread or place.call or place.store)
+            decision = self._create_decision(place, None if is_plain else thread.number, hits, forced.seconds)
+            return replace(decision, time=-1.0, free_threaded=forced.free_threaded)
+        if planned and (override := planned.get((thread.number, visit)) or planned.get((0, host_visit))):
+            return replace(override, incarnation=self._incarnation, time=now)
+        if has_noise and (seconds := self._draw_seconds(thread, place, visit, hits)) is not None:
+            return self._create_decision(place, thread.number, visit, seconds)
+        if self._uses_task_noise and not (file.module or place.call or place.store):
+            return noise.preemption(self._host, self._incarnation, now, place.file, place.line, hits, thread.preempted)
+        return None
+
+    def _count_visit(self, thread: int, place: Place) -> int:
+        count = self._visits.get((thread, place), 0)
+        self._visits[thread, place] = count + 1
+        return count
+
+    def _create_decision(self, place: Place, thread: int | None, ordinal: int, seconds: float) -> PreemptNoise:
+        file, line, call, store = place
+        return PreemptNoise(self._host, self._incarnation, self._time, file, line, ordinal, seconds, thread, call, store)
+
+    def _draw_seconds(self, thread: SimThread, place: Place, visit: int, hits: int) -> float | None:
+        """Return the length of a preemption by the `threads` noise, or None for no preemption."""
+        if not self._is_brief:
+            return self._noise.draw_long_preemption(self._host, self._incarnation, self._time, place, hits, thread.preempted)
+        seconds = self._noise.draw_brief_preemption(thread.number, place, visit)
+        if seconds:
+            self._drawn_seconds += seconds
+            if self._drawn_seconds > _BRIEF_TOTAL:
+                return 0.0
+        return seconds
+
+    # -- suspending -------------------------------------------------------------------------------
+
+    def _preempt(self, thread: SimThread, frame: FrameType, file: CodeFile, decision: PreemptNoise, *, with_gil: bool) -> None:
+        """Carry out a decision, unless the thread cannot be suspended here."""
+        if thread.engine.halted or not can_suspend(frame):
+            return
+        if file.module and HAS_GIL and not with_gil and not decision.free_threaded:
+            return
+        # Hosts share the modules of packages, and clients share the scenario.  But a lock excludes only the threads of one host.
+        if (self._is_client or file.module) and not self._is_brief and _holds_lock(thread):
+            return
+        decision = replace(decision, free_threaded=not with_gil)
+        if decision.time >= 0:  # kept in every run, so that the shrinker knows the lines
+            self._noise.kept.append(decision)
+        if file.module:
+            self._noise.threaded_code.add((CodeUse.PREEMPTED, file.package))
+        if self._noise.observer is not None:
+            self._noise.observer.on_preemption(thread, frame, decision)
+        deadline = thread.deadline_after(decision.seconds)
+        if decision.thread is not None:
+            self._slices_time = True
+            if not decision.seconds:
+                deadline = self._take_turn(thread)
+        try:
+            self._suspend(thread, frame, deadline)
+        except EndedError:
+            # An exception at an arbitrary point could corrupt a package's globals for later runs.  The next wait raises it again.
+            if not file.module:
+                raise
+
+    def _take_turn(self, thread: SimThread) -> float:
+        """Return the end of a shortest preemption.  Such preemptions end one at a time, in the order in which they began."""
+        self._last_turn = thread.deadline_after(max(self._last_turn - thread.engine.now(), 0.0) + _TURN)
+        return self._last_turn
+
+    def _end_time_slice(self, thread: SimThread, frame: FrameType) -> None:
+        """Suspend a busy thread until another one has had a turn."""
+        self._own_lines = 0
+        engine = thread.engine
+        if (self._deadlines or engine.runnable) and not engine.halted and can_suspend(frame):
+            earliest = min(self._deadlines.values(), default=engine.now())
+            self._suspend(thread, frame, thread.deadline_after(earliest - engine.now() + _TURN))
+
+    def _suspend(self, thread: SimThread, frame: FrameType, deadline: float) -> None:
+        if _write_locals is not None:
+            # If `f_locals` was read, Python writes that copy back after this callback, which would undo other threads' stores to cells.
+            _write_locals(frame, 1)
+        self._deadlines[thread.number] = deadline
+        try:
             # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
-            sys.call_tracing(_suspend, (thread, decision.seconds))
+            sys.call_tracing(_wait_until, (thread, deadline))
+        finally:
+            self._deadlines.pop(thread.number, None)  # a signal handler may have been preempted meanwhile
+
+
+_write_locals = None
+if sys.version_info < (3, 12):
+    _write_locals = ctypes.PYFUNCTYPE(None, ctypes.py_object, ctypes.c_int)(("PyFrame_LocalsToFast", ctypes.pythonapi))
+
+
+def _holds_lock(thread: SimThread) -> bool:
+    """Return True if the thread is in a critical section.  A `Condition` never releases the private locks that it has waited on."""
+    for lock, hold in thread.engine.held.items():
+        if hold.owner is thread and (hold.scoped or hold.waiters is None or isinstance(lock, RLock)):
+            return True
+    return False
 
 
 def _call_from_prompt(function: Callable[[], None]) -> None:
@@ -74,8 +274,8 @@ def _call_from_prompt(function: Callable[[], None]) -> None:
         sys.settrace(debugger)
 
 
-def _suspend(thread: SimThread, seconds: float) -> None:
-    count, deadline = thread.preempted + 1, thread.deadline_after(seconds)
+def _wait_until(thread: SimThread, deadline: float) -> None:
+    count = thread.preempted + 1
     while thread.engine.now() < deadline:
         thread.park(deadline)
     thread.preempted = count

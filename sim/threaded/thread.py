@@ -40,6 +40,7 @@ class SimThread:
     """A thread of a host's program.
 
     Attributes:
+        number: Its position among the threads that the incarnation has started.  The main thread has 1.
         public: The `threading.Thread` that the program sees.
         waiting_for: The lock, queue or thread that it is blocked on, if any.
         deadline: When its current wait times out, by the host's clock.
@@ -53,14 +54,15 @@ class SimThread:
 
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
-        *("entering", "lines", "masked", "preempted", "public", "spins", "ticket", "unwinds", "waiting_for"),
+        *("entering", "lines", "masked", "number", "preempted", "public", "spins", "ticket", "unwinds", "waiting_for"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
         self.engine = engine
         self.call: Callable[[], object] | None = call
         self.carrier: Carrier | None = None
-        self.ident = _FIRST_IDENT + 4096 * engine.count("ident")
+        self.number = engine.count("ident")
+        self.ident = _FIRST_IDENT + 4096 * self.number
         self.public: threading.Thread | None = None
         self.daemon = self.done = self.entering = self.parked = False
         self.ticket = 0  # a timer counts only for the wait that set it

@@ -1,0 +1,223 @@
+"""Find the points of a function at which a thread can be preempted, and whether CPython with the GIL can switch threads there.
+
+With the GIL, CPython switches only when a function starts, at a backward jump, and after a call that is not a plain Python call.  A later
+point is equivalent to such a switch if the instructions in between touch only local variables.  A forward data-flow analysis finds them.
+
+A point inside a line is numbered by its order in the source, because bytecode offsets differ between versions of Python.
+
+Cost: about a millisecond per function, once per process.
+"""
+
+from __future__ import annotations
+
+import dis
+from collections.abc import Iterable, Iterator
+from enum import Enum, auto
+from functools import lru_cache, reduce
+from types import CodeType
+from typing import NamedTuple
+
+__all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_switch_points"]
+
+_CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
+_STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "SUBSCR", "SLICE", "GLOBAL", "DEREF"))
+_READS = frozenset(("LOAD_ATTR", "LOAD_GLOBAL", "LOAD_DEREF", "BINARY_SUBSCR", "BINARY_SLICE", "BINARY_OP", "CONTAINS_OP", *_CALLS))
+_LOCAL = (
+    *("LOAD_FAST", "STORE_FAST", "LOAD_CONST", "LOAD_SMALL_INT", "POP_TOP", "NOP", "NOT_TAKEN", "COPY", "SWAP", "PUSH_NULL", "IS_OP"),
+    *("EXTENDED_ARG", "KW_NAMES", "PRECALL", "BUILD_LIST", "BUILD_TUPLE", "JUMP_FORWARD", "JUMP_BACKWARD"),
+)
+"""The prefixes of the instructions that no other thread can affect or notice."""
+_TRUTH_TESTS = ("POP_JUMP", "JUMP_IF", "TO_BOOL", "UNARY_NOT")
+_CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", *_CALLS))
+_RETURNS = frozenset(("RETURN_VALUE", "RETURN_CONST"))
+_ENDS = frozenset(("RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", *_RETURNS))
+_JUMPS = frozenset(dis.hasjrel)
+_AWAIT_RESUME = 2
+"""From this value on, the low bits of `RESUME`'s argument mean an `await` or `yield from`, where CPython does not switch."""
+
+
+class Switch(Enum):
+    """Whether CPython with the GIL can switch threads at a point."""
+
+    NO = auto()
+    IN_MEMBERSHIP_TEST = auto()
+    """Only if the `in` just before the point runs Python code, such as the key's `__hash__`."""
+    YES = auto()
+
+
+class SwitchState(NamedTuple):
+    """The result of the analysis for one point.  It is void if a Python function was called from an offset in one of `calls`."""
+
+    switch: Switch
+    calls: frozenset[range] = frozenset()
+
+    def allows_switch(self, python_call: int) -> bool:
+        """Return True if the GIL can switch here.  `python_call` is the offset of the frame's latest plain Python call, or -1."""
+        return self.switch is Switch.YES and not any(python_call in call for call in self.calls)
+
+
+_NO, _YES = SwitchState(Switch.NO), SwitchState(Switch.YES)
+
+
+class InnerPoint(NamedTuple):
+    """A point inside a line: after its call number `call`, or before its store number `store`.
+
+    Attributes:
+        event_line: The line of the instruction that follows the point.  It differs from `line` in some statements of several lines.
+        is_distinct: False if a preemption here has the same effect as one at a neighbouring point.
+    """
+
+    line: int
+    call: int
+    store: int
+    event_line: int
+    state: SwitchState
+    is_distinct: bool
+
+
+class SwitchPoints(NamedTuple):
+    """The points of one code object, by bytecode offset.  `entries` has the state at a line's start for each line that can precede it."""
+
+    entries: dict[int, dict[int, SwitchState]]
+    inner: dict[int, list[InnerPoint]]
+
+    def state_at_line(self, offset: int, previous_line: int) -> SwitchState:
+        """Return the state at the start of a line.  If `previous_line` is unknown, return the state that holds on every path."""
+        states = self.entries.get(offset)
+        if not states:
+            return _NO
+        return states.get(previous_line) or reduce(_join, states.values())
+
+
+class _Step(NamedTuple):
+    """An instruction with its `EXTENDED_ARG` prefixes and inline caches, which occupy `offsets`."""
+
+    instruction: dis.Instruction
+    offsets: range
+    line: int
+
+    @property
+    def name(self) -> str:
+        return self.instruction.opname
+
+
+@lru_cache(maxsize=4096)
+def find_switch_points(code: CodeType) -> SwitchPoints:
+    """Analyse one code object."""
+    steps = _list_steps(code)
+    states, entries = _propagate(steps)
+    inner: dict[int, list[InnerPoint]] = {}
+    for index, number in _number_in_lines(steps, (index for index in range(len(steps)) if _is_written_call(steps, index))):
+        after = steps[index + 1]
+        point = InnerPoint(steps[index].line, number, 0, after.line, states[index + 1], _is_distinct_call(steps, index))
+        inner.setdefault(after.offsets.start, []).append(point)
+    for index, number in _number_in_lines(steps, (index for index, step in enumerate(steps) if step.name in _STORES)):
+        step, state = steps[index], states[index]
+        is_distinct = state.switch is not Switch.YES and _follows_read(steps, index)
+        inner.setdefault(step.offsets.start, []).append(InnerPoint(step.line, 0, number, step.line, state, is_distinct))
+    return SwitchPoints(entries, inner)
+
+
+def _list_steps(code: CodeType) -> list[_Step]:
+    instructions = list(dis.get_instructions(code))
+    ends = [instruction.offset for instruction in instructions[1:]] + [len(code.co_code)]
+    steps, start = [], 0
+    for instruction, end in zip(instructions, ends, strict=True):
+        if instruction.opname != "EXTENDED_ARG":
+            line = instruction.positions.lineno if instruction.positions else None
+            steps.append(_Step(instruction, range(start, end), line or 0))
+            start = end
+    return steps
+
+
+def _join(one: SwitchState, other: SwitchState) -> SwitchState:
+    weaker = min(one.switch, other.switch, key=lambda switch: switch.value)
+    return SwitchState(weaker, one.calls | other.calls)
+
+
+def _propagate(steps: list[_Step]) -> tuple[list[SwitchState], dict[int, dict[int, SwitchState]]]:
+    """Return the state before each step, and the states at the starts of lines.
+
+    One pass is enough, because a backward jump always allows a switch and therefore weakens no state.
+    """
+    incoming: dict[int, SwitchState] = {}
+    entries: dict[int, dict[int, SwitchState]] = {}
+    lines = {step.offsets.start: step.line for step in steps}
+    states = []
+    for index, step in enumerate(steps):
+        before = incoming.get(step.offsets.start, _NO)
+        states.append(before)
+        for target, state in _list_edges(step, _transfer(steps, index, before)):
+            incoming[target] = _join(incoming.get(target, state), state)
+            if lines.get(target) != step.line or target < step.offsets.start:
+                known = entries.setdefault(target, {})
+                known[step.line] = _join(known.get(step.line, state), state)
+    return states, entries
+
+
+def _list_edges(step: _Step, after: SwitchState) -> Iterator[tuple[int, SwitchState]]:
+    """Yield the offset of each step that can follow, with the state on the way there."""
+    if step.name not in _ENDS:
+        yield step.offsets.stop, after
+    if step.instruction.opcode in _JUMPS:
+        target = step.instruction.argval
+        switches = target < step.offsets.start and step.name != "JUMP_BACKWARD_NO_INTERRUPT"
+        yield target, _YES if switches else after
+
+
+def _transfer(steps: list[_Step], index: int, before: SwitchState) -> SwitchState:
+    """Return the state after a step."""
+    step = steps[index]
+    if step.name in _CALLS:
+        return SwitchState(Switch.YES, frozenset((step.offsets,)))
+    if step.name == "RESUME":
+        return _YES if (step.instruction.arg or 0) & 3 < _AWAIT_RESUME else _NO
+    if step.name == "CONTAINS_OP":
+        return SwitchState(Switch.IN_MEMBERSHIP_TEST)
+    return before if _is_local(steps, index) else _NO
+
+
+def _is_local(steps: list[_Step], index: int) -> bool:
+    name = steps[index].name
+    if name.startswith(_TRUTH_TESTS):  # `if items:` reads a container that another thread may change
+        return name.endswith("_NONE") or steps[index - 1].name in _CONDITIONS
+    return name.startswith(_LOCAL)
+
+
+def _is_written_call(steps: list[_Step], index: int) -> bool:
+    """Return True for a call in the source, and False for those that versions of Python add for `with` and for comprehensions."""
+    if steps[index].name not in _CALLS:
+        return False
+    earlier = [step for step in steps[max(index - 4, 0) : index] if step.name != "PRECALL"]
+    if earlier[-1].name in ("GET_ITER", "GET_AITER", "LOAD_SPECIAL"):
+        return False
+    # The three arguments of `__exit__` have the position of the call itself.
+    return earlier[-1].instruction.positions != steps[index].instruction.positions or earlier[-1].name != "LOAD_CONST"
+
+
+def _number_in_lines(steps: list[_Step], indices: Iterable[int]) -> Iterator[tuple[int, int]]:
+    """Yield each index with its number in its line.  Copies that the compiler made, as of a `finally` block, get the same number."""
+    numbers: dict[int, dict[object, int]] = {}
+    for index in indices:
+        known = numbers.setdefault(steps[index].line, {})
+        yield index, known.setdefault(steps[index].instruction.positions, len(known) + 1)
+
+
+def _is_distinct_call(steps: list[_Step], index: int) -> bool:
+    """Return True if the line touches shared state again after this call."""
+    for later in range(index + 1, len(steps)):
+        if steps[later].line != steps[index].line or steps[later].name in _RETURNS:
+            return False
+        if not _is_local(steps, later):
+            return True
+    return False
+
+
+def _follows_read(steps: list[_Step], index: int) -> bool:
+    """Return True if the line of this store has read or written shared state before."""
+    for earlier in reversed(range(index)):
+        if steps[earlier].line != steps[index].line:
+            return False
+        if steps[earlier].name in _READS or steps[earlier].name in _STORES:
+            return True
+    return False

@@ -1,0 +1,88 @@
+"""Decide which functions of an incarnation need events, because each event costs about a microsecond."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass
+from types import CodeType
+
+from ..base.decisions import Place, PreemptionScope
+from .code_files import CodeFile, classify
+from .switch_points import InnerPoint, find_switch_points
+
+__all__ = ["WatchedCode", "Watchlist"]
+
+
+@dataclass(eq=False, slots=True)
+class WatchedCode:
+    """A function whose lines cause events.
+
+    Attributes:
+        inner: The points inside lines that cause events too, by bytecode offset.
+        inner_lines: The lines in which those events occur.
+        has_inner_noise: Whether the `threads` noise preempts at those points.
+    """
+
+    code: CodeType
+    file: CodeFile
+    inner: dict[int, list[InnerPoint]]
+    inner_lines: frozenset[int]
+    has_inner_noise: bool
+
+
+class Watchlist:
+    """The user's own functions, and the functions of packages that contain one of `places`.
+
+    Args:
+        scope: The packages that may be preempted.
+        places: The places of the overrides and faults.
+        has_inner_noise: Returns True for an own function that the `threads` noise preempts inside its lines.
+        all_packages: Watch every function in the scope, for an observer.
+    """
+
+    def __init__(
+        self, scope: PreemptionScope, places: Iterable[Place], has_inner_noise: Callable[[str, int], bool], *, all_packages: bool
+    ) -> None:
+        self._scope = scope
+        self._places: dict[str, list[Place]] = {}
+        for place in places:
+            self._places.setdefault(place.file, []).append(place)
+        self._has_inner_noise = has_inner_noise
+        self._all_packages = all_packages
+        self.has_packages = all_packages or any(places[0].is_in_package for places in self._places.values())
+        self._found: dict[int, WatchedCode | None] = {}
+        self._codes: list[CodeType] = []  # keeps the keys of `_found` unique; hashing a code object would be slow
+
+    def covers(self, file: CodeFile) -> bool:
+        """Return True if some functions of a package's file may be watched."""
+        return self._all_packages or file.name in self._places
+
+    def find(self, code: CodeType) -> WatchedCode | None:
+        """Return the entry of a function, or None if it is not watched."""
+        try:
+            return self._found[id(code)]
+        except KeyError:
+            watched = self._found[id(code)] = self._create_entry(code)
+            self._codes.append(code)
+            return watched
+
+    def _create_entry(self, code: CodeType) -> WatchedCode | None:
+        file = classify(code.co_filename)
+        if not file.name or (file.module and not self._scope.includes(file.module)):
+            return None
+        places = self._places.get(file.name, [])
+        if places:
+            lines = {line for _, _, line in code.co_lines()}
+            places = [place for place in places if place.line in lines]
+        if file.module and not places and not self._all_packages:
+            return None
+        wanted = {(place.line, place.call, place.store) for place in places if place.call or place.store}
+        has_noise = file.is_own and self._has_inner_noise(file.name, code.co_firstlineno)
+        inner = {}
+        if wanted or has_noise:
+            for offset, points in find_switch_points(code).inner.items():
+                kept = [point for point in points if (has_noise and point.is_distinct) or (point.line, point.call, point.store) in wanted]
+                if kept:
+                    inner[offset] = kept
+        inner_lines = frozenset(point.event_line for points in inner.values() for point in points)
+        return WatchedCode(code, file, inner, inner_lines, has_noise)
