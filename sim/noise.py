@@ -19,7 +19,8 @@ from hashlib import blake2b
 from math import log
 from typing import TypeAlias
 
-from .base.decisions import DelayNoise, DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import CodeUse, DelayNoise, DiskNoise, MessageNoise, Noise, Override, Place, PreemptNoise, TaskNoise, TcpNoise
+from .base.thread_observer import current_observer
 
 __all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
@@ -37,6 +38,8 @@ _LEAST = 2.0**-54
 
 _LONGEST_PREEMPTION = 0.05
 """In seconds.  A busy machine keeps a runnable thread waiting about this long."""
+_LONGEST_BRIEF_PREEMPTION, _TIMED_SHARE = 0.002, 0.2
+"""The most seconds of one preemption in a marked test, and the share of its preemptions that last longer than a turn."""
 _MAX_HITS = 32
 """How many hits on one line at one instant can be preempted at random.  Later rounds of a loop are not worth a hash."""
 
@@ -71,13 +74,14 @@ def _choose_split(size: int, how: float, where: float) -> int:
 
 @dataclass(eq=False)
 class ForcedPreemption:
-    """An active `Preemption` fault on one host.  `seen` counts the hits on its line."""
+    """An active `Preemption` fault on one host.  `seen` counts the hits on its place."""
 
     host: str
-    file: str
-    line: int
+    place: Place
     seconds: float
     hit: int
+    thread: int = 0
+    free_threaded: bool = False
     seen: int = 0
 
     def count_preemptions(self) -> int:
@@ -94,8 +98,8 @@ class NoiseSource:
     """
 
     __slots__ = (
-        *("_disk", "_key", "_links", "_messages", "_preemptions", "_tasks", "_write_counts", "_writes"),
-        *("amount", "calmed", "delays", "forced", "keep", "kept", "preempts", "quiet"),
+        *("_disk", "_key", "_links", "_messages", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
+        *("amount", "calmed", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts", "quiet", "threaded_code"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
@@ -108,6 +112,7 @@ class NoiseSource:
         self._tasks: dict[tuple[object, ...], TaskNoise] = {}
         self._disk: dict[tuple[object, ...], DiskNoise] = {}
         self._preemptions: dict[tuple[object, ...], PreemptNoise] = {}
+        self._planned: list[PreemptNoise] = []
         self._writes: dict[tuple[object, ...], TcpNoise] = {}
         self._write_counts: dict[tuple[str, str], tuple[float, int]] = {}
         self.delays: dict[tuple[object, ...], DelayNoise] = {}
@@ -122,12 +127,19 @@ class NoiseSource:
                     self._tasks[override.key] = override
                 case DiskNoise():
                     self._disk[override.key] = override
-                case PreemptNoise():
+                case PreemptNoise(thread=None):
                     self._preemptions[override.key] = override
+                case PreemptNoise():
+                    self._planned.append(override)
                 case TcpNoise():
                     self._writes[override.key] = override
         self.forced: list[ForcedPreemption] = []
-        self.preempts = bool(noise.tasks or self._preemptions)
+        self.forced_count = 0
+        """The number of entries that were ever added to `forced`."""
+        self.observer = current_observer()
+        self.threaded_code: set[tuple[CodeUse, str]] = set()
+        """The facts about the code that threads ran, each with the name of a package or host."""
+        self.preempts = bool(noise.tasks or noise.threads or self._preemptions or self._planned or self.observer is not None)
         """False if no thread can be preempted, so lines need not be traced."""
         self.keep = keep
         self.kept: list[Override] = []
@@ -138,11 +150,14 @@ class NoiseSource:
         """Turn noise off for the rest of the run.  Overrides still apply."""
         self.amount, self.calmed = Noise(), True
         self.quiet = not self._messages
-        self.preempts = bool(self._preemptions)
+        # A preemption that is addressed by its visit starts time slices.  They must last as long as they do when it is an override.
+        has_time_slices = any(isinstance(decision, PreemptNoise) and decision.thread is not None for decision in self.kept)
+        self.preempts = bool(self._preemptions or self._planned or has_time_slices or self.observer is not None)
 
     def force(self, preemption: ForcedPreemption) -> None:
-        """Preempt threads at a line until the entry is removed from `forced`."""
+        """Preempt threads at a place until the entry is removed from `forced`."""
         self.forced.append(preemption)
+        self.forced_count += 1
         self.preempts = True
 
     def draw(self, name: str) -> tuple[float, float, float, float]:
@@ -232,25 +247,59 @@ class NoiseSource:
         """Decide whether a thread is preempted before a line.  The caller keeps the decision if it can act on it.
 
         `streak` is the number of times that the thread was preempted since it last waited by itself.  The probability falls with it and
-        with `ordinal`, so that a long computation does not use up the timeouts.  A decision that comes from a fault has the time -1.
+        with `ordinal`, so that a long computation does not use up the timeouts.
         """
-        seconds = None
-        for forced in self.forced:
-            if forced.line == line and forced.file == file and forced.host == host:
-                forced.seen += 1
-                if forced.hit in (0, forced.seen):
-                    seconds = forced.seconds
-        if seconds is not None:
-            return PreemptNoise(host, incarnation, -1.0, file, line, ordinal, seconds)
         if self._preemptions and (override := self._preemptions.get(("preempt", host, incarnation, time, file, line, ordinal))):
             return override
         if not self.amount.tasks or ordinal >= _MAX_HITS:
             return None
-        whether, short, length, _ = self.draw(f"p|{host}|{incarnation}|{time!r}|{file}|{line}|{ordinal}")
-        if whether * (1 + ordinal) * (1 + streak) ** 2 >= self.amount.tasks:
+        seconds = self._draw_length(f"p|{host}|{incarnation}|{time!r}|{file}|{line}|{ordinal}", self.amount.tasks, ordinal, streak)
+        if seconds is None:
             return None
-        seconds = _LONGEST_PREEMPTION * (0.001**length if short < 0.3 else length)
-        return PreemptNoise(host, incarnation, time, file, line, ordinal, round(seconds, 6))
+        return PreemptNoise(host, incarnation, time, file, line, ordinal, seconds)
+
+    def draw_long_preemption(self, host: str, incarnation: int, time: float, place: Place, ordinal: int, streak: int) -> float | None:
+        """Return the seconds for which the `threads` noise preempts a thread of a scenario, or None.  See `preemption`."""
+        if not self.amount.threads or ordinal >= _MAX_HITS:
+            return None
+        return self._draw_length(f"q|{host}|{incarnation}|{time!r}|{tuple(place)}|{ordinal}", self.amount.threads, ordinal, streak)
+
+    def _draw_length(self, name: str, level: float, ordinal: int, streak: int) -> float | None:
+        whether, short, length, _ = self.draw(name)
+        if whether * (1 + ordinal) * (1 + streak) ** 2 >= level:
+            return None
+        if short < 0.3:
+            length = 0.001**length
+        return round(_LONGEST_PREEMPTION * length, 6)
+
+    def draw_brief_preemption(self, thread: int, place: Place, visit: int) -> float | None:
+        """Return the seconds for which the `threads` noise preempts a thread of a marked test, or None.  0 means one turn."""
+        if not self.amount.threads or visit >= _MAX_HITS:
+            return None
+        whether, timed, length, _ = self.draw(f"b|{thread}|{tuple(place)}|{visit}")
+        if whether * (1 + visit) >= self.amount.threads:
+            return None
+        if timed >= _TIMED_SHARE:
+            return 0.0
+        return round(_LONGEST_BRIEF_PREEMPTION * 0.01**length, 6)
+
+    def find_forced(self, host: str, thread: int, place: Place) -> ForcedPreemption | None:
+        """Count a hit on a place for each fault that watches it.  Return the latest fault that preempts this hit, or None."""
+        found = None
+        for forced in self.forced:
+            if forced.place == place and forced.host == host and forced.thread in (0, thread):
+                forced.seen += 1
+                if forced.hit in (0, forced.seen):
+                    found = forced
+        return found
+
+    def list_planned_preemptions(self, host: str, incarnation: int) -> dict[Place, dict[tuple[int | None, int], PreemptNoise]]:
+        """Return an incarnation's overrides that are addressed by a visit: by place, and then by thread and ordinal."""
+        planned: dict[Place, dict[tuple[int | None, int], PreemptNoise]] = {}
+        for override in self._planned:
+            if override.host == host and override.incarnation in (0, incarnation):
+                planned.setdefault(override.place, {})[override.thread, override.ordinal] = override
+        return planned
 
     def disk(self, host: str, ordinal: int) -> float:
         """Return the latency of one disk operation, in seconds."""

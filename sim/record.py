@@ -13,6 +13,7 @@ import msgspec
 from ..properties.history import History, Value
 from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
+from .base.decisions import CodeUse
 from .recording.outcomes import HandledError, Handling, LogLine, Strike
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
@@ -37,6 +38,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """How often each kind of boundary (send, deliver, disk, kill points by name) was hit, by any host."""
     conditions: Mapping[str, bool] = {}
     """For each name given to `host.sometimes`, whether its condition held at least once."""
+    threaded_code: tuple[tuple[CodeUse, str], ...] = ()
+    """The facts about the code that threads ran, each with the name of a package or host.  Only some runs look for shared packages."""
 
 
 class Record(msgspec.Struct, frozen=True):

@@ -33,6 +33,7 @@ from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.operations import execute_in_thread, execute_operation
 from .execution.validation import first_scenario_problem
+from .execution.warm_up import warm_up
 from .fault import ANY, FaultOutcome
 from .faults.cancellation import Cancellation
 from .fs.models import LEGACY, MODELS
@@ -184,7 +185,8 @@ class Session:
             loop=kind.loop,
         )
         self.world.scenario = self.scenario
-        self.world.preemption = PreemptionScope(kind.preempt_packages, kind.preempt_exclude) if kind.preemption else None
+        scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, kind._brief_preemptions)
+        self.world.preemption = scope if kind.preemption else None
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
         for name in clients:
@@ -220,6 +222,7 @@ class Session:
         judge: bool = True,
     ) -> Session:
         """Create a session with the parameters of `schedule`, without applying its actions."""
+        warm_up(schedule, scenario, run)
         return cls(
             scenario,
             seed=schedule.seed,
@@ -646,6 +649,7 @@ class Session:
                 busy=self._busy,
                 boundaries=boundaries,
                 conditions=dict(world.event_log.conditions),
+                threaded_code=tuple(sorted(world.noise.threaded_code)),
             ),
             logs=tuple(world.event_log.logs),
             hosts=tuple(world.machines),

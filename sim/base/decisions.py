@@ -80,13 +80,16 @@ class Place(NamedTuple):
         """Whether the file belongs to an installed package."""
         return self.file.startswith(PACKAGE_PREFIX)
 
-    def describe(self) -> str:
-        """Return a phrase such as `before pool.py:12` or `after call 1 of pool.py:12`."""
+    def describe(self, hit: int = 0) -> str:
+        """Return a phrase such as `before pool.py:12`, `after call 1 of pool.py:12` or, with a `hit`, `before hit 2 of pool.py:12`."""
+        line = f"{self.file}:{self.line}"
+        if hit:
+            line = f"hit {hit} of {line}"
         if self.call:
-            return f"after call {self.call} of {self.file}:{self.line}"
+            return f"after call {self.call} of {line}"
         if self.store:
-            return f"before store {self.store} of {self.file}:{self.line}"
-        return f"before {self.file}:{self.line}"
+            return f"before store {self.store} of {line}"
+        return f"before {line}"
 
     def check(self) -> None:
         """Raise ValueError if a number is out of range."""

@@ -224,7 +224,7 @@ class ThreadEngine:
         if self.process is not None:
             self.process.enter()
         try:
-            if self.world.noise.preempts and len(self.threads) > 1 and self._may_preempt():
+            if self.world.noise.preempts and len(self.threads) > 1 and not self.poisoned:
                 self._preemptor = self._preemptor or Preemptor(self)
                 self._preemptor.enter(thread)
             else:
@@ -235,10 +235,6 @@ class ThreadEngine:
         self.current = None
         if thread.done:
             self._forget(thread)
-
-    def _may_preempt(self) -> bool:
-        """Return False during teardown, for a scenario that opts out, and for clients, whose operations share the scenario object."""
-        return not self.poisoned and self.machine.role != "client" and self.world.preemption is not None
 
     def _forget(self, thread: SimThread) -> None:
         del self.threads[thread]
