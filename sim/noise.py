@@ -281,7 +281,7 @@ class NoiseSource:
             return None
         if timed >= _TIMED_SHARE:
             return 0.0
-        return round(_LONGEST_BRIEF_PREEMPTION * 0.01**length, 6)
+        return round(_LONGEST_BRIEF_PREEMPTION * float(0.01**length), 6)
 
     def find_forced(self, host: str, thread: int, place: Place) -> ForcedPreemption | None:
         """Count a hit on a place for each fault that watches it.  Return the latest fault that preempts this hit, or None."""

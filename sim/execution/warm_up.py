@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from ..base.thread_observer import observe_threads
 from ..faults.preemption import Preemption
+from ..runtime.debugging import ignoring_breakpoints
 from ..scenario import Scenario
 from ..schedule import Action, Inject, PreemptNoise, Schedule
 
@@ -32,7 +33,7 @@ def warm_up(schedule: Schedule, scenario: type[Scenario], run: Callable[[Schedul
         overrides=tuple(override for override in schedule.overrides if not isinstance(override, PreemptNoise)),
         actions=tuple(action for action in schedule.actions if _preemption_of(action) is None),
     )
-    with observe_threads(None):
+    with observe_threads(None), ignoring_breakpoints():
         run(unpreempted, scenario)
 
 
