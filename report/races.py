@@ -9,10 +9,11 @@ import msgspec
 
 from .formatting import clean, duration, format_count, seconds, short
 
-__all__ = ["DisturbanceKind", "Interleaving", "Interruption", "Place", "RaceReport", "RaceStep", "SharedVariable", "TextRow"]
+__all__ = ["DisturbanceKind", "InnerPoint", "Interleaving", "Interruption", "Place", "RaceReport", "RaceStep", "SharedVariable", "TextRow"]
 __all__ += ["build_text", "closing_lines", "heading_text", "race_report_lines", "text_rows"]
 
 DisturbanceKind = Literal["preemption", "order", "timer", "wakeup", "sockets", "job", "timeout", "cancellation"]
+InnerPoint = Literal["after call", "before store"]
 
 _SOURCE_WIDTH, _NAME_WIDTH = 72, 48
 
@@ -54,7 +55,8 @@ class Interruption(msgspec.Struct, frozen=True, tag_field="row", tag="interrupti
     Attributes:
         seconds: The length of the preemption or delay.
         place: The line at which the actor was preempted or was waiting.  None if it had not started.
-        within_line: Whether a preemption came after a part of that line.
+        inside: The point of a preemption inside that line, or None for one before the line.
+        operand: The source of that call, or of the target of that store.  It is empty if the file cannot be read.
         ahead: The actors that ran first, although they became runnable later.
         origin: The line that set the late timer or the timeout that was made to expire, as `file:line`.
     """
@@ -64,7 +66,8 @@ class Interruption(msgspec.Struct, frozen=True, tag_field="row", tag="interrupti
     time: float
     seconds: float = 0.0
     place: Place | None = None
-    within_line: bool = False
+    inside: InnerPoint | None = None
+    operand: str = ""
     ahead: tuple[str, ...] = ()
     origin: str = ""
 
@@ -82,7 +85,8 @@ class Interleaving(msgspec.Struct, frozen=True):
     Attributes:
         variables: The shared variables, the likeliest cause of the failure first.
         free_threaded: Whether the interleaving needs a build of Python without the GIL.  None if no thread was preempted.
-        indivisible: If it does, the two lines between which the GIL prevents a switch.
+        indivisible: If it does, the two lines between which the GIL prevents a switch.  Empty if the shared state is not known, so
+            that a switch at another place may have the same effect.
     """
 
     host: str
@@ -177,7 +181,9 @@ def build_text(interleaving: Interleaving, python: str) -> str:
     if interleaving.free_threaded is None:
         return ""
     if not interleaving.free_threaded:
-        return "This does not need a free-threaded build: it can happen with the GIL."
+        return "This does not need a free-threaded build: with the GIL, a switch at that place or near it has the same effect."
+    if not interleaving.indivisible:
+        return f"This may need a free-threaded build: with the GIL, CPython {python} does not switch threads at exactly that place."
     first, last = map(_locate, interleaving.indivisible)
     where = f"within {first}" if first == last else f"between {first} and {last}"
     return f"This needs a free-threaded build: with the GIL, CPython {python} does not switch threads {where}."
@@ -208,13 +214,23 @@ def _describe_accesses(step: RaceStep) -> str:
     return "; ".join(f"{verb} {', '.join(short(name, _NAME_WIDTH) for name in names)}" for verb, names in groups.items() if names)
 
 
+def _describe_preemption(row: Interruption, place: str) -> str:
+    verb = f"preempted for {duration(row.seconds)}" if row.seconds else "preempted"
+    operand = short(row.operand, _NAME_WIDTH)
+    if row.inside == "after call":
+        return f"{verb} within {place}, after {operand or 'a call'} returns"
+    if row.inside == "before store":
+        return f"{verb} within {place}, before it writes {operand or 'a variable'}"
+    return f"{verb} before {place}"
+
+
 def _describe_interruption(row: Interruption) -> str:
     length = duration(row.seconds)
     place = "its start" if row.place is None else _locate(row.place)
     if row.kind == "order":
         return f"is ready at {place}, but {_join(row.ahead)} {'run' if len(row.ahead) > 1 else 'runs'} first"
     if row.kind == "preemption":
-        return f"preempted {f'for {length} ' if row.seconds else ''}{'within' if row.within_line else 'before'} {place}"
+        return _describe_preemption(row, place)
     expiry = f", so the timeout set at {row.origin} expires" if row.origin else ""
     return {
         "timer": f"its timer at {row.origin or place} is {length} late",

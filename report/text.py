@@ -255,13 +255,33 @@ def override_text(override: Override) -> str:
     if isinstance(override, TcpNoise):
         return _describe_tcp_noise(override)
     if isinstance(override, PreemptNoise):
-        return clean(f"preempt {override.host} for {duration(override.seconds)} before {override.file}:{override.line}", 200)
+        return clean(_describe_preemption(override), 200)
     if isinstance(override, DelayNoise):
-        where = f" at {override.where}" if override.where else ""
-        return clean(f"delay a {override.what} of {override.host} by {duration(override.seconds)}{where}", 200)
+        return clean(_describe_delay(override), 200)
     if isinstance(override, DiskNoise):
         return f"a disk operation of {override.host} takes {duration(override.latency)}"
     return f"{override.host} runs some tasks in another order"
+
+
+def _describe_preemption(noise: PreemptNoise) -> str:
+    who = f"thread {noise.thread} of {noise.host}" if noise.thread else noise.host
+    length = f" for {duration(noise.seconds)}" if noise.seconds else ""
+    visit = ""
+    if noise.thread is not None and noise.ordinal:
+        visit = f", the {_ordinal(noise.ordinal + 1)} time"
+    return f"preempt {who}{length} {noise.place.describe()}{visit}"
+
+
+def _describe_delay(noise: DelayNoise) -> str:
+    length = duration(noise.seconds)
+    where = f" at {noise.where}" if noise.where else ""
+    if noise.what == "order":
+        return f"{noise.host} handles its ready sockets in reverse order"
+    if noise.what == "timeout":
+        return f"delay {noise.host} by {length}, so that its timeout{where} expires"
+    if noise.what == "wakeup":
+        return f"{noise.host} wakes up {length} late{where}"
+    return f"delay a {noise.what} of {noise.host} by {length}{where}"
 
 
 def _describe_tcp_noise(noise: TcpNoise) -> str:

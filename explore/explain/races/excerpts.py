@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from itertools import islice
 from types import CodeType
 
-from ....report.races import Interleaving, Interruption, Place, RaceStep, SharedVariable
+from ....report.races import InnerPoint, Interleaving, Interruption, Place, RaceStep, SharedVariable
 from ....sim.base.frames import is_installed
 from .attribution import list_turns
 from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, find_lock_users, overlap
 from .files import shorten_path
-from .names import name_variable, read_source_line
+from .names import name_variable, quote_operand, read_source_line
 from .timeline import WHOLE, Actor, Disturbance, Timeline
 
 __all__ = ["Focus", "build_interleaving", "examine", "examine_end"]
@@ -29,8 +29,8 @@ _TURNS = 3
 """How many turns of actors after a delay are shown."""
 _SOON = 12
 """How many steps after a gap are searched for an exception."""
-_CHECK_REACH = 8
-"""How many steps before a write are searched for a read of the same variable."""
+_CHECK_REACH = 5_000
+"""How many steps before an access are searched for a read of the same variable."""
 _CONTEXT = 3
 """How far from an essential step the context reaches, in steps."""
 
@@ -73,6 +73,9 @@ def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
         waited = find_gap(timeline, other, disturbance.position)
         essential += [*waited.before[-1:], *waited.after[:1]]
     conflicts = find_conflicts(timeline, gap)
+    if gap.actor is not disturbance.actor:  # the job itself may share a variable with other jobs
+        conflicts += find_conflicts(timeline, find_gap(timeline, disturbance.actor, disturbance.position))
+        conflicts.sort(key=lambda conflict: conflict.rank)
     outcome = _find_exception(timeline, gap)
     if not conflicts:
         for position in find_lock_users(timeline, gap)[:2]:
@@ -150,15 +153,31 @@ def build_interleaving(foci: Sequence[Focus]) -> Interleaving:
         rows.append((position, _describe_step(timeline, position, labels, zip(conflicts, names, strict=True), skipped)))
     rows.sort(key=lambda row: row[0])
     variables = [_describe_variable(timeline, conflict, name, labels) for conflict, name in zip(conflicts, names, strict=True)]
-    preempted = [focus for focus in foci if focus.disturbance is not None and focus.disturbance.kind == "preemption"]
-    indivisible = next(filter(None, (find_indivisible(timeline, focus.gap, focus.conflicts) for focus in preempted)), None)
+    free_threaded, indivisible = _decide_build(foci)
     return Interleaving(
         host=timeline.host,
         rows=tuple(row for _, row in rows),
         variables=tuple(variables),
-        free_threaded=indivisible is not None if preempted else None,
-        indivisible=tuple(_place_step(timeline, position) for position in indivisible or ()),
+        free_threaded=free_threaded,
+        indivisible=tuple(_place_step(timeline, position) for position in indivisible),
     )
+
+
+def _decide_build(foci: Sequence[Focus]) -> tuple[bool | None, tuple[int, ...]]:
+    """Return `Interleaving.free_threaded`, and the positions of the two steps between which the GIL prevents a switch, if they are known."""
+    needed = None
+    for focus in foci:
+        if focus.disturbance is None or focus.disturbance.kind != "preemption":
+            continue
+        needed = bool(needed)
+        if focus.disturbance.gil_switches:
+            continue
+        indivisible = find_indivisible(focus.timeline, focus.gap, focus.conflicts)
+        if indivisible is not None:
+            return True, indivisible
+        if not focus.conflicts and not find_lock_users(focus.timeline, focus.gap):  # so nothing shows that another place would do
+            needed = True
+    return needed, ()
 
 
 def _choose_conflicts(foci: Sequence[Focus]) -> list[Conflict]:
@@ -171,11 +190,13 @@ def _choose_conflicts(foci: Sequence[Focus]) -> list[Conflict]:
 
 
 def _find_earlier_reads(timeline: Timeline, conflict: Conflict) -> Iterator[int]:
-    """Yield the position of the read on which each write inside a gap may have been based."""
-    for write in conflict.inside:
-        if not write.access.writes:
-            continue
-        earlier = find_gap(timeline, timeline.steps[write.position].actor, write.position).before
+    """Yield the positions of the reads on which the writes inside a gap, and the access after it, may have been based."""
+    accesses = [each for each in conflict.inside if each.access.writes]
+    if conflict.before is None and conflict.after is not None:
+        accesses.append(conflict.after)
+    for each in accesses:
+        own = timeline.steps[each.position].actor.steps
+        earlier = own[: bisect_left(own, each.position)]
         for position in reversed(earlier[-_CHECK_REACH:]):
             if any(overlap(access.variable, conflict.variable) and not access.writes for access in timeline.steps[position].accesses):
                 yield position
@@ -274,6 +295,15 @@ def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, 
         own = _find_own_step(timeline, last)
         place = _place_step(timeline, last if own is None else own)
     ahead = tuple(labels[actor] for actor in disturbance.ahead)
+    inside, operand = _describe_inner_point(disturbance)
     return Interruption(
-        labels[actor], disturbance.kind, disturbance.time, disturbance.seconds, place, disturbance.within_line, ahead, disturbance.origin
+        labels[actor], disturbance.kind, disturbance.time, disturbance.seconds, place, inside, operand, ahead, disturbance.origin
     )
+
+
+def _describe_inner_point(disturbance: Disturbance) -> tuple[InnerPoint | None, str]:
+    if disturbance.place is not None and disturbance.after_call is not None:
+        return "after call", quote_operand(disturbance.place[0], disturbance.after_call)
+    if disturbance.place is not None and disturbance.before_store is not None:
+        return "before store", quote_operand(disturbance.place[0], disturbance.before_store)
+    return None, ""

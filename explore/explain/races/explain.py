@@ -8,6 +8,7 @@ from collections.abc import Collection, Iterable, Sequence
 
 from ....report.formatting import seconds
 from ....report.races import Interruption, RaceReport
+from ....sim.base.thread_observer import observe_threads
 from ....sim.base.user_errors import AuthorError
 from ....sim.faults import Cancellation, Preemption
 from ....sim.record import Record
@@ -106,7 +107,7 @@ def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[st
     recorder = RaceRecorder(hosts, variables=variables)
 
     def replay() -> Record:
-        with ignoring_breakpoints(), watch_instructions(recorder):
+        with ignoring_breakpoints(), watch_instructions(recorder), observe_threads(recorder):
             return rerun(record.schedule, scenario, recorder)
 
     try:

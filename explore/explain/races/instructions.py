@@ -98,6 +98,7 @@ def _trace(listener: Listener) -> Iterator[None]:
             listener.fail(frame, argument[0])
         return execute
 
+    vars(execute)["wants_opcodes"] = True  # the preempting trace function keeps these events from debuggers
     outer = sys.gettrace(), RealCarrier.trace, HostThread.trace
     RealCarrier.trace = HostThread.trace = start
     sys.settrace(start)

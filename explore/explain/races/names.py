@@ -10,7 +10,7 @@ from .bytecode import Instruction
 from .timeline import WHOLE, Access
 from .variables import ObjectKey
 
-__all__ = ["name_variable", "read_source_line"]
+__all__ = ["name_variable", "quote_operand", "read_source_line"]
 
 
 def read_source_line(code: CodeType, line: int) -> str:
@@ -33,6 +33,17 @@ def name_variable(code: CodeType, write: Access, *, whole: bool) -> str:
     if whole or variable.member == WHOLE or write.owner_type == "set":
         return container
     return f"{container}[{_format_key(variable.member[1])}]"
+
+
+def quote_operand(code: CodeType, instruction: Instruction) -> str:
+    """Return the source of a call, with its arguments abbreviated, or of the target of a store."""
+    target = _parse_target(code, instruction)
+    if isinstance(target, ast.Call):
+        arguments = "..." if target.args or target.keywords else ""
+        return f"{ast.unparse(target.func)}({arguments})"
+    if isinstance(target, ast.Attribute | ast.Subscript):
+        return ast.unparse(target)
+    return instruction.symbol
 
 
 def _format_key(key: object) -> str:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import sys
 from collections.abc import Callable, Collection
 from functools import partial
 from types import CodeType, FrameType
@@ -13,11 +12,10 @@ import trio
 
 from ....report.races import DisturbanceKind
 from ....sim.base.frames import is_simulator
-from ....sim.noise import NoiseSource
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
-from ....sim.schedule import DelayNoise, Override
+from ....sim.schedule import DelayNoise, Override, PreemptNoise
 from .actors import Actors
 from .bytecode import Instruction, describe_code
 from .files import is_observed
@@ -51,7 +49,7 @@ class _ObservedDecisions(list[Override]):
 
 
 class RaceRecorder(Observer):
-    """The observer of `rerun` and the listener of `watch_instructions`.
+    """The observer of `rerun` and `observe_threads`, and the listener of `watch_instructions`.
 
     Args:
         hosts: The hosts to record.
@@ -80,18 +78,6 @@ class RaceRecorder(Observer):
         self._world = world
         world.trap.order = partial(self._order, world.trap.order)
         world.noise.keep, world.noise.kept = True, _ObservedDecisions(self._delay)
-        recorder = self
-
-        class Watched(NoiseSource):
-            __slots__ = ()
-
-            def preemption(self, *arguments: Any) -> Any:
-                decision = super().preemption(*arguments)
-                if decision is not None:
-                    recorder._preempt(decision.seconds)
-                return decision
-
-        world.noise.__class__ = Watched
 
     def event(self, _world: World, event: TraceEvent) -> None:
         """Record the cancellation of an operation.  Its task is still running."""
@@ -134,15 +120,22 @@ class RaceRecorder(Observer):
         timeline.disturbances.append(disturbance)
         return disturbance
 
-    def _preempt(self, seconds: float) -> None:
-        disturbance = self._disturb("preemption", seconds)
-        frame = sys._getframe(1)
-        while not is_observed(frame.f_code.co_filename):
-            assert frame.f_back is not None
-            frame = frame.f_back
-        if disturbance is not None:
-            disturbance.place = frame.f_code, frame.f_lineno
-            disturbance.actor.preempted = True
+    def on_line(self, thread: object, frame: FrameType) -> None:
+        """Do nothing, because `execute` sees the instructions of the line."""
+
+    def on_preemption(self, thread: object, frame: FrameType, decision: PreemptNoise) -> None:  # noqa: ARG002
+        """Record that the running thread is about to be suspended."""
+        disturbance = self._disturb("preemption", decision.seconds)
+        if disturbance is None:
+            return
+        disturbance.place = frame.f_code, decision.line
+        disturbance.gil_switches = not decision.free_threaded
+        disturbance.actor.preempted = True
+        instructions = self._describe(frame.f_code)
+        if decision.store:
+            disturbance.before_store = instructions.get(frame.f_lasti)
+        elif decision.call:
+            disturbance.after_call = instructions[max(offset for offset in instructions if offset < frame.f_lasti)]
 
     def _delay(self, decision: DelayNoise) -> None:
         timeline, kind = self._find_timeline(), _DELAYS[decision.what]
@@ -207,9 +200,7 @@ class RaceRecorder(Observer):
             self.stopped_at, self._world = self._now(), None
             return
         code = frame.f_code
-        if id(code) not in self._codes:
-            self._codes[id(code)] = code, describe_code(code)
-        instruction = self._codes[id(code)][1].get(offset)
+        instruction = self._describe(code).get(offset)
         if instruction is None or not (instruction.visible or instruction.switches):
             return
         actor = self._actors[timeline].find_running()
@@ -218,6 +209,11 @@ class RaceRecorder(Observer):
         if instruction.visible:
             self._add_accesses(self._find_step(timeline, actor, code, instruction.line), frame, instruction)
         actor.switches += instruction.switches
+
+    def _describe(self, code: CodeType) -> dict[int, Instruction]:
+        if id(code) not in self._codes:
+            self._codes[id(code)] = code, describe_code(code)
+        return self._codes[id(code)][1]
 
     def _find_step(self, timeline: Timeline, actor: Actor, code: CodeType, line: int) -> Step:
         """Return the last step if the instruction continues it, and otherwise add one."""

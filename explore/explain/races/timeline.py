@@ -116,7 +116,9 @@ class Disturbance:
 
     Attributes:
         place: The code and line at which the actor was stopped, if that is known.
-        within_line: Whether the actor had executed a part of that line.
+        after_call: For a preemption inside that line, the call that had just returned.
+        before_store: For a preemption inside that line, the store that came next.
+        gil_switches: Whether CPython with the GIL can switch threads at exactly that place.
         ahead: The actors that ran first, although they became runnable later.
         origin: The line that set the timer or timeout, as `file:line`.
         submission: The origin of the job that the actor runs.
@@ -128,7 +130,9 @@ class Disturbance:
     time: float
     seconds: float = 0.0
     place: tuple[CodeType, int] | None = None
-    within_line: bool = False
+    after_call: Instruction | None = None
+    before_store: Instruction | None = None
+    gil_switches: bool = False
     ahead: tuple[Actor, ...] = ()
     origin: str = ""
     submission: Submission | None = None
