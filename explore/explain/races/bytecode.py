@@ -13,7 +13,8 @@ __all__ = ["Instruction", "describe_code"]
 _CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX")
 _ENDS = ("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
 """The instructions after which the next one is not executed."""
-_JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs))
+_JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs)) - {dis.opmap["END_ASYNC_FOR"]}
+"""The instructions that can jump.  Python 3.14 lists `END_ASYNC_FOR` too, whose argument only locates its loop."""
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
     | {"MAKE_CELL", "COPY_FREE_VARS", "RETURN_VALUE", "RETURN_CONST", "LOAD_CONST", "RERAISE", "POP_EXCEPT", "COPY", "SWAP", "NOT_TAKEN"}

@@ -34,6 +34,8 @@ _word_at = ctypes.c_size_t.from_address
 
 def read_slot(frame: FrameType, slot: int) -> object:
     """Return the object in a slot of a frame that a trace function has stopped.  The slot must be below the top of the value stack."""
+    if slot < 0:
+        return EMPTY
     data = _word_at(id(frame) + _DATA).value
     if _word_at(data + _CODE).value & ~_TAGS != id(frame.f_code):  # this build has another layout
         return EMPTY
