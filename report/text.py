@@ -227,6 +227,8 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
     parts += [f"phase {strike.phase}"] if strike.phase else []
     if strike.losses:
         parts.append("; ".join(loss_text(loss.kept, loss.unsynced) for loss in strike.losses))
+    elif strike.cancelled is not None and at_length:
+        parts.append(f"cancelled {strike.cancelled.task} {strike.detail}")
     elif strike.detail:
         parts.append(strike.detail)
     return clean(", ".join(parts), 400 if at_length else 100)

@@ -20,7 +20,7 @@ import msgspec
 from .base.frames import defined_at
 from .base.user_errors import FaultError, describe_user_error, format_location
 from .injecting.targeting import ANY
-from .recording.outcomes import UnsyncedLoss
+from .recording.outcomes import CancelledAwait, UnsyncedLoss
 
 if TYPE_CHECKING:
     from .world import World
@@ -55,12 +55,14 @@ class FaultOutcome(msgspec.Struct, frozen=True):
         hosts: The affected hosts.
         detail: Text for reports, such as "kept 3 of 7 sectors".
         losses: For a power loss, its effect on the disk of each of `hosts`.  Reports show these in place of `detail`.
+        cancelled: For a cancellation, the task and its await.
     """
 
     effect: str
     hosts: tuple[str, ...] = ()
     detail: str = ""
     losses: tuple[UnsyncedLoss, ...] = ()
+    cancelled: CancelledAwait | None = None
 
 
 class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

@@ -47,6 +47,7 @@ if TYPE_CHECKING:
     from .injecting.membership import Hooks, Roster
     from .injecting.targeting import ArmedFault
     from .recording.event_log import EventLog
+    from .runtime.cancellations import HandlerCancellations
 
 __all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "SimDisk", "SimHost", "UnknownHost"]
 
@@ -89,7 +90,20 @@ class Machine:
     """One machine of the world.  `role` is "system", "client", "outsider", "spare" or "removed"."""
 
     __slots__ = (
-        *("__dict__", "__weakref__", "armed", "bound", "clock", "deliveries", "engine", "handle", "index", "name", "paused"),
+        *(
+            "__dict__",
+            "__weakref__",
+            "armed",
+            "bound",
+            "cancellations",
+            "clock",
+            "deliveries",
+            "engine",
+            "handle",
+            "index",
+            "name",
+            "paused",
+        ),
         *("send_ordinals", "send_time", "sends", "slow", "wake_at", "wake_ticket", "world"),
     )
     """Attributes that every message reads are slots, for speed."""
@@ -128,6 +142,8 @@ class Machine:
         self.engine: Engine | None = None
         self.delays: DelaySource | None = None
         """The timing noise of this incarnation, if the run has any."""
+        self.cancellations: HandlerCancellations | None = None
+        """The faults that cancel handlers, from the first of them on."""
         self.stopping: Callable[[], None] | None = None
         """While the process shuts down after a fault's SIGTERM, the function to call when it has ended."""
         self.paused = False
@@ -242,7 +258,7 @@ class Machine:
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
         self.handle = self.files = self.loggers = self.signals = self.stack = None
-        self.stopping = self._threads = self._process = self.delays = None
+        self.stopping = self._threads = self._process = self.delays = self.cancellations = None
         self.held.clear()
         self.armed.clear()
 

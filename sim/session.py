@@ -14,6 +14,7 @@ import gc
 import inspect
 import weakref
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from functools import partial
 
 from msgspec.structs import replace
 
@@ -369,7 +370,7 @@ class Session:
         if isinstance(fault, Cancellation):
             if delivered is None:
                 self._waiting[number] = action
-                self._canceller.arm(fault, lambda outcome: self._strike(number, action, outcome))
+                self._canceller.arm(fault, world, lambda outcome: self._strike(number, action, outcome))
                 return
             del self._waiting[number]
         target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
@@ -387,7 +388,7 @@ class Session:
             world.injected[number] = fault, result.hosts
         phase = phases[result.hosts[0]] if result.hosts else ""
         strike = Strike(number, fault.kind(), result.effect, world.now, index, phase, result.hosts, result.detail, losses=result.losses)
-        self._strikes.append(strike)
+        self._strikes.append(replace(strike, cancelled=result.cancelled))
         world.note((Tag.FAULT, world.now, number, result.effect, result.detail))
 
     def _arm(self, number: int, action: Inject) -> None:
@@ -421,10 +422,11 @@ class Session:
             spec, action, invoke = await client.waiter.wait()
             host.begin(invoke.time)
             arguments = copy_values(action.arguments)
+            is_abandoned = partial(self._canceller.has_abandoned, invoke.index)
             if spec.name in self._blocking:
-                ended = await execute_in_thread(self.scenario, spec, host, arguments)
+                ended = await execute_in_thread(self.scenario, spec, host, arguments, is_abandoned)
             else:
-                ended = await execute_operation(self.scenario, spec, host, arguments, limit, engine.timeout_type)
+                ended = await execute_operation(self.scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
             if client.machine.handle is not host:  # the client was killed
                 return
             if not self._finish_call(client, spec, invoke, *ended):
@@ -530,7 +532,7 @@ class Session:
         for number, action in self._waiting.items():
             self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.event_log.index))
         self._waiting.clear()
-        self._canceller.waiting.clear()
+        self._canceller.disarm()
         if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
             self._calmed = world.now
         world.incident("calm")

@@ -10,7 +10,7 @@ import msgspec
 
 from ...properties.history import Value
 from ...sim.fault import ANY, Fault
-from ...sim.faults import Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
+from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
@@ -187,6 +187,10 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
         yield msgspec.structs.replace(fault, seconds=0.0)
     if isinstance(fault, Loss | Duplicate | Reorder | PartialBroadcast) and fault.rate != 1.0:
         yield msgspec.structs.replace(fault, rate=1.0)  # removes the randomness
+    if isinstance(fault, Cancellation) and fault.after:
+        yield msgspec.structs.replace(fault, after=0.0)
+    if isinstance(fault, Cancellation) and fault.awaits > 1:
+        yield msgspec.structs.replace(fault, awaits=1)
     for duration in (0.0, 0.1, 0.2, 0.5, 1.0, 2.0):
         if duration < fault.duration or (duration == 0.0 and fault.duration):
             yield msgspec.structs.replace(fault, duration=duration)

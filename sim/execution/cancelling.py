@@ -1,6 +1,7 @@
 """Deliver `Cancellation` faults: count the awaits of operations, and cancel one with its event loop's own mechanism.
 
-Only operations that start while a fault is waiting are wrapped, so other runs pay nothing.
+Only operations that start while a fault is waiting are wrapped, so other runs pay nothing.  The engines of the system hosts deliver the
+faults that cancel handlers (see `runtime/cancellations.py`).
 """
 
 from __future__ import annotations
@@ -9,39 +10,63 @@ import asyncio
 import inspect
 import types
 from collections.abc import Callable, Coroutine, Generator
-from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
 import msgspec
 import trio
 
-from ..base.frames import innermost_location
+from ..base.frames import is_program
 from ..fault import FaultOutcome
 from ..faults.cancellation import Cancellation
+from ..machine import Delivery
+from ..recording.outcomes import CancelledAwait
+from ..recording.payload import REQUEST
+from ..runtime.cancellations import Countdown, Countdowns, HandlerCancellations, list_frames
 from ..scenario import OperationSpec, Unknown
+from ..world import World
 
 __all__ = ["Canceller"]
 
 _REASON = "cancelled"
 
 
-@dataclass(eq=False)
-class _Waiting:
-    remaining: int
-    after: float
-    record: Callable[[FaultOutcome], None]
-
-
 class Canceller:
-    """The cancellations of one run.  `waiting` holds those that have not reached their await."""
+    """The cancellations of one run.  `waiting` holds those for operations that have not reached their await."""
 
     def __init__(self) -> None:
-        self.waiting: list[_Waiting] = []
+        self._operations = Countdowns()
+        self._handlers: HandlerCancellations | None = None
+        self._broken: list[int] = []
+        """The number of events in the run at each time that a handler's connection was broken."""
+        self.waiting = self._operations.waiting
 
-    def arm(self, fault: Cancellation, record: Callable[[FaultOutcome], None]) -> None:
+    def arm(self, fault: Cancellation, world: World, record: Callable[[FaultOutcome], None]) -> None:
         """Start counting awaits for a fault.  `record` is called with the outcome when the fault is injected."""
-        self.waiting.append(_Waiting(fault.awaits, fault.after, record))
+        countdown = Countdown(fault.awaits, fault.after, partial(_record_outcome, record))
+        if not fault.handler:
+            self.waiting.append(countdown)
+            return
+        if self._handlers is None:
+            broken = self._broken
+            self._handlers = HandlerCancellations(partial(_is_request, world.clients), lambda: broken.append(world.event_log.index))
+        self._handlers.waiting.append(countdown)
+        for machine in world.machines.values():
+            if machine.role not in ("client", "outsider"):
+                machine.cancellations = self._handlers
+
+    def disarm(self) -> None:
+        """Drop the faults that still wait."""
+        self.waiting.clear()
+        if self._handlers is not None:
+            self._handlers.waiting.clear()
+
+    def has_abandoned(self, invoked: int) -> bool:
+        """Return True if a fault has broken a handler's connection since the event with the index `invoked`.
+
+        The fault stands for a caller that has gone, so whatever an operation made of the broken connection is not its outcome.
+        """
+        return bool(self._broken) and self._broken[-1] >= invoked
 
     def wrap(self, spec: OperationSpec, loop: str) -> OperationSpec:
         """Return a copy of an operation that can be cancelled.  A plain `def` operation is returned as it is."""
@@ -81,9 +106,9 @@ class Canceller:
                 request = resume(value)
             except StopIteration as stop:
                 return stop.value
-            if not cancelled and (due := self._next_due()) is not None:
+            if not cancelled and (due := self._operations.count_await()) is not None:
                 cancelled = True
-                due.record(FaultOutcome("struck", (client,), f"at {innermost_location(coroutine).rpartition('/')[2]}"))
+                self._operations.inject(due, client, _locate(coroutine))
                 cancel(due.after)
             try:
                 resume, value = coroutine.send, (yield request)
@@ -93,11 +118,20 @@ class Canceller:
             except BaseException as error:  # noqa: BLE001  # forwarded to the operation
                 resume, value = coroutine.throw, error
 
-    def _next_due(self) -> _Waiting | None:
-        """Count one await.  Remove and return the oldest fault that is due, if any."""
-        for each in self.waiting:
-            each.remaining -= 1
-        due = next((each for each in self.waiting if each.remaining <= 0), None)
-        if due is not None:
-            self.waiting.remove(due)
-        return due
+
+def _is_request(clients: tuple[str, ...], value: object) -> bool:
+    """Return True for a message from `host.request`, or from a client.  Nobody waits for the handler of another message."""
+    return type(value) is Delivery and (value.form == REQUEST or value.sender in clients)
+
+
+def _record_outcome(record: Callable[[FaultOutcome], None], host: str, place: CancelledAwait) -> None:
+    record(FaultOutcome("struck", (host,), place.note if place.file else "at nowhere", cancelled=place))
+
+
+def _locate(coroutine: Coroutine[Any, Any, Any]) -> CancelledAwait:
+    """Return the innermost await of an operation outside Python and trio.  Its file is empty if there is none."""
+    name: str = getattr(coroutine, "__name__", "")
+    for frame in reversed(list_frames(coroutine)):
+        if is_program(frame.f_code.co_filename):
+            return CancelledAwait(name, frame.f_code.co_filename, frame.f_lineno, frame.f_code.co_name)
+    return CancelledAwait(name, "", 0, "")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Mapping
+from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from typing import Any
 
@@ -19,6 +19,7 @@ Ended = tuple[Outcome, Value, str | None]
 """The outcome of an operation, its result, and the reason if it is not `ok`."""
 
 _EXPECTED = (Failed, Unknown, TimeoutError)
+_ABANDONED: Ended = (INFO, None, "a handler was cancelled")
 
 
 @asynccontextmanager
@@ -34,20 +35,30 @@ async def execute_operation(
     arguments: Mapping[str, Value],
     within: TimeLimiter = _fail_after,
     timeout_type: type[Exception] = trio.TooSlowError,
+    is_abandoned: Callable[[], bool] = bool,
 ) -> Ended:
     """Run an `async def` operation on a client.  `within` cancels it at its timeout, and raises `timeout_type`.
+
+    If `is_abandoned()` is true at its end, the outcome is `info`, whatever it returned or raised.
 
     Raises:
         Exception: Any unexpected exception of the operation, which is a bug in the operation.
     """
     try:
         async with within(spec.timeout):
-            return OK, await spec.function(scenario, client, **arguments), None
-    except (Failed, Unknown, timeout_type) as error:
-        return _classify(error)
+            result = await spec.function(scenario, client, **arguments)
+    except Exception as error:
+        if is_abandoned():
+            return _ABANDONED
+        if isinstance(error, (Failed, Unknown, timeout_type)):
+            return _classify(error)
+        raise
+    return _ABANDONED if is_abandoned() else (OK, result, None)
 
 
-async def execute_in_thread(scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value]) -> Ended:
+async def execute_in_thread(
+    scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value], is_abandoned: Callable[[], bool] = bool
+) -> Ended:
     """Run a plain operation in a new thread.  A thread cannot be cancelled, so after the timeout it runs on and its result is dropped."""
     engine = calling_thread().engine
     waiter = engine.create_waiter()
@@ -57,12 +68,16 @@ async def execute_in_thread(scenario: Scenario, spec: OperationSpec, client: Any
             waiter.give((OK, spec.function(scenario, client, **arguments), None))
         except _EXPECTED as error:
             waiter.give(_classify(error))
+        except Exception:
+            if not is_abandoned():
+                raise
+            waiter.give(_ABANDONED)
 
     engine.spawn(call)
     ended: Ended = await waiter.wait(spec.timeout)
     if ended is TIMED_OUT:
         return INFO, None, "timed out"
-    return ended
+    return _ABANDONED if is_abandoned() else ended
 
 
 def _classify(error: Exception) -> Ended:

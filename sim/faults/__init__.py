@@ -121,7 +121,8 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
     mix = every(cast)
     if names == "all":
         return mix
-    mix |= cancellations()
+    # The scenario's own mix says whether its handlers may be cancelled.
+    mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     mix |= FaultMix([kind for kind in own or () if kind[0] not in mix.names()])

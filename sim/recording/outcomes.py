@@ -6,7 +6,7 @@ from enum import StrEnum
 
 import msgspec
 
-__all__ = ["HandledError", "Handling", "LogLine", "Strike", "UnsyncedLoss"]
+__all__ = ["CancelledAwait", "HandledError", "Handling", "LogLine", "Strike", "UnsyncedLoss"]
 
 
 class UnsyncedLoss(msgspec.Struct, frozen=True):
@@ -19,6 +19,20 @@ class UnsyncedLoss(msgspec.Struct, frozen=True):
     def note(self) -> str:
         """The text in the history and the digest.  Stored digests depend on its wording."""
         return f"kept {self.kept} of {self.unsynced} units not yet synced"
+
+
+class CancelledAwait(msgspec.Struct, frozen=True):
+    """The `await` at which a fault has cancelled a task.  `task` is the task's name, or that of a client's operation."""
+
+    task: str
+    file: str
+    line: int
+    function: str
+
+    @property
+    def note(self) -> str:
+        """The text in reports and the digest.  Stored digests depend on its wording."""
+        return f"at {self.file.rpartition('/')[2]}:{self.line} in {self.function}"
 
 
 class Strike(msgspec.Struct, frozen=True):
@@ -34,6 +48,7 @@ class Strike(msgspec.Struct, frozen=True):
             nothing or was still active when the run stopped.
         effective: False if the fault was injected but changed nothing, such as a partition that held back no message.
         losses: For a power loss, its effect on the disk of each of `hosts`.
+        cancelled: For a cancellation, the task and its await.
     """
 
     action: int
@@ -47,6 +62,7 @@ class Strike(msgspec.Struct, frozen=True):
     ended: float | None = None
     effective: bool = True
     losses: tuple[UnsyncedLoss, ...] = ()
+    cancelled: CancelledAwait | None = None
 
     @property
     def struck(self) -> bool:

@@ -17,6 +17,7 @@ if TYPE_CHECKING:
     from ..base.decisions import PreemptionScope
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
+    from .cancellations import HandlerCancellations
     from .delays import DelaySource
     from .finalizers import FinalizerTracker
     from .host_errors import ErrorLog
@@ -228,6 +229,7 @@ class EngineHost(Protocol):
     clock: MachineClock
     engine: Engine | None
     delays: DelaySource | None
+    cancellations: HandlerCancellations | None
     signals: Any
 
     @property

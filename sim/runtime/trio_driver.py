@@ -45,6 +45,7 @@ from .host_threads import frames_awaited_by
 from .stacks import TaskStack, list_program_entries, list_running_frames
 from .trio_deadlocks import find_task_cycle, list_task_waits
 from .trio_delays import DelayedDeadlines
+from .trio_handlers import HandlerWatch
 from .trio_parts import (
     FewInstruments,
     HostGenerators,
@@ -171,7 +172,7 @@ class TrioEngine:
     """
 
     __slots__ = (
-        *("_deadlines", "_delayed", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused"),
+        *("_deadlines", "_delayed", "_generator", "_idle_at", "_machine", "_runner", "_trap", "_unused", "_watching"),
         *("clock", "deadlocked", "finished", "halted", "hands_over", "poisoned", "started", "timeout_type"),
     )
 
@@ -197,6 +198,8 @@ class TrioEngine:
             waiting_for_idle=IdleTasks(),
         )
         self._runner.postponed = _postponed
+        self._runner.enclosed = {}
+        self._watching = False
         self._runner._locals.update(variables)
         self.clock = clock
         self.finished = self.deadlocked = False
@@ -214,6 +217,9 @@ class TrioEngine:
         runner, context = self._runner, host_threads.context
         context["runner"] = runner
         self.halted = False
+        if (faults := self._machine.cancellations) is not None and not self._watching:
+            self._watching = True
+            runner.instruments.add_instrument(HandlerWatch(self._machine, faults, runner, self._deadlines))
         if self._delayed is not None:
             return self._tick_with_stalls(self._delayed)
         runnable = runner.runq
@@ -476,6 +482,8 @@ class TrioEngine:
             _unlink(task)
         self._unused.clear()
         runner.runq.clear()
+        runner.enclosed.clear()
+        runner.instruments.clear()
         runner.asyncgens.alive.clear()
         runner.init_task = runner.main_task = runner.system_nursery = None
         wakeup: Any = runner.entry_queue.wakeup

@@ -137,12 +137,21 @@ class NoKI(KIManager):
 class HostRunner(Runner):
     """trio's runner, except that the `run_sync_soon` task starts only on first use.  Few programs need it.
 
-    When the start is postponed, `postponed` is called with the number of tasks that would have been runnable.
+    When the start is postponed, `postponed` is called with the number of tasks that would have been runnable.  `enclosed` holds the
+    scopes that `trio_handlers.py` has put around running tasks.
     """
 
-    __slots__ = ("postponed",)
+    __slots__ = ("enclosed", "postponed")
 
     postponed: Callable[[int], None]
+    enclosed: dict[Task, trio.CancelScope]
+
+    def task_exited(self, task: Task, result: outcome.Outcome[object]) -> None:
+        """Handle the end of a task like trio, after a scope around the whole task has caught its cancellation."""
+        if task in self.enclosed:
+            error = self.enclosed.pop(task)._close(result.error if isinstance(result, outcome.Error) else None)
+            result = outcome.Value(None) if error is None else outcome.Error(error)
+        Runner.task_exited(self, task, result)
 
     def spawn_impl(self, async_fn: Any, args: Any, nursery: Any, name: object, **more: Any) -> Any:
         """Spawn a task like trio, but postpone the `run_sync_soon` task."""

@@ -190,6 +190,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
         "sim/runtime/trio_deadlocks.py",
         "sim/runtime/trio_delays.py",
         "sim/runtime/trio_driver.py",
+        "sim/runtime/trio_handlers.py",
         "sim/runtime/trio_parts.py",
         "sim/interpose/trio_sockets.py",
     }

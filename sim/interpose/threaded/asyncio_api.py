@@ -13,6 +13,7 @@ from typing import Any
 
 from ...threaded.context import here
 from .asyncio_delays import delay_next_poll, describe_timer
+from .asyncio_handlers import note_new_task, run_turn_and_cancel
 from .threading_api import hash_by_age
 
 __all__ = ["Future", "Task", "TimerHandle", "create_future", "loop_time", "run_once"]
@@ -29,6 +30,9 @@ class Task(asyncio.Task[Any]):
             number = thread.engine.count("task")
             thread.engine.asyncio_tasks[number] = self
             name = f"Task-{number}" if name is None else name
+            faults = thread.engine.machine.cancellations
+            if faults is not None and faults.waiting and (loop := asyncio._get_running_loop()) is not None:
+                note_new_task(faults, self, coro, loop)
         super().__init__(coro, name=name, **options)
 
 
@@ -81,12 +85,18 @@ def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
 
 
 def run_once(loop: asyncio.AbstractEventLoop) -> None:
-    """Replace one iteration of a loop, to collect lost tasks before it and to add timing noise."""
+    """Replace one turn of a loop, to collect lost tasks before it, to add timing noise and to cancel handlers."""
     thread = here.thread
-    if thread is not None:
-        engine = thread.engine
-        if engine.now() >= engine.task_collector.due:
-            engine.task_collector.collect(engine)
-        if (delays := engine.machine.delays) is not None:
-            delay_next_poll(thread, delays, loop)
-    _run_once(loop)
+    if thread is None:
+        _run_once(loop)
+        return
+    engine = thread.engine
+    machine = engine.machine
+    if engine.now() >= engine.task_collector.due:
+        engine.task_collector.collect(engine)
+    if machine.delays is not None:
+        delay_next_poll(thread, machine.delays, loop)
+    if machine.cancellations is not None and machine.cancellations.waiting:
+        run_turn_and_cancel(machine, machine.cancellations, loop, _run_once)
+    else:
+        _run_once(loop)
