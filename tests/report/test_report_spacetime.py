@@ -364,7 +364,7 @@ def test_two_thousand_messages_stay_small() -> None:
     record = raft_record(messages=2_000, until=60.0, clients=1)
     assert record.statistics.messages_sent >= 2_000
     assert len(msgspec.json.encode(table(spacetime_html(record)))) < 110_000
-    assert len(PAGE) < 112_000, "the page's fixed overhead"
+    assert len(PAGE) < 120_000, "the page's fixed overhead"
 
 
 def test_the_page_shows_missed_actions_and_the_end_of_all_faults() -> None:

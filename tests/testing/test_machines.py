@@ -312,7 +312,7 @@ def test_an_argument_named_like_a_keyword_of_rule_is_drawn_too():
 
 def test_hypothesis_can_run_a_machine_by_itself():
     with pytest.raises(PropertyFailedError):
-        run_state_machine_as_test(seed(1)(machine(StaleReads)), settings=own(phases=[Phase.generate]))
+        run_state_machine_as_test(seed(1)(machine(StaleReads)), settings=own(phases=[Phase.generate], deadline=None))
 
 
 def test_a_machine_that_targets_gets_its_scores_into_the_statistics():

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import random
 import sys
 from collections.abc import Callable, Sequence
@@ -186,6 +187,8 @@ def line(function: Callable[..., object], offset: int = 1) -> str:
 def test_an_exception_is_reported_with_the_operation_state_and_line(
     specification: Specification, words: str, where: Callable[..., object]
 ) -> None:
+    if isinstance(specification, Endless):
+        gc.collect()  # the finalizers of other tests' garbage would fail at the bottom of the recursion
     with pytest.raises(SpecificationError) as error:
         Linearizable(specification).judge(HISTORY)
     assert words in str(error.value)
