@@ -66,5 +66,5 @@ class Preemption(Fault, frozen=True):
         """Return the host, the place and the length of the preemption."""
         who = f"thread {self.thread} of {self.target}" if self.thread else self.target
         length = f" for {self.seconds * 1000:g} ms" if self.seconds else ""
-        build = " (needs a free-threaded build)" if self.free_threaded else ""
+        build = " (the GIL does not switch here)" if self.free_threaded else ""
         return f"preempt {who}{length} {self.place.describe(self.hit)}{build}"

@@ -294,12 +294,13 @@ def _note_python_call(frame: FrameType) -> None:
 
 
 class _FrameTracer(FrameState):
-    """The local trace function of a watched frame."""
+    """The local trace function of a watched frame.  `other` gets opcode events only if it has the attribute `wants_opcodes`."""
 
-    __slots__ = ("_other", "_tracer")
+    __slots__ = ("_forwards_opcodes", "_other", "_tracer")
 
     def __init__(self, tracer: _Tracer, watched: WatchedCode, other: Any) -> None:
         self.watched, self._tracer, self._other = watched, tracer, other
+        self._forwards_opcodes = other is not None and hasattr(other, "wants_opcodes")
         self.previous_line = self.python_call = -1
 
     def __call__(self, frame: FrameType, event: str, argument: object) -> Any:
@@ -307,17 +308,21 @@ class _FrameTracer(FrameState):
             self._other = self._other(frame, event, argument) or self._other
         thread = here.thread
         if thread is None or thread.lines is None:
+            if self._forwards_opcodes and event == "opcode":
+                self._other(frame, event, argument)
             return self
         try:
             if event == "line":
                 line = frame.f_lineno
                 thread.lines.listener.on_line(thread, frame, self, line)
                 self.previous_line = line
-                if self.watched.inner:
+                if self.watched.inner and not self._forwards_opcodes:
                     frame.f_trace_opcodes = line in self.watched.inner_lines
             elif event == "opcode":
                 for point in self.watched.inner.get(frame.f_lasti, ()):
                     thread.lines.listener.on_inner_point(thread, frame, self, point)
+                if self._forwards_opcodes:  # after the preemption, because the instruction runs after it
+                    self._other(frame, event, argument)
         except BaseException:
             self._tracer.raised = True  # Python now removes the trace function
             raise
