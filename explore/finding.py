@@ -26,7 +26,7 @@ from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.formatting import format_count
 from ..report.races import RaceReport, race_report_lines
 from ..report.stats import Tally
-from ..report.text import conditions_text, failing_lines, run_lines
+from ..report.text import conditions_text, failing_lines, run_lines, unusual_conditions_text
 from ..report.verdicts import indent_lines
 from ..sim import codec
 from ..sim.fault import draw_from_mix
@@ -89,23 +89,32 @@ class Finding(msgspec.Struct, frozen=True):
     def summary_lines(self) -> list[str]:
         """Return the evidence, the result of shrinking and the schedule."""
         record, shrunk = self.record, self.shrunk
-        schedule = record.schedule
         lines = failing_lines(record)
-        decisions = shrunk.decisions, len(schedule.overrides)
-        before, after = (f" and {format_count(many, 'decision')} of noise" if many else "" for many in decisions)
+        conditions = f"; {conditions_text(record, seed=False)}" if shrunk.before else unusual_conditions_text(record)
         what = "time" if shrunk.late else "run"
         lines.append(
-            f"Shrunk from {format_count(shrunk.before, 'action')}{before} to {shrunk.actions}{after} "
+            f"{_describe_reduction(shrunk)} "
             f"({format_count(shrunk.runs, 'run')}, {self.seconds:.1f} s"
             f"{'; ended early because the runs hang or flood the network' if shrunk.cut_short else ''}"
             f"{f'; reached the {what} limit, continue with `killpoint shrink`' if shrunk.spent else ''}"
             f"{'; interrupted, continue with `killpoint shrink`' if shrunk.stopped else ''}), "
-            f"{self.confirmation.words}; {conditions_text(record, seed=False)}:"
+            f"{self.confirmation.words}{conditions}:"
         )
         lines += run_lines(record) or indent_lines(["(no action is needed)"])
         lines += race_report_lines(self.race_report)
         lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
         return lines
+
+
+def _describe_reduction(shrunk: Shrunk) -> str:
+    """Return the sizes of a schedule before and after shrinking."""
+    overrides = len(shrunk.schedule.overrides)
+    if not shrunk.before and shrunk.actions + overrides:  # it had only noise, and any action now stands for a decision of that noise
+        return f"Shrunk to {format_count(shrunk.actions + overrides, 'decision')}"
+    if not shrunk.before:
+        return "Shrunk to an empty schedule"
+    before, after = (f" and {format_count(many, 'decision')} of noise" if many else "" for many in (shrunk.decisions, overrides))
+    return f"Shrunk from {format_count(shrunk.before, 'action')}{before} to {shrunk.actions}{after}"
 
 
 def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:

@@ -31,8 +31,8 @@ def _interleaving_html(interleaving: Interleaving, python: str) -> str:
 
 def _row_html(row: TextRow, actors: list[str]) -> str:
     if row.kind == "skipped":
-        return f'<tr class="skipped"><th></th><td colspan="3">{escape_html(row.text)}</td></tr>'
-    start = f'<tr class="{row.kind} q{actors.index(row.actor) % _COLOURS}"><th>{escape_html(row.actor)}</th>'
+        return f'<tr class="skipped"><td></td><th></th><td colspan="3">{escape_html(row.text)}</td></tr>'
+    start = f'<tr class="{row.kind} q{actors.index(row.actor) % _COLOURS}"><td>{row.time}</td><th>{escape_html(row.actor)}</th>'
     if row.kind == "interruption":
         return f'{start}<td colspan="3">{escape_html(row.text)}</td></tr>'
     source = f"<mark>{escape_html(row.text)}</mark>" if row.accesses else escape_html(row.text)

@@ -112,13 +112,17 @@ class RaceReport(msgspec.Struct, frozen=True):
 
 
 class TextRow(NamedTuple):
-    """A row of an interleaving as printable text.  `kind` is `step`, `interruption` or `skipped`.  Only a step has a place."""
+    """A row of an interleaving as printable text.
+
+    `kind` is `step`, `interruption` or `skipped`.  Only a step has a place.  It has a time if that differs from the previous step's.
+    """
 
     kind: str
     actor: str
     place: str
     text: str
     accesses: str = ""
+    time: str = ""
 
 
 def race_report_lines(report: RaceReport | None) -> list[str]:
@@ -137,6 +141,7 @@ def _align(rows: Sequence[TextRow]) -> list[str]:
     actors = max((len(row.actor) for row in rows), default=0)
     places = max((len(row.place) for row in rows), default=0)
     sources = max((len(row.text) for row in rows if row.accesses), default=0)
+    times = max((len(row.time) + 2 for row in rows if row.time), default=0)
     lines = []
     for row in rows:
         if row.kind == "step":
@@ -145,12 +150,12 @@ def _align(rows: Sequence[TextRow]) -> list[str]:
             cells = f"-- {row.text} --"
         else:
             cells = row.text
-        lines.append(f"    {row.actor:{actors}}  {cells}".rstrip())
+        lines.append(f"    {row.time:{times}}{row.actor:{actors}}  {cells}".rstrip())
     return lines
 
 
 def heading_text(interleaving: Interleaving) -> str:
-    """Return a heading such as `Interleaving on n1 at 0.250 s, sharing self.count`."""
+    """Return a heading such as `Interleaving on n1 at 0.250 s, with the shared variable self.count`."""
     interruptions = [row for row in interleaving.rows if isinstance(row, Interruption)]
     heading = f"Last steps on {interleaving.host}"
     if interruptions:
@@ -164,15 +169,20 @@ def heading_text(interleaving: Interleaving) -> str:
 def text_rows(interleaving: Interleaving) -> list[TextRow]:
     """Return the rows of an interleaving, with a row for each stretch of steps that is left out."""
     rows = []
+    shows_times = len({seconds(row.time) for row in interleaving.rows if isinstance(row, RaceStep)}) > 1
+    last_time = ""
     for row in interleaving.rows:
         actor = short(row.actor, _NAME_WIDTH)
         if isinstance(row, Interruption):
             rows.append(TextRow("interruption", actor, "", clean(_describe_interruption(row))))
             continue
         if row.skipped:
-            rows.append(TextRow("skipped", "", "", f"... {format_count(row.skipped, 'line')}"))
+            rows.append(TextRow("skipped", "", "", f"... {format_count(row.skipped, 'line')} not shown"))
         source = short(row.place.source or f"(in {row.place.function})", _SOURCE_WIDTH)
-        rows.append(TextRow("step", actor, _locate(row.place), source, _describe_accesses(row)))
+        time = ""
+        if shows_times and seconds(row.time) != last_time:
+            time = last_time = seconds(row.time)
+        rows.append(TextRow("step", actor, _locate(row.place), source, _describe_accesses(row), time))
     return rows
 
 
@@ -191,8 +201,9 @@ def build_text(interleaving: Interleaving, python: str) -> str:
 
 def closing_lines(report: RaceReport) -> list[str]:
     """Return the sentences about what a report leaves out."""
-    more = [f"Preemptions that are not shown here: {report.more_preemptions:,}."] if report.more_preemptions else []
-    return [*more, *report.notes]
+    if not report.more_preemptions:
+        return list(report.notes)
+    return [f"The run has {format_count(report.more_preemptions, 'more preemption')}, not shown here.", *report.notes]
 
 
 def _locate(place: Place) -> str:

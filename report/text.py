@@ -54,6 +54,7 @@ __all__ = [
     "states_at",
     "strike_text",
     "timeline_lines",
+    "unusual_conditions_text",
     "verdict_lines",
 ]
 
@@ -128,6 +129,13 @@ def conditions_text(record: Record, *, seed: bool = True) -> str:
     """
     model = "persistence ext4; " if record.schedule.persistence == EXT4 else ""
     return f"{model}{settings_text(record)}{noise_text(record.schedule.noise)}{f'; seed {record.schedule.seed}' if seed else ''}"
+
+
+def unusual_conditions_text(record: Record) -> str:
+    """Return `conditions_text` as a suffix such as `; noise: tasks 0.2`, or "" for a run with the default settings and without noise."""
+    if record.changed or record.schedule.noise or record.schedule.persistence == EXT4:
+        return f"; {conditions_text(record, seed=False)}"
+    return ""
 
 
 def settings_text(record: Record) -> str:

@@ -26,7 +26,7 @@ from ..properties.verdict import Status
 from ..report.formatting import clean, format_count
 from ..report.races import race_report_lines
 from ..report.stats import Tally
-from ..report.text import conditions_text, failing_lines, output_lines, run_lines
+from ..report.text import failing_lines, output_lines, run_lines, unusual_conditions_text
 from ..sim import codec
 from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
@@ -265,7 +265,7 @@ class MarkedSearch:
             self._options.tell(format_saved_notice(path))
 
     def _describe(self, record: Record, path: Path, heading: str) -> PropertyFailedError:
-        lines = [f"{heading}: {path}; {conditions_text(record, seed=False)}.", *run_lines(record)]
+        lines = [f"{heading}: {path}{unusual_conditions_text(record)}", *run_lines(record)]
         with ignoring_breakpoints():
             lines += [*race_report_lines(explain_races(record, self._scenario)), *output_lines(record)]
         return self._make_report(record, path, lines)

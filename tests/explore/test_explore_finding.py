@@ -12,12 +12,14 @@ from explore_scenarios import Forgetful
 
 from killpoint.explore import finding
 from killpoint.explore.campaign import search
-from killpoint.explore.finding import UNSHRUNK, read_shrink_limit, shrink_and_save
+from killpoint.explore.determinism.confirm import Confirmation
+from killpoint.explore.finding import UNSHRUNK, Finding, read_shrink_limit, shrink_and_save
 from killpoint.explore.options import ExploreOptions, use
 from killpoint.explore.shrink import Shrinker
+from killpoint.explore.shrink.shrinker import Shrunk
 from killpoint.sim import codec
 from killpoint.sim.record import Record
-from killpoint.sim.schedule import DiskNoise
+from killpoint.sim.schedule import DiskNoise, Noise
 from killpoint.sim.session import run
 from killpoint.testing.machine import PropertyFailedError, machine
 
@@ -59,6 +61,16 @@ def test_the_summary_counts_removed_noise_decisions(tmp_path: Path) -> None:
     done = shrink_and_save(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
     (line,) = (line for line in done.lines() if line.startswith("Shrunk"))
     assert line.startswith(f"Shrunk from {len(record.schedule.actions)} actions and 2 decisions of noise to {done.shrunk.actions} (")
+
+
+@pytest.mark.parametrize(
+    ("overrides", "start"), [((), "Shrunk to an empty schedule ("), ((DiskNoise("n1", 1, 0.001),), "Shrunk to 1 decision (")]
+)
+def test_the_summary_of_a_schedule_that_had_only_noise_counts_no_actions(overrides, start, tmp_path: Path) -> None:
+    record = run(failing().schedule.replace(actions=(), overrides=overrides, noise=Noise()), Forgetful)
+    (line, *_) = Finding(Shrunk(record, 5, before=0), tmp_path, 0.1, Confirmation(same=True, words="confirmed")).summary_lines()
+    assert line.startswith(start)
+    assert "noise" not in line
 
 
 async def crashes_at_once(_host):

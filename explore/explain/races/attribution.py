@@ -9,7 +9,7 @@ from .conflicts import find_gap
 from .files import shorten_path
 from .timeline import Actor, Decision, Disturbance, Step, Timeline
 
-__all__ = ["attribute_decisions", "list_turns"]
+__all__ = ["attribute_decisions", "format_location", "list_turns"]
 
 _DECISIONS = 200
 """How many of the last decisions are attributed."""
@@ -44,9 +44,12 @@ def _find_actor(timeline: Timeline, decision: Decision) -> Actor | None:
     steps = timeline.steps
     resumed = [steps[position] for position in list_turns(timeline, decision.position)]
     if decision.kind in ("timeout", "cancellation"):
-        later = steps[decision.position : decision.position + _HORIZON]
-        due = decision.time + decision.seconds
-        cancelled = [step for step in later if step.cancelled and (decision.kind == "cancellation" or due <= step.time <= due + _DELIVERY)]
+        cancelled = [step for step in steps[decision.position : decision.position + _HORIZON] if step.cancelled]
+        if decision.kind == "cancellation":  # the tasks that it awaits get the exception first
+            cancelled = [step for step in cancelled if _locate(step) == decision.where]
+        else:
+            due = decision.time + decision.seconds
+            cancelled = [step for step in cancelled if due <= step.time <= due + _DELIVERY]
         if cancelled:
             return cancelled[0].actor
     if decision.kind in ("wakeup", "sockets"):
@@ -59,8 +62,12 @@ def _find_actor(timeline: Timeline, decision: Decision) -> Actor | None:
 
 
 def _locate(step: Step) -> str:
-    """Return the place of a step as `DelayNoise.where` gives it."""
-    path = shorten_path(step.code.co_filename)
-    if not is_installed(step.code.co_filename):
+    return format_location(step.code.co_filename, step.line)
+
+
+def format_location(filename: str, line: int) -> str:
+    """Return a line as `DelayNoise.where` gives it."""
+    path = shorten_path(filename)
+    if not is_installed(filename):
         path = path.rpartition("/")[2]
-    return f"{path}:{step.line}"
+    return f"{path}:{line}"

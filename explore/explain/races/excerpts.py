@@ -27,6 +27,8 @@ _TAIL = 200
 """How many of the last steps are searched for a conflict if nothing has disturbed the run."""
 _TURNS = 3
 """How many turns of actors after a delay are shown."""
+_FRAMES = 3
+"""How many functions of a cancelled task are shown."""
 _SOON = 12
 """How many steps after a gap are searched for an exception."""
 _CHECK_REACH = 5_000
@@ -69,6 +71,8 @@ def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
         # A delay changes which actors continue next.
         for position in islice(list_turns(timeline, disturbance.position), _TURNS):
             essential += [position, *find_gap(timeline, timeline.steps[position].actor, position).before[-1:]]
+    if disturbance.kind in ("cancellation", "timeout", "job"):
+        essential += _list_abandoned_work(timeline, gap)
     for other in disturbance.ahead:
         waited = find_gap(timeline, other, disturbance.position)
         essential += [*waited.before[-1:], *waited.after[:1]]
@@ -83,6 +87,22 @@ def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
         if all(timeline.steps[position].actor is gap.actor for position in essential):
             essential += _list_last_steps(timeline, range(gap.start, gap.end))[-3:]
     return Focus(timeline, disturbance, gap, conflicts, essential, outcome)
+
+
+def _list_cancelled_awaits(timeline: Timeline, gap: Gap) -> list[int]:
+    """Return the positions of the user's awaits through which a cancellation passes right after a gap, the innermost first."""
+    steps = timeline.steps
+    soon = [position for position in gap.after[:_SOON] if steps[position].time == steps[gap.after[0]].time]
+    return [position for position in soon if steps[position].cancelled and not is_installed(steps[position].code.co_filename)]
+
+
+def _list_abandoned_work(timeline: Timeline, gap: Gap) -> list[int]:
+    """Return the positions of the cancelled awaits, and of the lines before them in their functions, whose effects may remain."""
+    positions = []
+    for position in _list_cancelled_awaits(timeline, gap)[:_FRAMES]:
+        code = timeline.steps[position].code
+        positions += [position, *[each for each in gap.before if timeline.steps[each].code is code][-_CONTEXT:]]
+    return positions
 
 
 def _find_disturbed_gap(timeline: Timeline, disturbance: Disturbance) -> Gap:
@@ -286,9 +306,12 @@ def _describe_step(
 
 def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, str]) -> Interruption:
     actor, place = disturbance.actor, None
-    last = max(find_gap(timeline, actor, disturbance.position).before, default=None)
+    gap = find_gap(timeline, actor, disturbance.position)
+    last = max(gap.before, default=None)
     if disturbance.submission is not None:
         actor, last = disturbance.submission
+    elif disturbance.kind == "cancellation":  # the last step may be the body of an `async with`, and not an await
+        last = next(iter(_list_cancelled_awaits(timeline, gap)), last)
     if disturbance.place is not None:
         place = _place(*disturbance.place)
     elif last is not None:

@@ -16,7 +16,7 @@ from ....sim.rerun import rerun
 from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
 from ....sim.schedule import DelayNoise, Inject, PreemptNoise, TaskNoise
-from .attribution import attribute_decisions
+from .attribution import attribute_decisions, format_location
 from .excerpts import Focus, build_interleaving, examine, examine_end
 from .instructions import NoToolError, watch_instructions
 from .recorder import MAX_INSTRUCTIONS, RaceRecorder
@@ -95,6 +95,16 @@ def _find_disturbed_hosts(record: Record) -> set[str]:
     return hosts
 
 
+def _locate_cancelled_handlers(record: Record) -> dict[int, str]:
+    """Return the `await` of each handler that a fault has cancelled, by the index of the fault's event."""
+    places = {}
+    for strike in record.strikes:
+        action = record.schedule.actions[strike.action]
+        if strike.cancelled is not None and isinstance(action, Inject) and isinstance(action.fault, Cancellation) and action.fault.handler:
+            places[strike.index] = format_location(strike.cancelled.file, strike.cancelled.line)
+    return places
+
+
 def _is_single_program(record: Record, scenario: type[Scenario]) -> bool:
     """Return True for a run of one host without clients, in which no fault other than a preemption was injected."""
     if scenario._serves_clients or len(scenario.hosts) != 1:
@@ -104,7 +114,7 @@ def _is_single_program(record: Record, scenario: type[Scenario]) -> bool:
 
 def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[str], *, variables: bool) -> RaceRecorder | None:
     """Replay a run with a recorder.  Return None if that was not the identical run."""
-    recorder = RaceRecorder(hosts, variables=variables)
+    recorder = RaceRecorder(hosts, _locate_cancelled_handlers(record), variables=variables)
 
     def replay() -> Record:
         with ignoring_breakpoints(), watch_instructions(recorder), observe_threads(recorder):

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any
@@ -20,7 +20,7 @@ from .actors import Actors
 from .bytecode import Instruction, describe_code
 from .files import is_observed
 from .jobs import JobTracker
-from .timeline import Access, Actor, Decision, Disturbance, Step, Timeline
+from .timeline import LOCK, Access, Actor, Decision, Disturbance, Step, Timeline
 from .variables import VariableFinder, get_type_name
 
 if TYPE_CHECKING:
@@ -53,6 +53,7 @@ class RaceRecorder(Observer):
 
     Args:
         hosts: The hosts to record.
+        handlers: The `await` of each cancelled handler as `Decision.where`, by the index of the fault's event.
         variables: Whether to record accesses to variables, which keeps some of the program's objects alive.
 
     Attributes:
@@ -60,10 +61,11 @@ class RaceRecorder(Observer):
         stopped_at: The virtual time at which `MAX_INSTRUCTIONS` was reached, or None.
     """
 
-    def __init__(self, hosts: Collection[str], *, variables: bool) -> None:
+    def __init__(self, hosts: Collection[str], handlers: Mapping[int, str], *, variables: bool) -> None:
         self.timelines: dict[tuple[str, int], Timeline] = {}
         self.stopped_at: float | None = None
         self._hosts = hosts
+        self._handlers = handlers
         self._variables = VariableFinder() if variables else None
         self._actors: dict[Timeline, Actors] = {}
         self._world: World | None = None
@@ -80,9 +82,14 @@ class RaceRecorder(Observer):
         world.noise.keep, world.noise.kept = True, _ObservedDecisions(self._delay)
 
     def event(self, _world: World, event: TraceEvent) -> None:
-        """Record the cancellation of an operation.  Its task is still running."""
-        if event.kind == "strike" and event.detail.get("fault") == "cancellation":
+        """Record a cancellation.  The task of an operation is still running, but a handler is cancelled from outside."""
+        if event.kind != "strike" or event.detail.get("fault") != "cancellation":
+            return
+        where = self._handlers.get(event.index)
+        if where is None:
             self._disturb("cancellation", 0.0)
+        elif (timeline := self._find_timeline()) is not None:
+            timeline.decisions.append(Decision("cancellation", len(timeline.steps), self._now(), 0.0, where))
 
     def end(self, _world: World) -> None:
         """Stop recording, because the hosts' code also runs during teardown."""
@@ -183,7 +190,8 @@ class RaceRecorder(Observer):
         timeline, actor = self._find_timeline(), self._find_actor()
         if timeline is None or actor is None or not frame.f_lineno or issubclass(error, StopIteration | StopAsyncIteration | GeneratorExit):
             return
-        cancelled = issubclass(error, asyncio.CancelledError | trio.Cancelled)
+        # A nursery passes on the cancellation of its tasks as a group, which is not an `ExceptionGroup`.
+        cancelled = issubclass(error, asyncio.CancelledError | trio.Cancelled) or error is BaseExceptionGroup
         if cancelled:  # the task has waited since the first part of the line
             step = self._add_step(timeline, actor, frame.f_code, frame.f_lineno)
         else:
@@ -220,7 +228,7 @@ class RaceRecorder(Observer):
         steps, now = timeline.steps, self._now()
         last = steps[-1] if steps else None
         if last is not None and last.actor is actor and last.time == now:
-            if last.code is code and last.line == line:
+            if last.line == line and last.code.co_filename == code.co_filename:  # also for a comprehension or lambda in the line
                 return last
         elif not actor.preempted:  # it has waited, and so released the GIL
             actor.switches += 1
@@ -236,3 +244,5 @@ class RaceRecorder(Observer):
         if self._variables is not None:
             for use in self._variables.find(frame, instruction):
                 step.accesses.append(Access(use.variable, use.writes, step.actor.switches, instruction, use.owner_type))
+                if use.variable.member == LOCK:  # a thread that has to wait for a lock releases the GIL
+                    step.actor.switches += 1

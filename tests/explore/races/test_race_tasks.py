@@ -189,3 +189,44 @@ def test_a_cancelled_operation_names_its_await(loop):
     (cancellation,) = list_interruptions(interleaving)
     assert (interleaving.host, cancellation.kind, cancellation.place.source) == ("c1", "cancellation", "await sleep(0.002)")
     assert 'await client.send("bank", body)' in list_sources(interleaving, cancellation.actor)
+
+
+@on_both_loops
+@pytest.mark.parametrize("after", [0.0, 0.001])
+def test_a_cancelled_handler_names_its_task_and_await(loop, after):
+    sleep = LIBRARIES[loop].sleep
+
+    async def serve(host):
+        slots = [1]
+
+        async def handle(message):
+            slots.pop()
+            await sleep(0.001)
+            await gather(loop, disk=partial(sleep, 0.005))
+            slots.append(1)
+            message.reply("ok")
+
+        async with asyncio.TaskGroup() if loop == "asyncio" else trio.open_nursery() as group:
+            while True:
+                message = await host.receive()
+                if loop == "asyncio":
+                    group.create_task(handle(message))
+                else:
+                    group.start_soon(handle, message)
+
+    class Pool(Scenario):
+        hosts: ClassVar = {"pool": serve}
+
+        @operation()
+        async def ask(self, client):
+            await client.request("pool", "ask", timeout=0.1)
+
+    Pool.loop = loop
+    actions = Inject(0.0, Cancellation(awaits=2, after=after, handler=True)), Call(0.1, "c1", "ask"), Call(0.5, "c1", "ask")
+    interleaving = explain_one(run(Schedule("Pool", 0, actions=actions), Pool), Pool)
+    (cancellation,) = list_interruptions(interleaving)
+    assert (interleaving.host, cancellation.kind) == ("pool", "cancellation")
+    assert "handle" in cancellation.actor
+    assert cancellation.place.source.startswith(("await asyncio.gather", "async with trio.open_nursery"))
+    assert any(step.raises for step in list_steps(interleaving) if step.actor == cancellation.actor)
+    assert "slots.pop()" in list_sources(interleaving, cancellation.actor)

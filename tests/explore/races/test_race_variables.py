@@ -385,6 +385,7 @@ def test_a_deadlock_shows_who_took_each_lock():
     steps = [(step.actor, step.place.source.partition(":")[0]) for step in list_steps(interleaving) if step.actor != "MainThread"]
     assert steps == [("A", "with first"), ("B", "with second"), ("B", "with first"), ("A", "with second")]
     assert interleaving.variables == ()
+    assert interleaving.free_threaded is False
 
 
 def long_work():
