@@ -33,7 +33,7 @@ class RaceStep(msgspec.Struct, frozen=True, tag_field="row", tag="step"):
     Attributes:
         actor: The name of the thread or task.
         kind: `thread` or `task`.
-        reads: The shared variables that it read.
+        reads: The shared variables that it read.  If the line reaches one by another name, that follows in parentheses.
         writes: The shared variables that it wrote.
         raises: The type of the exception that it raised or passed on, such as `CancelledError`, or "".
         skipped: The number of steps directly before it that are not shown.

@@ -29,7 +29,8 @@ const makeDetails = (run, panel, tip, follow) => {
     const events = past.filter((each) => each === 1).length - 1, lost = past.filter((each) => each === 2).length;
     const whose = i === run.violation && run.evidence.length > 1 ? "The causal past of the evidence" : "Its causal past";
     const missing = lost ? `, and ${lost} message${lost > 1 ? "s" : ""} lost on the way` : "";
-    return `${whose} is in full colour: ${events} events on ${lanes.size} hosts${missing}. Esc shows everything.`;
+    const size = `${events} event${events === 1 ? "" : "s"} on ${lanes.size} host${lanes.size === 1 ? "" : "s"}`;
+    return `${whose} is in full colour: ${size}${missing}. Esc shows everything.`;
   };
   const describe = (i, past) => {
     if (i < 0) { panel.replaceChildren(...idle); return; }

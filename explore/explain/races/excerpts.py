@@ -15,7 +15,7 @@ from .attribution import list_turns
 from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, find_lock_users, overlap
 from .files import shorten_path
 from .names import name_variable, quote_operand, read_source_line
-from .timeline import WHOLE, Actor, Disturbance, Timeline
+from .timeline import WHOLE, Access, Actor, Disturbance, Timeline
 
 __all__ = ["Focus", "build_interleaving", "examine", "examine_end"]
 
@@ -295,13 +295,22 @@ def _describe_step(
     reads, writes = [], []
     for conflict, name in named:
         accesses = [access for access in step.accesses if overlap(access.variable, conflict.variable)]
+        label = _add_alias(name, step.code, accesses)
         if any(not access.writes for access in accesses):
-            reads.append(name)
+            reads.append(label)
         if any(access.writes for access in accesses):
-            writes.append(name)
+            writes.append(label)
     return RaceStep(
         labels[step.actor], step.actor.kind, step.time, _place_step(timeline, position), tuple(reads), tuple(writes), step.raised, skipped
     )
+
+
+def _add_alias(name: str, code: CodeType, accesses: Sequence[Access]) -> str:
+    """Return the name of an attribute, followed by the name that a line uses for it if that differs."""
+    if not accesses or not accesses[0].instruction.name.endswith("_ATTR"):
+        return name
+    alias = name_variable(code, accesses[0], whole=False)
+    return name if alias == name else f"{name} (here {alias})"
 
 
 def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, str]) -> Interruption:

@@ -177,6 +177,11 @@ def test_the_lines_of_both_threads_are_shown_in_order():
     assert list_steps(interleaving)[-1].raises == "AssertionError"
 
 
+def test_a_line_that_reaches_the_variable_by_another_name_says_so():
+    reads = [step.reads for step in list_steps(explain_preempted(class_attribute)) if step.actor == "A"]
+    assert ("Counter.count (here self.count)",) in reads
+
+
 def test_real_threads_give_the_same_interleaving(monkeypatch):
     usual = explain_preempted(attribute)
     monkeypatch.setenv("KILLPOINT_THREADS", "real")
