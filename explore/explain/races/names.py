@@ -25,8 +25,9 @@ def name_variable(code: CodeType, write: Access, *, whole: bool) -> str:
         return instruction.symbol
     target = _parse_target(code, instruction)
     if instruction.name.endswith("_ATTR"):
-        owner = ast.unparse(target.value) if isinstance(target, ast.Attribute) else write.owner_type
-        return f"{owner}.{instruction.symbol}"
+        if isinstance(target, ast.Attribute):  # the instruction has the mangled form of a private name
+            return ast.unparse(target)
+        return f"{write.owner_type}.{instruction.symbol}"
     if isinstance(target, ast.Call):
         target = target.func
     container = ast.unparse(target.value) if isinstance(target, ast.Attribute | ast.Subscript) else f"a {write.owner_type}"

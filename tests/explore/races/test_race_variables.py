@@ -64,6 +64,20 @@ def class_attribute():
     assert Counter.count == 2
 
 
+def private_attribute():
+    class Counter:
+        def __init__(self):
+            self.__count = 0
+
+        def add(self):
+            seen = self.__count
+            self.__count = seen + 1  # preempted
+
+    counter = Counter()
+    together(counter.add, counter.add)
+    assert list(vars(counter).values()) == [2]
+
+
 def module_global():
     global total  # noqa: PLW0603
     total = 0
@@ -151,6 +165,7 @@ def ordered_key():
         (attribute, "account.balance"),
         (slot, "account.balance"),
         (class_attribute, "Counter.count"),
+        (private_attribute, "self.__count"),
         (module_global, "total"),
         (cell, "count"),
         (key, "hits[('home', 1)]"),
