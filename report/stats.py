@@ -24,6 +24,7 @@ from ..sim.schedule import Action, Inject
 from .checked import describe_idle, describe_unmet
 from .formatting import clean, format_count
 from .handled import describe_refusals, label_error
+from .threaded_code import describe_unpreempted
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
 
@@ -54,6 +55,7 @@ class Tally(msgspec.Struct):
         liveness: The names of the properties that are checked only in some runs.
         observed: The names of the hosts' observations, sorted.
         errors: The number of exceptions that did not end a program, by their handling and then by type and line.
+        threaded_code: The number of runs that showed a fact about the code of threads, by `CodeUse` and then by package or host.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
@@ -86,6 +88,7 @@ class Tally(msgspec.Struct):
     liveness: list[str] = []
     observed: list[str] = []
     errors: dict[str, dict[str, int]] = {}
+    threaded_code: dict[str, dict[str, int]] = {}
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -164,6 +167,8 @@ class Tally(msgspec.Struct):
             self.absent[host] += not running.get(host, True)
         for boundary, crossed in record.statistics.boundaries.items():
             _count(self.boundaries, boundary, crossed)
+        for use, name in record.statistics.threaded_code:
+            _count(self.threaded_code.setdefault(use.value, {}), name)
         for name in record.nemeses:
             _count(self.nemeses, name)
         for name, held in record.statistics.conditions.items():
@@ -185,7 +190,7 @@ class Tally(msgspec.Struct):
         self.scenario = self.scenario or other.scenario
         for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("struck", "idle", "operations", "properties", "errors"):
+        for name in ("struck", "idle", "operations", "properties", "errors", "threaded_code"):
             mine: dict[str, dict[str, int]] = getattr(self, name)
             theirs: dict[str, dict[str, int]] = getattr(other, name)
             for key, counts in theirs.items():
@@ -232,6 +237,13 @@ class Tally(msgspec.Struct):
             for function, outcomes in sorted(self.operations.items())
         ]
         return "; ".join(", ".join(part) for part in (struck, succeeded) if part)
+
+    @property
+    def unpreempted(self) -> list[str]:
+        """The lines that name the code that ran in several threads and was never preempted.  There are none after a failure."""
+        if self.has_failed:
+            return []
+        return describe_unpreempted(self.threaded_code)
 
     @property
     def never_held(self) -> list[str]:

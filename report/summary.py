@@ -142,7 +142,7 @@ def _kill_points(tally: Tally) -> Text | None:
 def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
     colour = "red" if tally.status is Status.INVALID else "yellow"
-    lines: list[RenderableType] = [Text(line) for line in describe_errors(tally.errors)]
+    lines: list[RenderableType] = [Text(line) for line in (*describe_errors(tally.errors), *tally.unpreempted)]
     lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
     # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
     # The short summary has no table, so it still names a property that was also unknown in an earlier run.

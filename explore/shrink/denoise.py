@@ -106,7 +106,7 @@ def slow_faults(schedule: Schedule, scenario: type[Scenario]) -> Iterator[Fault]
 def faults_for(decision: Override, schedule: Schedule, scenario: type[Scenario]) -> Iterator[Inject]:
     """Yield faults that may replace one noise decision.  Pauses and kills are used only if the scenario allows them."""
     if isinstance(decision, PreemptNoise):
-        yield from faults_for_preemption(decision)
+        yield from faults_for_preemption(decision, scenario)
     if isinstance(decision, DiskNoise):
         for start in dict.fromkeys([0.0, *(action.at for action in reversed(schedule.actions))]):
             yield Inject(start, SlowDisk(target=decision.host, seconds=_round_seconds(decision.latency)))

@@ -14,7 +14,7 @@ from typing import TypeAlias
 import msgspec
 
 from ...sim.fault import Fault
-from ...sim.faults import Flap, Kill, Partition, PowerLoss, Swizzle
+from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, TcpNoise
 
@@ -89,7 +89,8 @@ def _count_parameters(fault: Fault) -> int:
     plain = {field.name: field.default for field in msgspec.structs.fields(fault)} | ({"rate": 1.0} if hasattr(fault, "rate") else {})
     if isinstance(fault, Partition | Flap | Swizzle):
         plain["system"] = fault.system and len(fault.groups()) == 1  # a cut from fewer groups is simpler, whichever they are
-    return 1 + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
+    needs_other_build = isinstance(fault, Preemption) and fault.free_threaded  # worse than any other parameter
+    return 1 + needs_other_build + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
 
 
 def _count_fault_digits(action: Inject) -> int:

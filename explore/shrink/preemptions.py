@@ -1,35 +1,66 @@
-"""Shrinking candidates that replace random preemptions with a `Preemption` fault, which names a line and survives changes of timing."""
+"""Shrinking candidates that replace random preemptions with a `Preemption` fault, which names a place and survives changes of timing."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from math import floor
 
+from ...sim.base.decisions import Place
 from ...sim.faults import Preemption
 from ...sim.record import Record
+from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, Noise, PreemptNoise, Schedule
 
 __all__ = ["faults_for_preemption", "preempt_one_line"]
 
 LINES = 20
-"""The number of lines that `preempt_one_line` tries."""
+"""The number of places that `preempt_one_line` tries."""
 
 LENGTHS = (0.01, 0.05)
 """The lengths of preemptions that are tried, in virtual seconds."""
 
 
-def preempt_one_line(record: Record) -> Iterator[Schedule]:
-    """Yield schedules without noise in which every thread is preempted at one line.  The lines last preempted in `record` come first."""
-    lines = dict.fromkeys((one.host, one.file, one.line) for one in reversed(record.noise) if isinstance(one, PreemptNoise))
-    for host, file, line in list(lines)[:LINES]:
-        for seconds in LENGTHS:
-            fault = Inject(0.0, Preemption(target=host, file=file, line=line, seconds=seconds))
+def preempt_one_line(record: Record, scenario: type[Scenario]) -> Iterator[Schedule]:
+    """Yield schedules without noise in which every thread is preempted at one place.  The places last preempted in `record` come first."""
+    latest: dict[tuple[str, Place], PreemptNoise] = {}
+    for decision in reversed(record.noise):
+        if isinstance(decision, PreemptNoise):
+            latest.setdefault((decision.host, decision.place), decision)
+    for decision in list(latest.values())[:LINES]:
+        for seconds in _list_lengths(scenario):
+            fault = Inject(0.0, _create_fault(decision, seconds))
             yield record.schedule.replace(noise=Noise(), overrides=(), actions=(fault, *record.schedule.actions))
 
 
-def faults_for_preemption(decision: PreemptNoise) -> Iterator[Inject]:
-    """Yield faults that may replace one preemption: first for every hit on its line, and then for that hit alone."""
-    just_before = floor(decision.time * 10_000) / 10_000
-    for at, hit in ((0.0, 0), (0.0, 1), (just_before, decision.ordinal + 1)):
-        for seconds in dict.fromkeys((*LENGTHS, decision.seconds)):
-            yield Inject(at, Preemption(target=decision.host, file=decision.file, line=decision.line, seconds=seconds, hit=hit))
+def faults_for_preemption(decision: PreemptNoise, scenario: type[Scenario]) -> Iterator[Inject]:
+    """Yield faults that may replace one preemption: first for every hit on its place, and last for that hit alone."""
+    addresses = [(0.0, 0, 0), (0.0, 0, 1)]  # the time, the thread and the hit
+    if decision.thread is None:
+        just_before = floor(decision.time * 10_000) / 10_000
+        addresses.append((just_before, 0, decision.ordinal + 1))
+    else:
+        addresses += [(0.0, decision.thread, 0), (0.0, decision.thread, decision.ordinal + 1)]
+    for at, thread, hit in dict.fromkeys(addresses):
+        for seconds in dict.fromkeys((*_list_lengths(scenario), decision.seconds)):
+            yield Inject(at, _create_fault(decision, seconds, thread, hit))
+
+
+def _list_lengths(scenario: type[Scenario]) -> tuple[float, ...]:
+    """Return the lengths to try.  A marked test may sleep to wait for a thread, so a long preemption could fail it for another reason."""
+    if scenario._brief_preemptions:
+        return (0.0,)
+    return LENGTHS
+
+
+def _create_fault(decision: PreemptNoise, seconds: float, thread: int = 0, hit: int = 0) -> Preemption:
+    return Preemption(
+        target=decision.host,
+        file=decision.file,
+        line=decision.line,
+        seconds=seconds,
+        hit=hit,
+        call=decision.call,
+        store=decision.store,
+        thread=thread,
+        free_threaded=decision.free_threaded,
+    )

@@ -17,7 +17,7 @@ from functools import lru_cache, reduce
 from types import CodeType
 from typing import NamedTuple
 
-__all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_switch_points"]
+__all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_switch_points", "list_switching_calls"]
 
 _CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
 _STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "SUBSCR", "SLICE", "GLOBAL", "DEREF"))
@@ -116,6 +116,12 @@ def find_switch_points(code: CodeType) -> SwitchPoints:
         is_distinct = state.switch is not Switch.YES and _follows_read(steps, index)
         inner.setdefault(step.offsets.start, []).append(InnerPoint(step.line, 0, number, step.line, state, is_distinct))
     return SwitchPoints(entries, inner)
+
+
+def list_switching_calls(code: CodeType, line: int) -> list[int]:
+    """Return the numbers of a line's calls after which the line still touches shared state."""
+    points = (point for points in find_switch_points(code).inner.values() for point in points)
+    return sorted({point.call for point in points if point.line == line and point.call and point.is_distinct})
 
 
 def _list_steps(code: CodeType) -> list[_Step]:

@@ -13,6 +13,7 @@ from ..preemptions import preempt_one_line
 from ..runner import CandidateRunner
 from ..simplify import variant, with_action, without_crash
 from .deletion import delete_actions
+from .gil import move_to_gil_switches
 from .injection import strike_of
 
 VARIANTS = 16
@@ -33,15 +34,22 @@ def remove_noise(runner: CandidateRunner) -> None:
         return
     for kind in Noise.__struct_fields__:
         runner.attempt(runner.schedule.replace(noise=replace(runner.schedule.noise, **{kind: 0.0})))
-    if not runner.schedule.noise:
-        return
-    preemptions = list(preempt_one_line(runner.record))
-    if preemptions and not runner.attempt_each(preemptions):
-        list_decisions(runner)  # the failure needs several lines, or one particular hit
+    if has_noise(runner.schedule):
+        _replace_preemptions(runner)
     noise = runner.schedule.noise
     if noise.tcp and noise == Noise(tcp=noise.tcp):
         delete_actions(runner)  # first, because a decision belongs to a time, and deleting an action can shift later writes
         list_decisions(runner)
+
+
+def _replace_preemptions(runner: CandidateRunner) -> None:
+    """Try to replace all noise with one `Preemption` fault, or else with a few decisions, if the run has preemptions."""
+    candidates = list(preempt_one_line(runner.record, runner.scenario))
+    if not candidates:
+        return
+    if not runner.attempt_each(candidates):
+        list_decisions(runner)  # the failure needs several places, or one particular hit
+    move_to_gil_switches(runner)
 
 
 def replace_noise(runner: CandidateRunner) -> None:

@@ -12,7 +12,7 @@ from functools import partial, update_wrapper
 from ....sim.schedule import Schedule
 from ..ordering import LONG, READABLE, SHORT, has_noise
 from ..runner import CandidateRunner, Pass
-from . import deletion, details, injection, noise, search
+from . import deletion, details, gil, injection, noise, search
 
 
 class Shape(Flag):
@@ -69,6 +69,7 @@ _DELETE = (noise.remove_noise, deletion.delete_idle, deletion.delete_after_armin
 _REDUCE = (noise.remove_noise, deletion.delete_idle, deletion.change_settings, deletion.delete_after_arming, deletion.delete_actions)
 _REFINE = (
     noise.list_decisions,
+    gil.move_to_gil_switches,
     deletion.delete_delays,
     injection.anchor_faults,
     injection.unanchor_faults,
