@@ -291,6 +291,8 @@ class MarkedSearch:
         if timed_out := tally.conditions.get(TIMED_OUT):
             summary += f", of which {timed_out:,} ended in a timeout that was made to expire"
         options.notes["summary"] = summary
+        if tally.unpreempted:
+            options.notes["threads"] = "  ".join(tally.unpreempted)
         if not self._concurrent:
             options.add_note("vacuous", "It starts no thread and no event loop, so there was nothing to reorder.")
         tally.conditions.pop(CONCURRENT, None)

@@ -75,6 +75,7 @@ class Progress:
         notes["errors"] = "\n".join(describe_errors(tally.errors))
         if not failed:
             notes["checked"] = describe_judged(tally.judged)
+            notes["threads"] = "  ".join(tally.unpreempted)
             notes["novelty"] = self._novelty_line()
         if undecided and not failed:
             notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())

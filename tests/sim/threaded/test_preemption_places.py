@@ -128,7 +128,7 @@ def test_a_race_inside_a_line_shrinks_to_its_place(add, call, store, free_thread
     scenario = counter(add)
     fault = shrink_to_fault(find_failure(NOISY, scenario), scenario)
     assert (fault.line, fault.call, fault.store, fault.free_threaded) == (line_of(add), call, store, free_threaded)
-    assert ("free-threaded" in fault.describe()) == free_threaded
+    assert ("GIL" in fault.describe()) == free_threaded
 
 
 def test_shrinking_moves_a_preemption_to_where_the_gil_switches():
