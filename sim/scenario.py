@@ -205,7 +205,7 @@ class Scenario:
         calm: The virtual seconds between the end of the faults and the final operations.
         persistence: The disk model for power losses, `"posix"` (the default) or `"ext4"`.  See docs/reference/file-system.md.
         loop: The event loop of `async def` programs and operations, `"trio"` (the default) or `"asyncio"`.
-        preemption: Whether the threads of a host are preempted between the lines of your own files.  The default is True.
+        preemption: Whether threads are preempted, in your own files and in installed packages.  The default is True.
         preempt_packages: The installed packages in which threads are preempted.  The default, None, means all.
         preempt_exclude: The installed packages in which threads are never preempted.
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
