@@ -1,4 +1,4 @@
-"""The scenario of a marked test: one host that runs the test once, and schedules that consist only of noise."""
+"""The scenario of a marked test: one host that runs the test once, and schedules without actions."""
 
 from __future__ import annotations
 
@@ -8,25 +8,20 @@ from contextlib import contextmanager
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
-from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
-from ...sim.devices.clock import UPTIME
 from ...sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from ...sim.injecting.membership import REMOVED
-from ...sim.noise import keyed_integer
 from ...sim.runtime.host_errors import unwrap_group
 from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario
-from ...sim.schedule import DelayNoise, Noise, Schedule
+from ...sim.schedule import DelayNoise, Schedule
 from ...sim.threaded.waiter import calling_thread
-from ..calibration import log_uniform
 from ..errors import NemesisRefusedError
-from ..nemeses.preemptions import add_preemptions
-from ..nemeses.timing import add_timing_noise
 from .body import Body, BodyRun, is_async
+from .schedules import MarkedSchedules
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
@@ -59,6 +54,8 @@ class MarkedTest(Scenario):
     tolerates = 1
     _serves_clients = False
     _brief_preemptions = True
+    _is_async: ClassVar[bool]
+    _schedules: ClassVar[dict[int, MarkedSchedules]]
     body_run: BodyRun | None = None
 
     @classmethod
@@ -86,13 +83,15 @@ class MarkedTest(Scenario):
 
     @classmethod
     def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule:  # noqa: ARG003  # there are no faults to limit
-        """Return a schedule with noise, except for number 0, which reorders nothing."""
-        schedule = Schedule(cls.reference, seed=keyed_integer(seed, "noise", number) >> 1, uptime=UPTIME)
-        if number == 0:
-            return schedule
-        random = Random(keyed_integer(seed, "marked", number))
-        schedule = schedule.replace(noise=Noise(tasks=round(log_uniform(random, 0.05, 0.6), 2)))
-        return add_timing_noise(add_preemptions(schedule, cls, random), random)
+        """Return a numbered schedule.  Number 0 reorders nothing."""
+        return cls.find_schedules(seed).draw(number)
+
+    @classmethod
+    def find_schedules(cls, seed: int) -> MarkedSchedules:
+        """Return the schedules of a seed, which keep their survey of the test's threads."""
+        if seed not in cls._schedules:
+            cls._schedules[seed] = MarkedSchedules(cls, cls.reference, seed, is_async=cls._is_async)
+        return cls._schedules[seed]
 
     def _prolong_phase(self, world: World) -> None:
         machine = world.machines[HOST]
@@ -156,6 +155,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
 
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
+    members |= {"_is_async": is_async(body.function), "_schedules": {}}
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
 
 

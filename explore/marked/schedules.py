@@ -1,0 +1,134 @@
+"""Number the schedules of a marked test.
+
+| number | schedule |
+| --- | --- |
+| 0 | no noise |
+| 1, 2 | one preemption at the best places of the run without noise |
+| 3 | the threads start in reverse order |
+| later | planned switches, alternating with random noise |
+
+A test without threads gets only noise.  Cost: a warm-up and one observed run, and two more from number 4 on if the test has threads.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from functools import cached_property
+from itertools import islice
+from random import Random
+
+from msgspec.structs import replace
+
+from ...sim.devices.clock import UPTIME
+from ...sim.noise import keyed_integer
+from ...sim.record import Record
+from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.scenario import Scenario
+from ...sim.schedule import Noise, Schedule
+from ...sim.session import run
+from ..calibration import log_uniform
+from ..nemeses.preemptions import add_preemptions
+from ..nemeses.switch_plans import Plan, Planner, plan_reversed_start
+from ..nemeses.thread_survey import Survey
+from ..nemeses.timing import add_timing_noise
+
+__all__ = ["MarkedSchedules"]
+
+_LIKELIEST = 2
+_ROUND = 1000
+"""Plans are distinct within this many schedules.  It bounds the work of a process that starts at a high number."""
+_LONGEST_PLAN = 0.005
+"""The virtual seconds that the preemptions of a plan may take together."""
+_INSTANT = 1e-4
+"""The threads of a test that takes less virtual time than this do not sleep."""
+
+
+class MarkedSchedules:
+    """The schedules of one test and seed.  Each depends only on its number and on the test's code."""
+
+    def __init__(self, scenario: type[Scenario], reference: str, seed: int, *, is_async: bool) -> None:
+        self._scenario, self._reference, self._seed, self._is_async = scenario, reference, seed, is_async
+        self._survey: Survey | None = None
+        self._round = -1
+        self._plans: list[Plan] = []
+        self._source: Iterator[Plan] = iter(())
+
+    def repeat_quiet_run(self) -> Record:
+        """Run schedule 0, which must have run in this process before.  The first repetition also serves as the survey."""
+        if self._survey is not None or not self._scenario.preemption:
+            with ignoring_breakpoints():
+                return run(self._create_quiet(0), self._scenario)
+        survey = Survey()
+        record = survey.observe(self._create_quiet(0), self._scenario, judge=True)
+        self._survey = survey
+        return record
+
+    def draw(self, number: int) -> Schedule:
+        """Return a schedule.  The first call with a number above 0 may run the test."""
+        schedule = self._create_quiet(number)
+        if number == 0:
+            return schedule
+        random = Random(keyed_integer(self._seed, "marked", number))
+        if not self._scenario.preemption or not self._take_survey():
+            return self._add_noise(schedule, random)
+        if number <= len(self._opening):
+            return schedule.replace(overrides=self._opening[number - 1])
+        plan = self._find_plan(number)
+        if not plan:
+            return self._add_noise(schedule, random)
+        if self._take_survey().seconds > _INSTANT and random.random() < 0.5:
+            plan = _lengthen(plan, random)
+        schedule = schedule.replace(overrides=plan)
+        if self._is_async and random.random() < 0.5:  # its threads run jobs, which overlap only if they take time
+            return add_timing_noise(schedule.replace(noise=Noise(tasks=0.05)), random)
+        return schedule
+
+    def _create_quiet(self, number: int) -> Schedule:
+        return Schedule(self._reference, seed=keyed_integer(self._seed, "noise", number) >> 1, uptime=UPTIME)
+
+    def _add_noise(self, schedule: Schedule, random: Random) -> Schedule:
+        schedule = schedule.replace(noise=Noise(tasks=round(log_uniform(random, 0.05, 0.6), 2)))
+        return add_timing_noise(add_preemptions(schedule, self._scenario, random), random)
+
+    def _take_survey(self) -> Survey:
+        if self._survey is None:
+            with ignoring_breakpoints():
+                run(self._create_quiet(0), self._scenario, judge=False)  # fills the caches
+            self.repeat_quiet_run()
+        assert self._survey is not None
+        return self._survey
+
+    @cached_property
+    def _opening(self) -> list[Plan]:
+        """The plans of the first schedules.  The last one reverses the start of the threads, unless only the main thread was seen."""
+        threads = self._take_survey().list_threads(after_lookups=True)
+        plans = [*Planner(threads).list_likeliest(_LIKELIEST), plan_reversed_start(threads)]
+        return [plan for plan in plans if plan]
+
+    @cached_property
+    def _planner(self) -> Planner:
+        """The planner of the later schedules.  Other orders show other branches, and the main thread while the others are alive."""
+        survey, quiet = self._take_survey(), self._create_quiet(0)
+        reversed_start = quiet.replace(overrides=self._opening[-1] if self._opening else ())
+        for schedule in (reversed_start, quiet.replace(noise=Noise(threads=0.3))):
+            survey.observe(schedule, self._scenario)
+        return Planner(survey.list_threads(after_lookups=True))
+
+    def _find_plan(self, number: int) -> Plan:
+        """Return the plan of a later schedule, or no plan if the schedule is left to the noise."""
+        period = 2 if self._is_async else 4
+        round_number, turn = divmod(number - len(self._opening) - 1, _ROUND)
+        if turn % period == 0:
+            return ()
+        if round_number != self._round:
+            self._source = self._planner.draw_plans(Random(keyed_integer(self._seed, "plans", round_number)), self._opening)
+            self._round, self._plans = round_number, []
+        index = turn - turn // period - 1
+        self._plans += islice(self._source, max(index + 1 - len(self._plans), 0))
+        return self._plans[index] if index < len(self._plans) else ()
+
+
+def _lengthen(plan: Plan, random: Random) -> Plan:
+    """Return the plan with preemptions that last long enough for a sleeping thread to wake up."""
+    longest = _LONGEST_PLAN / len(plan)
+    return tuple(replace(override, seconds=round(random.uniform(0.0, longest), 6)) for override in plan)

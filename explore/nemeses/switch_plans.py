@@ -1,0 +1,181 @@
+"""Plan a few switches between two threads of a marked test.
+
+Most races need one to three switches between two threads.  As in PCT (Burckhardt et al. 2010), a plan draws the number of switches and
+then their places.  Unlike PCT, it draws among the places at which the two threads conflict, and no plan is drawn twice.  So the plans of
+a small test are soon exhausted, and those of a large test start with the most suspicious places.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Sequence
+from itertools import accumulate, islice
+from random import Random
+from typing import NamedTuple
+
+from ...sim.base.decisions import Place, PreemptNoise
+from .thread_survey import Site, SurveyedThread, find_conflicts, rate_site
+
+__all__ = ["Plan", "Planner", "draw_visit", "plan_reversed_start", "rate_threads"]
+
+Plan = tuple[PreemptNoise, ...]
+
+_DEPTHS, _DEPTH_WEIGHTS = (1, 2, 3, 4), (0.35, 0.3, 0.3, 0.05)
+_BLIND_SHARE = 0.12
+"""The share of plans that ignore the names of variables, which aliases make misleading."""
+_THIRD_THREAD_SHARE = 0.25
+_ATTEMPTS = 40
+"""The number of repeated plans in a row after which the plans count as exhausted."""
+_TURN = 2e-6
+
+
+class RatedSite(NamedTuple):
+    """A site on which its thread conflicts with another thread of the host."""
+
+    thread: SurveyedThread
+    site: Site
+    weight: float
+
+
+def rate_threads(threads: Sequence[SurveyedThread]) -> Iterator[RatedSite]:
+    """Yield the sites that conflict with another thread of the same host."""
+    users: dict[tuple[str, str], int] = {}
+    changers: dict[tuple[str, str], int] = {}
+    for thread in threads:
+        for counts, names in ((users, thread.used), (changers, thread.changed)):
+            for name in names:
+                counts[thread.host, name] = counts.get((thread.host, name), 0) + 1
+    for thread in threads:
+        used = frozenset(name for name in thread.used if users[thread.host, name] > 1)
+        changed = frozenset(name for name in used if changers.get((thread.host, name), 0) > int(name in thread.changed))
+        yield from _rate_against(thread, used, changed)
+
+
+def _rate_against(thread: SurveyedThread, used: frozenset[str], changed: frozenset[str]) -> list[RatedSite]:
+    shared = (thread.used & changed) | (thread.changed & used)
+    return [RatedSite(thread, site, rate_site(site, shared)) for site in thread.sites if find_conflicts(site, used, changed)]
+
+
+def draw_visit(site: Site, random: Random) -> int:
+    """Draw one visit of a site.  The first and the last often differ from the others, so they are preferred."""
+    which = random.random()
+    if which < 0.4:
+        return site.visits[0]
+    if which < 0.55:
+        return site.visits[-1]
+    return random.choice(site.visits)
+
+
+def plan_reversed_start(threads: Sequence[SurveyedThread]) -> Plan:
+    """Return a plan that lets the main thread go first, and then the other threads in the reverse order of their start."""
+    others = sorted((thread for thread in threads if thread.number != 1), key=lambda thread: -thread.number)
+    return tuple(_preempt(thread, thread.start, 0, round(_TURN * rank, 6)) for rank, thread in enumerate(others, 1))
+
+
+class _Switch(NamedTuple):
+    thread: SurveyedThread
+    site: Site
+    visit: int
+
+    def to_override(self) -> PreemptNoise:
+        free_threaded = self.site.place.is_in_package and not self.site.with_gil
+        return _preempt(self.thread, self.site.place, self.visit, 0.0, free_threaded=free_threaded)
+
+
+def _preempt(thread: SurveyedThread, place: Place, visit: int, seconds: float, *, free_threaded: bool = False) -> PreemptNoise:
+    file, line, call, store = place
+    return PreemptNoise(thread.host, 0, 0.0, file, line, visit, seconds, thread.number, call, store, free_threaded)
+
+
+class Planner:
+    """The source of plans for the threads of one host."""
+
+    def __init__(self, threads: Sequence[SurveyedThread]) -> None:
+        self._threads = [thread for thread in threads if thread.sites]
+        self._all_threads = threads
+        self._rated = list(rate_threads(threads))
+        self._cumulative = list(accumulate(rated.weight for rated in self._rated))
+        self._pairs: dict[tuple[int, int], list[RatedSite]] = {}
+
+    def list_likeliest(self, count: int) -> list[Plan]:
+        """Return up to `count` plans with one switch, at the best places.  A place is used once, even if several threads reach it."""
+        best: dict[Place, RatedSite] = {}
+        for rated in sorted(self._rated, key=lambda rated: (-rated.weight, rated.site.position)):
+            best.setdefault(rated.site.place, rated)
+        plans = []
+        for thread, site, _ in islice(best.values(), count):
+            switch = _Switch(thread, site, site.visits[0])
+            other = self._list_rivals(thread, site)[-1]
+            plans.append(_to_plan([*self._hold_back(other, switch), switch]))
+        return plans
+
+    def draw_plans(self, random: Random, known: Sequence[Plan]) -> Iterator[Plan]:
+        """Yield distinct plans that are not `known`, until new ones become rare."""
+        seen = {frozenset(plan) for plan in known}
+        repeats = 0
+        while self._threads and repeats < _ATTEMPTS:
+            is_blind = not self._rated or random.random() < _BLIND_SHARE
+            depth = random.choices(_DEPTHS, _DEPTH_WEIGHTS)[0]
+            plan = _to_plan(self._draw_blindly(random, depth) if is_blind else self._draw_conflict(random, depth))
+            if plan and frozenset(plan) not in seen:
+                seen.add(frozenset(plan))
+                repeats = 0
+                yield plan
+            else:
+                repeats += 1
+
+    def _draw_blindly(self, random: Random, depth: int) -> list[_Switch]:
+        switches = []
+        for _ in range(depth):
+            thread = random.choice(self._threads)
+            site = random.choice(thread.sites)
+            switches.append(_Switch(thread, site, draw_visit(site, random)))
+        return switches
+
+    def _draw_conflict(self, random: Random, depth: int) -> list[_Switch]:
+        """Draw switches that alternate between a thread and a rival.  Return none if the draw amounts to a shorter plan."""
+        thread, site, _ = random.choices(self._rated, cum_weights=self._cumulative)[0]
+        rivals = self._list_rivals(thread, site)
+        other = random.choice(rivals)
+        if depth == 1:
+            switches = [_Switch(thread, site, draw_visit(site, random))]
+        else:
+            # The weights describe a single window.  The places of several switches are harder to predict.
+            switches = self._draw_inside(random, thread, other, (depth + 1) // 2) + self._draw_inside(random, other, thread, depth // 2)
+            if len({(id(switch.site), switch.visit) for switch in switches}) < depth:
+                return []
+        switches += self._hold_back(other, switches[0])
+        if len(rivals) > 1 and random.random() < _THIRD_THREAD_SHARE:
+            third = random.choice([rival for rival in rivals if rival is not other])
+            switches += self._draw_inside(random, third, thread, 1)
+        return switches
+
+    def _draw_inside(self, random: Random, thread: SurveyedThread, other: SurveyedThread, count: int) -> list[_Switch]:
+        """Draw up to `count` switches of a thread that come after its first conflict with the other thread."""
+        rated = self._rate_pair(thread, other)
+        if rated and len(rated[0].site.visits) == 1:
+            rated = rated[1:]
+        if not rated:
+            return []
+        drawn = random.choices(rated, [each.weight**0.3 for each in rated], k=count)
+        return [_Switch(thread, each.site, draw_visit(each.site, random)) for each in drawn]
+
+    def _hold_back(self, other: SurveyedThread, switch: _Switch) -> list[_Switch]:
+        """Return a switch that delays the other thread, if it would otherwise pass its first conflict before `switch` is reached."""
+        rated = self._rate_pair(other, switch.thread)
+        if not rated or rated[0].site.position > switch.site.position:
+            return []
+        return [_Switch(other, rated[0].site, rated[0].site.visits[0])]
+
+    def _list_rivals(self, thread: SurveyedThread, site: Site) -> list[SurveyedThread]:
+        return [other for other in self._all_threads if other is not thread and find_conflicts(site, other.used, other.changed)]
+
+    def _rate_pair(self, thread: SurveyedThread, other: SurveyedThread) -> list[RatedSite]:
+        key = thread.number, other.number
+        if key not in self._pairs:
+            self._pairs[key] = _rate_against(thread, other.used, other.changed)
+        return self._pairs[key]
+
+
+def _to_plan(switches: list[_Switch]) -> Plan:
+    overrides = (switch.to_override() for switch in switches)
+    return tuple({override.key: override for override in overrides}.values())
