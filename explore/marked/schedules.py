@@ -17,8 +17,6 @@ from functools import cached_property
 from itertools import islice
 from random import Random
 
-from msgspec.structs import replace
-
 from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
@@ -37,10 +35,6 @@ __all__ = ["MarkedSchedules"]
 _LIKELIEST = 2
 _ROUND = 1000
 """Plans are distinct within this many schedules.  It bounds the work of a process that starts at a high number."""
-_LONGEST_PLAN = 0.005
-"""The virtual seconds that the preemptions of a plan may take together."""
-_INSTANT = 1e-4
-"""The threads of a test that takes less virtual time than this do not sleep."""
 
 
 class MarkedSchedules:
@@ -76,8 +70,6 @@ class MarkedSchedules:
         plan = self._find_plan(number)
         if not plan:
             return self._add_noise(schedule, random)
-        if self._take_survey().seconds > _INSTANT and random.random() < 0.5:
-            plan = _lengthen(plan, random)
         schedule = schedule.replace(overrides=plan)
         if self._is_async and random.random() < 0.5:  # its threads run jobs, which overlap only if they take time
             return add_timing_noise(schedule.replace(noise=Noise(tasks=0.05)), random)
@@ -101,8 +93,9 @@ class MarkedSchedules:
     @cached_property
     def _opening(self) -> list[Plan]:
         """The plans of the first schedules.  The last one reverses the start of the threads, unless only the main thread was seen."""
-        threads = self._take_survey().list_threads(after_lookups=True)
-        plans = [*Planner(threads).list_likeliest(_LIKELIEST), plan_reversed_start(threads)]
+        survey = self._take_survey()
+        threads = survey.list_threads(after_lookups=True)
+        plans = [*Planner(threads, survey.seconds).list_likeliest(_LIKELIEST), plan_reversed_start(threads)]
         return [plan for plan in plans if plan]
 
     @cached_property
@@ -112,7 +105,7 @@ class MarkedSchedules:
         reversed_start = quiet.replace(overrides=self._opening[-1] if self._opening else ())
         for schedule in (reversed_start, quiet.replace(noise=Noise(threads=0.3))):
             survey.observe(schedule, self._scenario)
-        return Planner(survey.list_threads(after_lookups=True))
+        return Planner(survey.list_threads(after_lookups=True), survey.seconds)
 
     def _find_plan(self, number: int) -> Plan:
         """Return the plan of a later schedule, or no plan if the schedule is left to the noise."""
@@ -126,9 +119,3 @@ class MarkedSchedules:
         index = turn - turn // period - 1
         self._plans += islice(self._source, max(index + 1 - len(self._plans), 0))
         return self._plans[index] if index < len(self._plans) else ()
-
-
-def _lengthen(plan: Plan, random: Random) -> Plan:
-    """Return the plan with preemptions that last long enough for a sleeping thread to wake up."""
-    longest = _LONGEST_PLAN / len(plan)
-    return tuple(replace(override, seconds=round(random.uniform(0.0, longest), 6)) for override in plan)

@@ -33,6 +33,7 @@ _UPDATES = frozenset(
     | {"move_to_end", "sort", "put", "put_nowait", "get_nowait", "set", "write", "close"}
 )
 """The methods that count as a write on a local variable too."""
+_RECEIVERS = ("self", "cls")
 _LOCKING = frozenset(("acquire", "release", "wait", "wait_for", "notify", "notify_all"))
 
 
@@ -56,6 +57,7 @@ class LinePart:
 class _Load(NamedTuple):
     name: str
     opname: str
+    position: int  # in the list of instructions
 
 
 class _Effect(NamedTuple):
@@ -85,7 +87,11 @@ def split_line(code: CodeType, offset: int) -> list[LinePart]:
         instruction, effect = instructions[index], effects[index]
         if _line_of(instruction) not in (line, None):
             break
-        parts += [LinePart(point) for point in inner.get(instruction.offset, ()) if point.is_distinct]
+        for point in inner.get(instruction.offset, ()):
+            last = parts[-1]
+            # A preemption before a store equals one at the previous point, unless something was accessed in between.
+            if point.is_distinct and (point.call or last.reads or last.writes or last.locks):
+                parts.append(LinePart(point))
         if effect.read:
             parts[-1].reads.add(effect.read)
         elif effect.write:
@@ -107,7 +113,7 @@ def _list_effects(code: CodeType) -> _Listing:
     # `self`, `self.table`, `self.table.get` and `self.table.get(key)` all start at the same place in the source.
     chains: dict[object, list[_Load]] = {}
     latest = ""  # the object that was last loaded or queried
-    effects = []
+    effects: list[_Effect] = []
     for instruction in instructions:
         opname, positions = instruction.opname, instruction.positions
         chain = chains.setdefault(positions and (positions.lineno, positions.col_offset), [])
@@ -115,14 +121,16 @@ def _list_effects(code: CodeType) -> _Listing:
         if opname in _SHARED_LOADS or opname.startswith("LOAD_FAST"):
             # An instruction that loads two variables has the position of the first one.
             names = instruction.argval if isinstance(instruction.argval, tuple) else (instruction.argval,)
-            chain.append(_Load(names[0], opname))
+            chain.append(_Load(names[0], opname, len(effects)))
             latest = names[-1]
-            if opname in _SHARED_LOADS:
+            if opname in _SHARED_LOADS and latest not in _RECEIVERS:
                 effect = _Effect(read=latest)
         elif opname in _NAMED_STORES:
             effect = _Effect(write=instruction.argval)
         elif opname in _ITEM_STORES:
             effect = _Effect(write=chain[-1].name if chain else latest)
+            if chain:
+                effects[chain[-1].position] = _Effect()  # loading a container does not read its items
         elif opname in ("BINARY_SUBSCR", "BINARY_SLICE") or (opname == "BINARY_OP" and instruction.argrepr == "[]"):
             latest = chain[-1].name if chain else latest
             effect = _Effect(read=latest)
@@ -143,12 +151,14 @@ def _estimate_call(chain: list[_Load]) -> _Effect:
     if len(chain) < 2:
         return _Effect()
     subject, method = chain[-2], chain[-1].name
+    if subject.name in _RECEIVERS:
+        return _Effect()
     if subject.opname == "LOAD_GLOBAL" and subject.name in sys.stdlib_module_names and method not in _UPDATES:
         return _Effect()
     if method in _LOCKING:
         return _Effect(lock=subject.name)
     if method in _QUERIES:
         return _Effect(read=subject.name)
-    if method in _UPDATES or (subject.opname in _SHARED_LOADS and subject.name not in ("self", "cls")):
+    if method in _UPDATES or subject.opname in _SHARED_LOADS:
         return _Effect(write=subject.name)
     return _Effect()

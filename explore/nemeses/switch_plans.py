@@ -26,6 +26,12 @@ _THIRD_THREAD_SHARE = 0.25
 _ATTEMPTS = 40
 """The number of repeated plans in a row after which the plans count as exhausted."""
 _TURN = 2e-6
+_LONGEST_PLAN = 0.005
+"""The virtual seconds that the preemptions of a plan may take together."""
+_MARGIN = 5e-5
+"""The virtual seconds within which two threads count as simultaneous."""
+_TIMED_SHARE = 0.2
+"""The share of plans whose preemptions have random lengths, if the threads sleep."""
 
 
 class RatedSite(NamedTuple):
@@ -75,10 +81,11 @@ class _Switch(NamedTuple):
     thread: SurveyedThread
     site: Site
     visit: int
+    seconds: float = 0.0
 
     def to_override(self) -> PreemptNoise:
         free_threaded = self.site.place.is_in_package and not self.site.with_gil
-        return _preempt(self.thread, self.site.place, self.visit, 0.0, free_threaded=free_threaded)
+        return _preempt(self.thread, self.site.place, self.visit, round(self.seconds, 6), free_threaded=free_threaded)
 
 
 def _preempt(thread: SurveyedThread, place: Place, visit: int, seconds: float, *, free_threaded: bool = False) -> PreemptNoise:
@@ -87,9 +94,10 @@ def _preempt(thread: SurveyedThread, place: Place, visit: int, seconds: float, *
 
 
 class Planner:
-    """The source of plans for the threads of one host."""
+    """The source of plans for the threads of one host, which ran for `seconds` of virtual time."""
 
-    def __init__(self, threads: Sequence[SurveyedThread]) -> None:
+    def __init__(self, threads: Sequence[SurveyedThread], seconds: float) -> None:
+        self._sleeps = seconds > _MARGIN
         self._threads = [thread for thread in threads if thread.sites]
         self._all_threads = threads
         self._rated = list(rate_threads(threads))
@@ -105,7 +113,7 @@ class Planner:
         for thread, site, _ in islice(best.values(), count):
             switch = _Switch(thread, site, site.visits[0])
             other = self._list_rivals(thread, site)[-1]
-            plans.append(_to_plan([*self._hold_back(other, switch), switch]))
+            plans.append(_to_plan(self._align([switch], other)))
         return plans
 
     def draw_plans(self, random: Random, known: Sequence[Plan]) -> Iterator[Plan]:
@@ -115,7 +123,10 @@ class Planner:
         while self._threads and repeats < _ATTEMPTS:
             is_blind = not self._rated or random.random() < _BLIND_SHARE
             depth = random.choices(_DEPTHS, _DEPTH_WEIGHTS)[0]
-            plan = _to_plan(self._draw_blindly(random, depth) if is_blind else self._draw_conflict(random, depth))
+            switches = self._draw_blindly(random, depth) if is_blind else self._draw_conflict(random, depth)
+            if self._sleeps and random.random() < _TIMED_SHARE:
+                switches = [switch._replace(seconds=random.uniform(0.0, _LONGEST_PLAN / len(switches))) for switch in switches]
+            plan = _to_plan(switches)
             if plan and frozenset(plan) not in seen:
                 seen.add(frozenset(plan))
                 repeats = 0
@@ -143,7 +154,7 @@ class Planner:
             switches = self._draw_inside(random, thread, other, (depth + 1) // 2) + self._draw_inside(random, other, thread, depth // 2)
             if len({(id(switch.site), switch.visit) for switch in switches}) < depth:
                 return []
-        switches += self._hold_back(other, switches[0])
+        switches = self._align(switches, other)
         if len(rivals) > 1 and random.random() < _THIRD_THREAD_SHARE:
             third = random.choice([rival for rival in rivals if rival is not other])
             switches += self._draw_inside(random, third, thread, 1)
@@ -159,12 +170,21 @@ class Planner:
         drawn = random.choices(rated, [each.weight**0.3 for each in rated], k=count)
         return [_Switch(thread, each.site, draw_visit(each.site, random)) for each in drawn]
 
-    def _hold_back(self, other: SurveyedThread, switch: _Switch) -> list[_Switch]:
-        """Return a switch that delays the other thread, if it would otherwise pass its first conflict before `switch` is reached."""
-        rated = self._rate_pair(other, switch.thread)
-        if not rated or rated[0].site.position > switch.site.position:
-            return []
-        return [_Switch(other, rated[0].site, rated[0].site.visits[0])]
+    def _align(self, switches: list[_Switch], other: SurveyedThread) -> list[_Switch]:
+        """Return the switches with delays that bring the other thread to its first conflict during the first switch."""
+        first = switches[0]
+        rated = self._rate_pair(other, first.thread)
+        if not rated:
+            return switches
+        site = rated[0].site
+        hold = _Switch(other, site, site.visits[0])
+        lag = site.time - first.site.time
+        if not _MARGIN < abs(lag) < _LONGEST_PLAN - 10 * _MARGIN:
+            return switches if site.position > first.site.position else [*switches, hold]
+        timed = [switch._replace(seconds=2 * _MARGIN) for switch in switches]
+        if lag > 0:
+            return [first._replace(seconds=lag + _MARGIN), *timed[1:]]
+        return [*timed, hold._replace(seconds=_MARGIN - lag)]
 
     def _list_rivals(self, thread: SurveyedThread, site: Site) -> list[SurveyedThread]:
         return [other for other in self._all_threads if other is not thread and find_conflicts(site, other.used, other.changed)]

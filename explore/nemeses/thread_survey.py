@@ -23,13 +23,13 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ...sim.threaded.code_files import classify
 from ...sim.threaded.preemption import HAS_GIL
-from ...sim.threaded.switch_points import Switch, SwitchState, find_switch_points
+from ...sim.threaded.switch_points import Switch, find_switch_points
 from .line_accesses import LinePart, split_line
 
 if TYPE_CHECKING:
     from ...sim.threaded.thread import SimThread
 
-__all__ = ["Site", "Survey", "SurveyedThread", "find_conflicts", "rate_site"]
+__all__ = ["Site", "Survey", "SurveyedThread", "ThreadProbe", "find_conflicts", "rate_site"]
 
 _WINDOW = 12
 """The number of preceding lines in which an access opens a window."""
@@ -43,6 +43,7 @@ class Site:
         visits: The ordinals of the thread's visits.
         index: The number of lines that the thread had run before its first visit.
         position: The same for all threads together, in the first run.  It is infinite if that run did not show the thread.
+        time: The virtual time of the first visit.
         reads: The names that the thread reads before it can be preempted again.
         writes: The same for writes.
         locks: The same for locks.
@@ -56,6 +57,7 @@ class Site:
     visits: list[int]
     index: int
     position: float
+    time: float
     reads: set[str]
     writes: set[str]
     locks: set[str]
@@ -66,7 +68,7 @@ class Site:
 
 
 class SurveyedThread(NamedTuple):
-    """One thread of a host.  `sites` are in the order of its execution.  `used` has all names that it accesses, and `changed` some."""
+    """One thread of a host.  `sites` are in the order of its execution.  It accesses the names in `used`, and may write `changed`."""
 
     host: str
     number: int
@@ -94,6 +96,19 @@ def rate_site(site: Site, shared: frozenset[str]) -> float:
     return weight
 
 
+class ThreadProbe:
+    """A `ThreadObserver` that only finds out whether a host runs lines while it has several threads."""
+
+    found = False
+
+    def on_line(self, thread: SimThread, frame: FrameType) -> None:  # noqa: ARG002  # the observer's signature
+        """Note the thread, unless it belongs to a client."""
+        self.found = self.found or thread.engine.machine.role != "client"
+
+    def on_preemption(self, thread: SimThread, frame: FrameType, decision: PreemptNoise) -> None:
+        """Do nothing."""
+
+
 @dataclass(eq=False, slots=True)
 class _Line:
     """One thread's executions of a line from one bytecode offset.  A `with` or `for` line has several such offsets."""
@@ -103,6 +118,7 @@ class _Line:
     number: int
     index: int
     position: float
+    time: float
     is_called_by_user: bool
     visits: list[int] = field(default_factory=list)
     preceding: list[tuple[_Line, ...]] = field(default_factory=list)  # at the first two visits, because loops differ in the second
@@ -174,16 +190,16 @@ class Survey:
         """Do nothing."""
 
     def _create_line(self, thread: SimThread, frame: FrameType, log: _ThreadLog) -> _Line:
+        now = thread.engine.world.now
         position: float
         if self._runs:
             position = log.recent[-1].position if log.recent else inf
         else:
             position = self._position = self._position + 1
-            now = thread.engine.world.now
             self._start = min(self._start, now)
             self.seconds = now - self._start
         is_called_by_user = frame.f_back is not None and classify(frame.f_back.f_code.co_filename).is_own
-        return _Line(frame.f_code, frame.f_lasti, frame.f_lineno, log.length, position, is_called_by_user)
+        return _Line(frame.f_code, frame.f_lasti, frame.f_lineno, log.length, position, now, is_called_by_user)
 
     def list_threads(self, *, after_lookups: bool = False) -> list[SurveyedThread]:
         """Return the threads with their sites.
@@ -193,12 +209,18 @@ class Survey:
                 switch there only if the key has a `__hash__` or `__eq__` in Python.
         """
         parts = _Parts()
+        # A thread that found the work done would have taken another thread's branch in another order.
+        writes: dict[tuple[str, int], set[str]] = {}  # by host and function
+        for (host, _), log in self._logs.items():
+            for line in log.lines.values():
+                writes.setdefault((host, id(line.code)), set()).update(*(part.writes for part in parts.split(line)))
         threads = []
         for (host, number), log in self._logs.items():
             lines = list(log.lines.values())
             sites = _list_sites(lines, parts, after_lookups=after_lookups)
             accesses = [part for line in lines for part in parts.split(line)]
-            changed = frozenset(name for part in accesses for name in part.writes | part.locks)
+            changed = frozenset(name for part in accesses for name in part.locks)
+            changed = changed.union(*(writes[host, code] for code in {id(line.code) for line in lines}))
             used = changed.union(*(part.reads for part in accesses))
             threads.append(SurveyedThread(host, number, _place_of(lines[0], None), sites, used, changed))
         return threads
@@ -250,6 +272,7 @@ def _create_site(line: _Line, number: int, parts: _Parts, *, with_gil: bool) -> 
         line.visits,
         line.index,
         line.position,
+        line.time,
         reads=set(part.reads),
         writes=set(part.writes),
         locks=set(part.locks),
@@ -275,7 +298,7 @@ def _find_switch(line: _Line, part: LinePart) -> Switch:
     switches = []
     for preceding in line.preceding:
         previous = next((each.number for each in reversed(preceding) if each.code is line.code), -1)
-        state: SwitchState = points.state_at_line(line.offset, previous)
+        state = points.state_at_line(line.offset, previous)
         has_returned = bool(state.calls and preceding) and preceding[-1].code is not line.code  # a Python function, so no switch follows
         switches.append(Switch.NO if has_returned else state.switch)
     return max(switches, key=lambda switch: switch.value)
