@@ -20,7 +20,10 @@ from ...sim.session import run
 from .switch_plans import rate_threads
 from .thread_survey import Survey
 
-__all__ = ["Target", "add_preemptions", "find_targets", "plan_preemptions"]
+__all__ = ["SURVEY_RUNS", "Target", "add_preemptions", "find_targets", "plan_preemptions"]
+
+SURVEY_RUNS = 3
+"""The number of schedules whose calls a survey makes."""
 
 _PACKAGE_SHARE = 0.5
 """The share of plans that may preempt inside packages.  Their schedules need a warm-up run."""
