@@ -203,7 +203,8 @@ def closing_lines(report: RaceReport) -> list[str]:
     """Return the sentences about what a report leaves out."""
     if not report.more_preemptions:
         return list(report.notes)
-    return [f"The run has {format_count(report.more_preemptions, 'more preemption')}, not shown here.", *report.notes]
+    more = format_count(report.more_preemptions, "more preemption")
+    return [f"Not shown: {more} (a decision can apply each time that its line runs).", *report.notes]
 
 
 def _locate(place: Place) -> str:
