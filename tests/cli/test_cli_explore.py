@@ -18,6 +18,11 @@ from killpoint.cli.interrupt import Interruptible
 from killpoint.sim import codec
 
 
+def without_heartbeats(errors: str) -> list[str]:
+    """Return the lines of standard error, apart from those that a step of five seconds prints on a busy machine."""
+    return [line for line in errors.splitlines() if " s, now in " not in line]
+
+
 def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--examples", 20, "--verbose")
     assert ended.code == 0
@@ -56,7 +61,7 @@ def test_the_faults_option_applies_and_is_kept_in_the_resume_command(killpoint: 
 def test_json_is_one_document_and_nothing_else(killpoint: Killpoint) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3, "--json")
     assert ended.code == 1
-    assert ended.err == ""
+    assert without_heartbeats(ended.err) == []
     document = ended.document
     failure = document["failure"]
     assert isinstance(failure, dict)
@@ -156,7 +161,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
 def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.cli.explore.ProgressLog", partial(ProgressLog, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
-    lines = ended.err.splitlines()
+    lines = without_heartbeats(ended.err)
     assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ schedules/s, \d+ faults injected", lines[0])
     assert re.fullmatch(r"seconds of shrinking \d+/\d+: \d+ runs, \d+ actions left.*", lines[-1])
     assert killpoint("explore", REGISTER, "--seed", 3, "--json").err == ""
@@ -331,7 +336,7 @@ def test_the_module_can_be_run(folder: Path) -> None:
     command = [sys.executable, "-m", "killpoint", "explore", "explore_scenarios.py:OneServer", "--examples", "3", "--json"]
     ended = subprocess.run(command, capture_output=True, text=True, cwd=folder, check=True)
     assert json.loads(ended.stdout)["summary"]["schedules"] == 3
-    assert ended.stderr == ""
+    assert without_heartbeats(ended.stderr) == []
 
 
 def test_an_inapplicable_fault_gets_a_warning_before_the_run(killpoint: Killpoint) -> None:

@@ -45,9 +45,9 @@ def test_five_thousand_slices_of_a_millisecond_are_one_advance():
             sliced.advance(0.001)
         assert sliced.now == pytest.approx(5.0)
         sliced.advance(max(0.0, 5.0 - sliced.now))
-        assert sliced.index == whole.index > 5000
+        assert sliced.event_log.index == whole.event_log.index > 5000
         assert sliced.event_log.digest.hexdigest() == whole.event_log.digest.hexdigest()
-        assert sliced.history == whole.history
+        assert sliced.event_log.history == whole.event_log.history
 
 
 def test_single_steps_are_one_advance():
