@@ -25,6 +25,8 @@ __all__ = ["SURVEY_RUNS", "Target", "add_preemptions", "find_targets", "plan_pre
 SURVEY_RUNS = 3
 """The number of schedules whose calls a survey makes."""
 
+_SURVEY_CALLS, _SURVEY_LINES = 30, 40_000
+"""A survey makes this many calls of each schedule, and observes this many lines in all."""
 _PACKAGE_SHARE = 0.5
 """The share of plans that may preempt inside packages.  Their schedules need a warm-up run."""
 _MOST_PLACES, _MOST_VISITS = 3, 12
@@ -52,12 +54,13 @@ def add_preemptions(schedule: Schedule, scenario: type[Scenario], random: Random
 
 def find_targets(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[Target, ...]:
     """Return the places that the threads of hosts reach with the calls of some schedules.  Cost: two runs each, one of them observed."""
-    survey = Survey()
+    survey = Survey(_SURVEY_LINES)
     for schedule in schedules:
-        quiet = schedule.replace(noise=Noise(), actions=tuple(action for action in schedule.actions if isinstance(action, Call)))
+        calls = [action for action in schedule.actions if isinstance(action, Call)]
+        quiet = schedule.replace(noise=Noise(), actions=tuple(calls[:_SURVEY_CALLS]))
         with ignoring_breakpoints():
             run(quiet, scenario, judge=False)  # fills the caches
-        if survey.observe(quiet, scenario).failure is not None:
+        if survey.observe(quiet, scenario).failure is not None or survey.remaining <= 0:
             break
     threads = survey.list_threads()
     visits: dict[tuple[str, Place], int] = {}

@@ -96,6 +96,13 @@ def rate_site(site: Site, shared: frozenset[str]) -> float:
     return weight
 
 
+def _stop_observing(thread: SimThread) -> None:
+    """Detach the observer for the rest of the run, because the lines of a large package make it several times as slow."""
+    noise = thread.engine.world.noise
+    noise.observer = None
+    noise.forced_count += 1  # each host then chooses its watched functions again
+
+
 class ThreadProbe:
     """A `ThreadObserver` that only finds out whether a host runs lines while it has several threads."""
 
@@ -103,7 +110,9 @@ class ThreadProbe:
 
     def on_line(self, thread: SimThread, frame: FrameType) -> None:  # noqa: ARG002  # the observer's signature
         """Note the thread, unless it belongs to a client."""
-        self.found = self.found or thread.engine.machine.role != "client"
+        if thread.engine.machine.role != "client":
+            self.found = True
+            _stop_observing(thread)
 
     def on_preemption(self, thread: SimThread, frame: FrameType, decision: PreemptNoise) -> None:
         """Do nothing."""
@@ -141,10 +150,12 @@ class Survey:
     """The lines that the threads of a scenario's hosts ran in some runs.  It is a `ThreadObserver`.
 
     Attributes:
+        remaining: The number of lines that it may still observe.
         seconds: The virtual time between the first and the last line of the first run.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, most_lines: float = inf) -> None:
+        self.remaining = most_lines
         self._logs: dict[tuple[str, int], _ThreadLog] = {}
         self._runs = 0
         self._position = 0
@@ -185,6 +196,9 @@ class Survey:
             line.visits.append(visit)
         log.recent.append(line)
         log.length += 1
+        self.remaining -= 1
+        if self.remaining <= 0:
+            _stop_observing(thread)
 
     def on_preemption(self, thread: SimThread, frame: FrameType, decision: PreemptNoise) -> None:
         """Do nothing."""

@@ -21,7 +21,7 @@ Guard = AbstractContextManager[object]
 
 LIBRARY: dict[str, Any] = {}
 SOURCE = "def open_once(pool, create):\n    if not pool:\n        pool.append(create())\n"
-exec(compile(SOURCE, "/opt/env/site-packages/pools.py", "exec"), LIBRARY)  # noqa: S102
+exec(compile(SOURCE, "/opt/env/site-packages/pools.py", "exec"), LIBRARY)
 
 
 def run_together(*functions: Callable[[], object]) -> None:
