@@ -19,6 +19,7 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (missed, "Ran in several threads, but no run preempted it: {}.  Run more schedules, or name it in `preempt_packages`."),
         (uses.get(CodeUse.EXCLUDED, {}), "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}."),
         (uses.get(CodeUse.OPTED_OUT, {}), "The threads of {} were not preempted, because `preemption` is False."),
+        (uses.get(CodeUse.TRIO_WORKERS, {}), "The worker threads of trio on {} were not preempted: they switch only when they block."),
     )
     return [sentence.format(_join_names(names)) for names, sentence in sentences if names]
 

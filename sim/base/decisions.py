@@ -110,6 +110,8 @@ class CodeUse(StrEnum):
     """A thread was preempted inside a package."""
     OPTED_OUT = "opted out"
     """A host had several threads, but the scenario turns preemption off."""
+    TRIO_WORKERS = "trio workers"
+    """A host started a worker thread of trio while another one was blocked.  Such threads are never preempted."""
 
 
 class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message", omit_defaults=True, forbid_unknown_fields=True):

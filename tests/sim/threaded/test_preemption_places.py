@@ -9,6 +9,7 @@ from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
+import trio
 
 from killpoint import Scenario, faults, operation
 from killpoint.explore.shrink import Shrinker
@@ -161,9 +162,11 @@ def test_a_noisy_run_equals_the_quiet_run_with_its_decisions():
 def test_the_threads_of_an_operation_are_preempted():
     racy, locked = counting_client(locked=False), counting_client(locked=True)
     client = racy.client_names()[0]
-    schedules = [schedule.replace(actions=(Call(0.0, client, "count"),)) for schedule in NOISY]
-    assert not any(run(schedule, locked).failure for schedule in schedules)
-    fault = shrink_to_fault(find_failure(schedules, racy), racy)
+    schedules = (NOISY[0].replace(seed=seed, actions=(Call(0.0, client, "count"),)) for seed in range(300))  # few seeds preempt clients
+    failure = find_failure(schedules, racy)
+    guarded = run(failure.schedule, locked)
+    assert not guarded.failure
+    fault = shrink_to_fault(failure, racy)
     assert (fault.target, fault.line, fault.call) == (client, line_of(add_around_call), 1)
 
 
@@ -245,6 +248,19 @@ def test_the_summary_omits_a_package_that_one_run_preempted():
     tally.merge(other)
     assert not tally.has_failed
     assert not tally.unpreempted
+
+
+def test_the_summary_names_hosts_whose_trio_workers_overlap():
+    async def main(host):
+        async with trio.open_nursery() as nursery:
+            for _ in range(2):
+                nursery.start_soon(trio.to_thread.run_sync, time.sleep, 0.01)
+        await trio.sleep_forever()
+
+    tally = Tally()
+    tally.add(run(NOISY[0], counter(add_in_place, hosts={"srv": main})))
+    (line,) = tally.unpreempted
+    assert "worker threads of trio on srv" in line
 
 
 @pytest.mark.parametrize("fields", [{"thread": None}, {"thread": -1}, {"call": 1, "store": 1}, {"call": -1}])
