@@ -404,6 +404,8 @@ class Scenario:
     """Whether hosts are meant to keep running and answer calls."""
     _brief_preemptions: ClassVar[bool] = False
     """Whether all preemptions of a run together take only milliseconds.  A marked test needs that, because it sleeps to wait for threads."""
+    _exact_timers: ClassVar[bool] = False
+    """Whether asyncio's timers are free of rounding errors.  The saved schedules of other scenarios depend on those errors."""
     _sweep_states: ClassVar[int] = 8
     """A crash sweep's default limit of disk states at one injection point."""
 

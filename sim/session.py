@@ -188,6 +188,7 @@ class Session:
         self.world.scenario = self.scenario
         scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, kind._brief_preemptions)
         self.world.preemption = scope if kind.preemption else None
+        self.world.exact_timers = kind._exact_timers
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
         for name in clients:

@@ -126,6 +126,8 @@ class World:
         self.machines: dict[str, Machine] = {}
         self.scenario: Hooks | None = None
         self.preemption: PreemptionScope | None = PreemptionScope()
+        self.exact_timers: bool = False
+        """See `Scenario._exact_timers`."""
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.errors = ErrorLog()

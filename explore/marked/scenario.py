@@ -54,6 +54,7 @@ class MarkedTest(Scenario):
     tolerates = 1
     _serves_clients = False
     _brief_preemptions = True
+    _exact_timers = True
     _is_async: ClassVar[bool]
     _schedules: ClassVar[dict[int, MarkedSchedules]]
     body_run: BodyRun | None = None

@@ -208,6 +208,7 @@ class EngineWorld(Protocol):
     system: tuple[str, ...]
     clients: tuple[str, ...]
     preemption: PreemptionScope | None
+    exact_timers: bool
     noise: NoiseSource
     trap: TaskTrap
     errors: ErrorLog

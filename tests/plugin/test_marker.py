@@ -373,3 +373,15 @@ def test_a_command_names_the_reason_why_it_cannot_load_a_test(run_tests, pyteste
     pytester.makepyfile(test_broken="import no_such_module")
     assert "it names 2 tests" in command("explore", "test_it.py::test_deposit").stderr
     assert "No module named 'no_such_module'" in command("explore", "test_broken.py::test_it").stderr
+
+
+def test_sleeps_of_whole_milliseconds_add_up_exactly_in_the_usual_order(run_tests):
+    source = """
+    @pytest.mark.killpoint(examples=1)
+    async def test_sleeps():
+        began = time.monotonic()
+        for _ in range(20):
+            await asyncio.sleep(0.005)
+        assert time.monotonic() - began == pytest.approx(0.1, abs=0.0005)
+    """
+    run_tests(source).assert_outcomes(passed=1)

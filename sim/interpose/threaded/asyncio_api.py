@@ -12,7 +12,7 @@ from time import monotonic
 from typing import Any
 
 from ...threaded.context import here
-from .asyncio_delays import delay_next_poll, describe_timer
+from .asyncio_delays import adjust_next_poll, describe_timer
 from .asyncio_handlers import note_new_task, run_turn_and_cancel
 from .threading_api import hash_by_age
 
@@ -94,8 +94,8 @@ def run_once(loop: asyncio.AbstractEventLoop) -> None:
     machine = engine.machine
     if engine.now() >= engine.task_collector.due:
         engine.task_collector.collect(engine)
-    if machine.delays is not None:
-        delay_next_poll(thread, machine.delays, loop)
+    if machine.delays is not None or engine.world.exact_timers:
+        adjust_next_poll(thread, machine.delays, loop)
     if machine.cancellations is not None and machine.cancellations.waiting:
         run_turn_and_cancel(machine, machine.cancellations, loop, _run_once)
     else:

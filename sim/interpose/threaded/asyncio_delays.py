@@ -13,8 +13,9 @@ from ...runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
 from ...runtime.delays import DelaySource
 from ...threaded.thread import SimThread
 
-__all__ = ["delay_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
+__all__ = ["adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
 
+_MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _CANCELLING = ("_release_waiter", "cancel")
 """The names of the callbacks of `wait`, of `wait_for` on Python 3.11, and of `call_later(seconds, task.cancel)`."""
 
@@ -68,18 +69,21 @@ def wait_out(thread: SimThread, delays: DelaySource, seconds: float) -> None:
         thread.park(step)
 
 
-def delay_next_poll(thread: SimThread, delays: DelaySource, loop: Any) -> None:
+def adjust_next_poll(thread: SimThread, delays: DelaySource | None, loop: Any) -> None:
     """Replace the loop's `select` for one call, which its next turn makes."""
     selector = getattr(loop, "_selector", None)
     if hasattr(selector, "__dict__") and "select" not in vars(selector):  # a test may have put a mock there
         vars(selector)["select"] = partial(_poll_and_stall, thread, delays, loop)
 
 
-def _poll_and_stall(thread: SimThread, delays: DelaySource, loop: Any, timeout: float | None) -> list[Any]:
+def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, timeout: float | None) -> list[Any]:
     del loop._selector.select
     select: Callable[[float | None], list[Any]] = loop._selector.select
+    if thread.engine.world.exact_timers and timeout is not None and timeout > _MILLISECOND:
+        # A selector rounds up to milliseconds.  No time has passed since `sleep(0.005)`, so an error in the last digit would add a whole one.
+        timeout -= _ROUNDING_ERROR
     events = select(timeout)
-    if thread.unwinds:
+    if delays is None or thread.unwinds:
         return events
     first = getattr(loop._scheduled[0], "description", None) if loop._scheduled else None
     now = thread.engine.clock.monotonic()
