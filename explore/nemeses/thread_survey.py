@@ -234,7 +234,7 @@ class Survey:
             sites = _list_sites(lines, parts, after_lookups=after_lookups)
             accesses = [part for line in lines for part in parts.split(line)]
             changed = frozenset(name for part in accesses for name in part.locks)
-            changed = changed.union(*(writes[host, code] for code in {id(line.code) for line in lines}))
+            changed = changed.union(*(writes[host, code] for code in dict.fromkeys(id(line.code) for line in lines)))
             used = changed.union(*(part.reads for part in accesses))
             threads.append(SurveyedThread(host, number, _place_of(lines[0], None), sites, used, changed))
         return threads
