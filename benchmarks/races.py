@@ -48,9 +48,11 @@ def run_in_threads(kind: type[Threaded], *, fixed: bool) -> None:
 def search_with_killpoint(function: Callable[..., Any], arguments: dict[str, object], seed: int) -> int | None:
     """Run the marker's schedules.  Like the marker, run the one without noise twice."""
     scenario = make_scenario(Body(function, arguments), "races.py::test", Path(__file__), {"loop": "asyncio"})
-    for runs, number in enumerate([0, *range(RUNS - 1)], 1):
+    for number in range(RUNS - 1):
         if run(generate(scenario, seed, number), scenario).failure is not None:
-            return runs
+            return number + 1 + (number > 0)
+        if number == 0 and scenario.find_schedules(seed).repeat_quiet_run().failure is not None:
+            return 2
     return None
 
 

@@ -19,6 +19,7 @@ from typing import TYPE_CHECKING, NamedTuple
 import msgspec
 
 from ..properties.history import Observe
+from ..sim.base.thread_observer import observe_threads
 from ..sim.execution.duration import await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.recording.trace import TraceEvent
@@ -28,6 +29,7 @@ from ..sim.session import Session, run
 
 if TYPE_CHECKING:
     from ..sim.schedule import Schedule
+    from .nemeses.thread_survey import ThreadProbe
 
 __all__ = [
     "RUNS",
@@ -127,15 +129,19 @@ def choose(random: Random, among: Sequence[InjectionPoint]) -> InjectionPoint:
     return among[0]
 
 
-def collect_injection_points(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[InjectionPoint, ...]:
+def collect_injection_points(
+    scenario: type[Scenario], schedules: Iterable[Schedule], probe: ThreadProbe | None = None
+) -> tuple[InjectionPoint, ...]:
     """Run the schedules and return the sorted injection points that the system's hosts reached.
 
     Only declared roles and phases are distinguished.  If the scenario declares kill points, undeclared ones are ignored.  A declared kill
     point that was never reached is included with an empty role and phase.  Properties are not checked, so a slow one cannot delay this.
+    `probe` observes the runs until it has found threads.
     """
     found: dict[InjectionPoint, None] = {}
     for schedule in schedules:
-        record = run(schedule, scenario, trace=True, judge=False)
+        with observe_threads(None if probe is None or probe.found else probe):
+            record = run(schedule, scenario, trace=True, judge=False)
         found.update((point, None) for _, point in injection_point_hits(record.trace or (), scenario))
         if record.failure is not None:
             break

@@ -35,7 +35,9 @@ from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
 from .nemeses.default import DEFAULT, DEFAULT_WITHOUT_REWRITES, ONE_IN
 from .nemeses.kinds import with_tag
+from .nemeses.preemptions import SURVEY_RUNS, Target, find_targets, plan_preemptions
 from .nemeses.selection import THEFT, is_built_in, requested, select
+from .nemeses.thread_survey import ThreadProbe
 from .nemeses.window import fit_to_duration, fit_to_programs
 
 __all__ = [
@@ -109,6 +111,8 @@ def generate_named(
     ctx = _make_context(scenario, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = _complete(ctx, DEFAULT if where is not None else select(scenario.mutant(mutant), nemesis))
+    if where is None and schedule.noise.threads:
+        schedule = plan_preemptions(schedule, _cached_targets(scenario, mutant), ctx.stream("planned preemptions"))
     return Generated(schedule, tuple(ctx.used))
 
 
@@ -270,6 +274,8 @@ def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | No
 _injection_points: WeakKeyDictionary[type[Scenario], tuple[InjectionPoint, ...]] = WeakKeyDictionary()
 _replacements: WeakKeyDictionary[type[Scenario], FailoverMeasurement | None] = WeakKeyDictionary()
 _programs: WeakKeyDictionary[type[Scenario], ProgramMeasurement] = WeakKeyDictionary()
+_targets: WeakKeyDictionary[type[Scenario], dict[str | None, tuple[Target, ...]]] = WeakKeyDictionary()
+"""By mutant.  Only the scenarios whose hosts had several threads during the calibration have an entry."""
 
 
 def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
@@ -280,7 +286,10 @@ def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = l
     found = _injection_points.get(scenario)
     if found is None:
         schedules = (_for_calibration(generate(scenario, 0, number, where=())) for number in range(RUNS))
-        found = collect_injection_points(scenario, takewhile(lambda _schedule: not stop(), schedules))
+        probe = ThreadProbe()
+        found = collect_injection_points(scenario, takewhile(lambda _schedule: not stop(), schedules), probe)
+        if probe.found:
+            _targets.setdefault(scenario, {})
         if not stop():
             _injection_points[scenario] = found
     return found
@@ -306,6 +315,17 @@ def cached_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     if scenario not in _replacements:
         _replacements[scenario] = measure_failover(scenario)
     return _replacements[scenario]
+
+
+def _cached_targets(scenario: type[Scenario], mutant: str | None) -> tuple[Target, ...]:
+    """Return the places for planned preemptions.  A scenario without threads needs no runs beyond its calibration."""
+    find_injection_points(scenario)
+    known = _targets.get(scenario)
+    if known is None:
+        return ()
+    if mutant not in known:
+        known[mutant] = find_targets(scenario, (generate(scenario, 0, number, mutant=mutant, where=()) for number in range(SURVEY_RUNS)))
+    return known[mutant]
 
 
 def _cached_programs(scenario: type[Scenario]) -> ProgramMeasurement:

@@ -168,8 +168,7 @@ class MarkedSearch:
 
     def _require_independent_runs(self) -> None:
         """Raise `NotExploredError` if the schedule without noise, which has passed, now fails."""
-        with ignoring_breakpoints():
-            record = run(self._draw(0), self._scenario)
+        record = self._scenario.find_schedules(self._options.seed).repeat_quiet_run()
         if record.failure is None:
             return
         cause = "It may keep state in an imported module."

@@ -216,8 +216,10 @@ def _check_spelling(scenario: type[Scenario], declared: Sequence[str]) -> Iterat
     """Report attributes that look like misspelt declarations, which would be silently ignored."""
     for kind in scenario.__mro__:
         for name, value in vars(kind).items():
+            if hasattr(Scenario, name) or _is_own(name, value):  # tested first, because comparing names takes milliseconds
+                continue
             meant = next((other for other in declared if _is_similar(name, other)), None)
-            if meant is not None and not hasattr(Scenario, name) and not _is_own(name, value):
+            if meant is not None:
                 yield f"`{name}` means nothing to a scenario: did you mean `{meant}`?  If not, rename it"
 
 

@@ -15,6 +15,8 @@ import pytest
 from killpoint.explore.generate import generate
 from killpoint.explore.marked.body import Body
 from killpoint.explore.marked.scenario import MarkedTest, make_scenario
+from killpoint.sim.fault import FaultMix
+from killpoint.sim.scenario import Scenario
 from killpoint.sim.session import run
 
 Guard = AbstractContextManager[object]
@@ -155,3 +157,23 @@ def test_no_plan_is_drawn_twice() -> None:
     scenario = mark(miss_an_undone_change)
     plans = [frozenset(schedule.overrides) for number in range(80) if (schedule := generate(scenario, 0, number)).overrides]
     assert len(set(plans)) == len(plans) > 40
+
+
+def _serve_with_a_shared_pool(_host: object) -> None:
+    for _ in range(20):
+        open_twice_in_a_package(nullcontext())
+        time.sleep(0.05)
+
+
+class SharedPool(Scenario):
+    hosts = {"app": _serve_with_a_shared_pool}  # noqa: RUF012
+    faults = FaultMix()
+
+
+class ExcludedPool(SharedPool):
+    preempt_exclude = ("pools",)
+
+
+@pytest.mark.parametrize(("scenario", "is_found"), [(SharedPool, True), (ExcludedPool, False)])
+def test_a_scenario_is_preempted_inside_the_packages_that_it_includes(scenario: type[Scenario], is_found: bool) -> None:
+    assert any(run(generate(scenario, 0, number), scenario).failure is not None for number in range(30)) == is_found
