@@ -208,6 +208,7 @@ class Scenario:
         preemption: Whether threads are preempted, in your own files and in installed packages.  The default is True.
         preempt_packages: The installed packages in which threads are preempted.  The default, None, means all.
         preempt_exclude: The installed packages in which threads are never preempted.
+        assume_gil: Whether installed packages are preempted only where the GIL can switch threads.
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
         tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
@@ -242,6 +243,7 @@ class Scenario:
     preemption: ClassVar[bool] = True
     preempt_packages: ClassVar[Sequence[str] | None] = None
     preempt_exclude: ClassVar[Sequence[str]] = ()
+    assume_gil: ClassVar[bool] = True
     hash_seed: ClassVar[int | None] = None
     tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
     check_hangs: ClassVar[bool] = True

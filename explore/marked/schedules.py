@@ -94,7 +94,7 @@ class MarkedSchedules:
     def _opening(self) -> list[Plan]:
         """The plans of the first schedules.  The last one reverses the start of the threads, unless only the main thread was seen."""
         survey = self._take_survey()
-        threads = survey.list_threads(after_lookups=True)
+        threads = survey.list_threads(assume_gil=self._scenario.assume_gil)
         plans = [*Planner(threads, survey.seconds).list_likeliest(_LIKELIEST), plan_reversed_start(threads)]
         return [plan for plan in plans if plan]
 
@@ -105,7 +105,7 @@ class MarkedSchedules:
         reversed_start = quiet.replace(overrides=self._opening[-1] if self._opening else ())
         for schedule in (reversed_start, quiet.replace(noise=Noise(threads=0.3))):
             survey.observe(schedule, self._scenario)
-        return Planner(survey.list_threads(after_lookups=True), survey.seconds)
+        return Planner(survey.list_threads(assume_gil=self._scenario.assume_gil), survey.seconds)
 
     def _find_plan(self, number: int) -> Plan:
         """Return the plan of a later schedule, or no plan if the schedule is left to the noise."""

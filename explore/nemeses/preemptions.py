@@ -62,7 +62,7 @@ def find_targets(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tup
             run(quiet, scenario, judge=False)  # fills the caches
         if survey.observe(quiet, scenario).failure is not None or survey.remaining <= 0:
             break
-    threads = survey.list_threads()
+    threads = survey.list_threads(assume_gil=scenario.assume_gil)
     visits: dict[tuple[str, Place], int] = {}
     for thread in threads:
         for site in thread.sites:

@@ -128,7 +128,6 @@ class _Line:
     index: int
     position: float
     time: float
-    is_called_by_user: bool
     visits: list[int] = field(default_factory=list)
     preceding: list[tuple[_Line, ...]] = field(default_factory=list)  # at the first two visits, because loops differ in the second
 
@@ -212,16 +211,10 @@ class Survey:
             position = self._position = self._position + 1
             self._start = min(self._start, now)
             self.seconds = now - self._start
-        is_called_by_user = frame.f_back is not None and classify(frame.f_back.f_code.co_filename).is_own
-        return _Line(frame.f_code, frame.f_lasti, frame.f_lineno, log.length, position, now, is_called_by_user)
+        return _Line(frame.f_code, frame.f_lasti, frame.f_lineno, log.length, position, now)
 
-    def list_threads(self, *, after_lookups: bool = False) -> list[SurveyedThread]:
-        """Return the threads with their sites.
-
-        Args:
-            after_lookups: In functions of packages that the user's code calls, include the places after an `in`.  With the GIL, threads
-                switch there only if the key has a `__hash__` or `__eq__` in Python.
-        """
+    def list_threads(self, *, assume_gil: bool) -> list[SurveyedThread]:
+        """Return the threads with their sites.  With `assume_gil`, packages have sites only where the GIL can switch threads."""
         parts = _Parts()
         # A thread that found the work done would have taken another thread's branch in another order.
         writes: dict[tuple[str, int], set[str]] = {}  # by host and function
@@ -231,7 +224,7 @@ class Survey:
         threads = []
         for (host, number), log in self._logs.items():
             lines = list(log.lines.values())
-            sites = _list_sites(lines, parts, after_lookups=after_lookups)
+            sites = _list_sites(lines, parts, assume_gil=assume_gil)
             accesses = [part for line in lines for part in parts.split(line)]
             changed = frozenset(name for part in accesses for name in part.locks)
             changed = changed.union(*(writes[host, code] for code in dict.fromkeys(id(line.code) for line in lines)))
@@ -253,7 +246,7 @@ class _Parts:
         return self._known[key]
 
 
-def _list_sites(lines: list[_Line], parts: _Parts, *, after_lookups: bool) -> list[Site]:
+def _list_sites(lines: list[_Line], parts: _Parts, *, assume_gil: bool) -> list[Site]:
     """Return the sites of one thread at which it can be preempted, and after which it accesses something."""
     sites: dict[_Line, list[Site]] = {}
     for line in lines:
@@ -261,8 +254,7 @@ def _list_sites(lines: list[_Line], parts: _Parts, *, after_lookups: bool) -> li
         for number, part in enumerate(parts.split(line)):
             switch = _find_switch(line, part)
             site = _create_site(line, number, parts, with_gil=switch is Switch.YES or not HAS_GIL)
-            is_after_lookup = after_lookups and line.is_called_by_user and switch is Switch.IN_MEMBERSHIP_TEST
-            if site.with_gil or is_after_lookup or not site.place.is_in_package:
+            if site.with_gil or not assume_gil or not site.place.is_in_package:
                 kept.append(site)
                 continue
             # The thread must be preempted earlier to delay these accesses.

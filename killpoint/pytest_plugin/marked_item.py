@@ -29,7 +29,7 @@ __all__ = ["MarkedItem"]
 
 __tracebackhide__ = True
 
-_SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude")
+_SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assume_gil")
 """The marker's arguments that are attributes of the scenario."""
 
 _ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "recwarn")

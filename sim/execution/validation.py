@@ -26,7 +26,7 @@ NEAR = 0.82
 UNHARMED = ("name", "minimal")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
-RECENT = ("run_for", "preempt_packages", "preempt_exclude")
+RECENT = ("run_for", "preempt_packages", "preempt_exclude", "assume_gil")
 """Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
 NAMES = ("roles", "phases", "keys", "killpoints")
@@ -172,6 +172,9 @@ def _check_packages(scenario: type[Scenario]) -> Iterator[str]:
     enabled: object = scenario.preemption
     if enabled is not None and not isinstance(enabled, int):
         yield f"`preemption` is True or False, and not {enabled!r}; to choose packages, set `preempt_packages`"
+    assumed: object = scenario.assume_gil
+    if not isinstance(assumed, bool):
+        yield f"`assume_gil` is True or False, and not {assumed!r}"
     for attribute in ("preempt_packages", "preempt_exclude"):
         names: object = getattr(scenario, attribute)
         if names is None and attribute == "preempt_packages":

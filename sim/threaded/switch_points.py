@@ -40,8 +40,6 @@ class Switch(Enum):
     """Whether CPython with the GIL can switch threads at a point."""
 
     NO = auto()
-    IN_MEMBERSHIP_TEST = auto()
-    """Only if the `in` just before the point runs Python code, such as the key's `__hash__`."""
     YES = auto()
 
 
@@ -178,8 +176,6 @@ def _transfer(steps: list[_Step], index: int, before: SwitchState) -> SwitchStat
         return SwitchState(Switch.YES, frozenset((step.offsets,)))
     if step.name == "RESUME":
         return _YES if (step.instruction.arg or 0) & 3 < _AWAIT_RESUME else _NO
-    if step.name == "CONTAINS_OP":
-        return SwitchState(Switch.IN_MEMBERSHIP_TEST)
     return before if _is_local(steps, index) else _NO
 
 

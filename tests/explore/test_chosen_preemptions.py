@@ -23,6 +23,7 @@ Guard = AbstractContextManager[object]
 
 LIBRARY: dict[str, Any] = {}
 SOURCE = "def open_once(pool, create):\n    if not pool:\n        pool.append(create())\n"
+SOURCE += "def count_once(seen, key):\n    if key not in seen:\n        seen[key] = 0\n        seen['count'] += 1\n"
 exec(compile(SOURCE, "/opt/env/site-packages/pools.py", "exec"), LIBRARY)
 
 
@@ -139,6 +140,17 @@ def test_a_lock_removes_the_failure(program: Callable[[Guard], None]) -> None:
 
 def test_an_excluded_package_is_not_preempted() -> None:
     assert not fails(mark(open_twice_in_a_package, preempt_exclude=["pools"]), 0, 40)
+
+
+def rely_on_the_gil_in_a_package(_guard: Guard) -> None:
+    seen = {"count": 0}
+    run_together(*[lambda: LIBRARY["count_once"](seen, "key")] * 2)
+    assert seen["count"] == 1
+
+
+def test_a_package_that_relies_on_the_gil_fails_only_without_that_assumption() -> None:
+    assert not fails(mark(rely_on_the_gil_in_a_package), 0, 100)
+    assert fails(mark(rely_on_the_gil_in_a_package, assume_gil=False), 0, 10)
 
 
 def test_nothing_is_planned_if_preemption_is_off() -> None:
