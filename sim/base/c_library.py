@@ -1,0 +1,107 @@
+"""Compile the C files that ship with Killpoint, on first use, into the user's cache.
+
+This keeps the wheel pure Python.  A library is named by a hash of its source and the platform, and appears under that name atomically, so
+any number of processes and versions of Killpoint can share the cache.  Call these functions outside hosts: they use real files.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shlex
+import shutil
+import stat
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+from .user_errors import AuthorError
+
+__all__ = ["BuildError", "build_library", "find_cache_folder"]
+
+_FLAGS = ("-O2", "-shared", "-fPIC", "-U_FORTIFY_SOURCE")
+_COMPILERS = ("cc", "gcc", "clang")
+
+
+class BuildError(AuthorError):
+    """A C library cannot be built on this machine.  The message says what to install."""
+
+
+def build_library(source: Path, purpose: str = "this feature") -> Path:
+    """Return the path of the shared library for one C file, and compile it if it is not in the cache.
+
+    `purpose` is the subject of error messages, such as "killpoint.servers".
+
+    Raises:
+        BuildError: The platform is not Linux with glibc, there is no compiler, or the compiler fails.
+    """
+    platform = _describe_platform(purpose)
+    key = hashlib.sha256(source.read_bytes() + repr((platform, _FLAGS)).encode()).hexdigest()[:16]
+    library = find_cache_folder("libraries") / f"{source.stem}-{key}.so"
+    if not library.exists():
+        _compile(source, library, purpose)
+    return library
+
+
+def find_cache_folder(name: str) -> Path:
+    """Return a folder of Killpoint's cache that only this user can write to, and create it if necessary.
+
+    A user without a writable home, as in many containers, gets a private folder in the temporary directory.
+
+    Raises:
+        BuildError: There is no such folder.
+    """
+    home = os.environ.get("XDG_CACHE_HOME", "")
+    if not Path(home).is_absolute():
+        home = os.path.expanduser("~/.cache")  # noqa: PTH111  # Path.expanduser raises for a user without a home
+    for root in (Path(home, "killpoint"), Path(tempfile.gettempdir(), f"killpoint-cache-{os.geteuid()}")):
+        if root.is_absolute() and _make_private(root) and _make_private(root / name):
+            return root / name
+    raise BuildError(f"Killpoint cannot keep a private cache in {home}: set XDG_CACHE_HOME to a folder that only you can write to")
+
+
+def _make_private(folder: Path) -> bool:
+    """Create a folder if it is missing.  Return True if this user can write to it, and no other user can change or replace it."""
+    try:
+        folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+        own, parent = folder.lstat(), folder.parent.stat()
+    except OSError:
+        return False
+    if parent.st_mode & stat.S_IWOTH and not parent.st_mode & stat.S_ISVTX:
+        return False
+    if own.st_uid != os.geteuid() or own.st_mode & (stat.S_IWGRP | stat.S_IWOTH):
+        return False
+    return os.access(folder, os.W_OK)
+
+
+def _describe_platform(purpose: str) -> str:
+    """Return the processor and the version of glibc."""
+    try:
+        glibc = os.confstr("CS_GNU_LIBC_VERSION")
+    except (ValueError, OSError):
+        glibc = None
+    if sys.platform != "linux" or not glibc:
+        raise BuildError(f"{purpose} needs Linux with glibc: run the tests in a Debian or Ubuntu container, such as Docker's python image")
+    return f"{os.uname().machine} {glibc}"
+
+
+def _find_compiler(purpose: str) -> list[str]:
+    """Return the command in `CC`, or else the first compiler on the path."""
+    for command in (shlex.split(os.environ.get("CC", "")), *([name] for name in _COMPILERS)):
+        if command and shutil.which(command[0]):
+            return command
+    raise BuildError(f"{purpose} needs a C compiler once, to build a small library: install one, as with `apt install gcc libc6-dev`")
+
+
+def _compile(source: Path, library: Path, purpose: str) -> None:
+    compiler = _find_compiler(purpose)
+    with tempfile.TemporaryDirectory(dir=library.parent) as folder:
+        output = Path(folder, library.name)
+        command = [*compiler, *_FLAGS, "-o", str(output), str(source), "-ldl"]
+        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)
+        if result.returncode or not output.exists():
+            advice = "install the C library's headers, as with `apt install gcc libc6-dev`"
+            raise BuildError(f"{purpose} needs {source.name}, which {compiler[0]} could not compile: {advice}\n{result.stderr[-1000:]}")
+        output.chmod(0o755)
+        output.replace(library)
