@@ -99,7 +99,7 @@ def _compile(source: Path, library: Path, purpose: str) -> None:
     with tempfile.TemporaryDirectory(dir=library.parent) as folder:
         output = Path(folder, library.name)
         command = [*compiler, *_FLAGS, "-o", str(output), str(source), "-ldl"]
-        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)
+        result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)  # noqa: S603
         if result.returncode or not output.exists():
             advice = "install the C library's headers, as with `apt install gcc libc6-dev`"
             raise BuildError(f"{purpose} needs {source.name}, which {compiler[0]} could not compile: {advice}\n{result.stderr[-1000:]}")
