@@ -297,6 +297,13 @@ class Epoll:
 
     def _check_poll(self, timeout: Any, maxevents: int) -> float | None:
         """Check the arguments of `poll`, and return the timeout in seconds."""
+        # An event loop polls twice for each message, always with such arguments.
+        is_plain = type(timeout) in (int, float) and type(maxevents) is int
+        if is_plain and 0 < maxevents <= INT_MAX and not self.closed:
+            if timeout == -1:
+                return None
+            if 0 <= timeout < INT_MAX // 1000:
+                return float(timeout)
         self._check_open()
         if maxevents != -1 and check_int(maxevents) < 1:
             raise ValueError(f"maxevents must be greater than 0, got {maxevents}")

@@ -135,6 +135,8 @@ def _list_steps(code: CodeType) -> list[_Step]:
 
 
 def _join(one: SwitchState, other: SwitchState) -> SwitchState:
+    if one is other:
+        return one
     weaker = min(one.switch, other.switch, key=lambda switch: switch.value)
     return SwitchState(weaker, one.calls | other.calls)
 
