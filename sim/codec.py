@@ -79,7 +79,7 @@ BEHAVIOUR = 3
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("until_return", "servers", "overrides", "actions", *_NOTES)
+_FIELDS += ("repeatable", "until_return", "servers", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_DEPTH = 50
@@ -131,6 +131,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"calm_at": schedule.calm_at} if schedule.calm_at else {}),
         **({"until_return": True} if schedule.until_return else {}),
         **({"servers": list(schedule.servers)} if schedule.servers else {}),
+        **({"repeatable": True} if schedule.repeatable else {}),
         "settings": dict(schedule.settings),
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
@@ -302,6 +303,7 @@ class _Decoder:
             uptime=self._field(document, "uptime", int, 0),
             calm_at=self._field(document, "calm_at", float, 0.0),
             persistence=self._field(document, "persistence", str, LEGACY),
+            repeatable=self._field(document, "repeatable", bool, False),
             until_return=self._field(document, "until_return", bool, False),
             servers=self._field(document, "servers", tuple[str, ...], ()),
         )

@@ -78,6 +78,8 @@ class Schedule(msgspec.Struct, frozen=True):
         persistence: The disk model: `posix`, `ext4`, or `legacy` for files without this field.
         until_return: Whether the run lasts until the programs of the system hosts return.  A program that is stuck then fails it.
         servers: The hosts that such a run does not wait for, because their programs kept running in a run without faults.
+        repeatable: Whether hosts have `/proc`, repeatable results of `id` and of generators that were created at import, and a digest that
+            ignores log lines.  It is False for files without this field.
     """
 
     scenario: str
@@ -93,6 +95,7 @@ class Schedule(msgspec.Struct, frozen=True):
     persistence: str = POSIX
     until_return: bool = False
     servers: tuple[str, ...] = ()
+    repeatable: bool = True
 
     def replace(self, **changes: object) -> Schedule:
         """Return a copy with the given fields changed."""

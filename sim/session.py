@@ -91,6 +91,7 @@ class Session:
         keep_noise: Record the noise decisions as overrides.
         judge: If false, no property is checked, so a violation does not stop the run.
         persistence: The disk model.  The default is the scenario's.
+        repeatable: See `Schedule`.
         until_return: See `Schedule`.
         servers: See `Schedule`.
 
@@ -116,6 +117,7 @@ class Session:
         keep_noise: bool = False,
         judge: bool = True,
         persistence: str | None = None,
+        repeatable: bool = True,
         until_return: bool = False,
         servers: tuple[str, ...] = (),
     ) -> None:
@@ -144,6 +146,7 @@ class Session:
             uptime=uptime,
             calm_at=calm_at,
             persistence=persistence,
+            repeatable=repeatable,
             until_return=until_return,
             servers=servers,
         )
@@ -188,6 +191,7 @@ class Session:
         self.world.scenario = self.scenario
         scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, kind._brief_preemptions)
         self.world.preemption = scope if kind.preemption else None
+        self.world.event_log.repeatable = repeatable
         self.world.exact_timers = kind._exact_timers
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
@@ -236,6 +240,7 @@ class Session:
             uptime=schedule.uptime,
             calm_at=schedule.calm_at,
             persistence=schedule.persistence,
+            repeatable=schedule.repeatable,
             until_return=schedule.until_return,
             servers=schedule.servers,
             reference=reference or schedule.scenario,

@@ -54,7 +54,7 @@ def app(
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  The real environment is not inherited.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
             `/` is an empty directory.
-        reload: Installed top-level packages to execute again at each start.  The package of a `module:function` target always is.
+        reload: Installed top-level packages to execute again at each start.  The package of the target always is.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -156,7 +156,7 @@ class App:
     ) -> None:
         self._target, self._args, self._env, self._files = target, args, env, files
         self._packages = reload
-        if isinstance(target, str) and ":" in target:
+        if isinstance(target, str):
             self._packages |= {re.split("[.:]", target)[0]} - sys.stdlib_module_names
         self._digest = hashlib.sha256(ascii((str(target), args, sorted(env.items()), sorted(files.items()))).encode()).hexdigest()
 

@@ -52,6 +52,7 @@ from ..interpose import file_locks as locks
 from ..interpose import unsupported as refusals
 from ..interpose.imported_names import Replacements, restore_originals, search_modules
 from ..interpose.numpy_files import adapt_numpy, restore_numpy
+from ..interpose.psutil_calls import adapt_psutil, restore_psutil
 from ..interpose.signals import Handlers
 from ..interpose.threaded.threading_api import IDENTITY
 from ..runtime import finalizers
@@ -260,6 +261,7 @@ class Interposition:
         if not running.nested():
             _IMPORTED.install()
             adapt_numpy(files.HostFile)
+            adapt_psutil()
 
     def __exit__(self, *_: object) -> None:
         self._handlers.__exit__()
@@ -269,6 +271,7 @@ class Interposition:
                 native.restore()
             restore_originals()
             restore_numpy()
+            restore_psutil()
         for (present, replaced), before in zip(_OF_MODULES, self._of_modules, strict=True):
             present.update(zip(replaced, before, strict=True))
         for (kind, name, _), value in zip(_OF_CLASSES, self._of_classes, strict=True):

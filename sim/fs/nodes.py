@@ -48,6 +48,8 @@ class Node:
     """The numbers of the first and the last journal change that concern this node."""
     errors = reported = 0
     """The number of failed write-backs, and how many of them were reported to a program."""
+    generated = False
+    """Whether the node belongs to `/proc`, which cannot be changed."""
     permanent = False
     """Whether `host.disk` has used the node, which then survives a reboot even in a temporary folder."""
 
@@ -146,6 +148,11 @@ class Directory(Node):
     def in_use(self) -> bool:
         """Whether a program has made this directory or something below it."""
         return self.explicit or bool(self.entries) or any(child.in_use for child in self.implied.values())
+
+    @property
+    def accepts_entries(self) -> bool:
+        """False for a directory that was removed or is generated."""
+        return bool(self.links) and not self.generated
 
     def find(self, name: str) -> Node | None:
         """Return the node that system calls find under a name."""

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+from functools import cached_property
 from operator import index
 from stat import S_ISGID
 from typing import TYPE_CHECKING, Any
@@ -16,6 +17,8 @@ from ..runtime.process_state import state_of
 from ..threaded import blocking as threads
 from .lock_table import FileLocks
 from .open_file import ACCESS, O_PATH, OpenFile
+from .procfs import create_proc
+from .psutil_calls import adapt_psutil
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -91,12 +94,16 @@ class HostFiles:
 
     def sync_directory(self, directory: Directory) -> None:
         """Make the entries of a directory durable, without waiting."""
+        if directory.generated:
+            fail(errno.EINVAL)
         self.at_once("fsync_directory", directory.path())
         if not self.disk.lies:
             self.image.sync_directory(directory)
 
     def read_directory(self, directory: Directory) -> list[str]:
         """Return the names in a directory, ordered by a hash of the seed and the name, as in an indexed directory of ext4."""
+        if directory.generated:
+            return directory.names()
         self.at_once("list", directory.path())
         return sorted(directory.names(), key=None if self.image.legacy else self._rank)
 
@@ -114,7 +121,10 @@ class HostFiles:
         if self.sources is not None:
             self.sources.create(self, text)
         start: Node = self.directory
-        if dir_fd is not None and not text.startswith("/"):
+        if text.startswith("/proc") and self._leads_to_proc(text):
+            adapt_psutil()
+            start, text = self._proc, "." + text.removeprefix("/proc")
+        elif dir_fd is not None and not text.startswith("/"):
             start = (self.open.get(index(dir_fd)) or fail(errno.EBADF, path)).node
         if not isinstance(start, Directory):
             fail(errno.ENOTDIR, path)
@@ -123,6 +133,14 @@ class HostFiles:
         except OSError as error:
             error.filename = os.fspath(path)
             raise
+
+    def _leads_to_proc(self, text: str) -> bool:
+        """Return True if a path begins with the simulated `/proc`.  A folder of that name on the disk hides it."""
+        return f"{text}/".startswith("/proc/") and self.machine.world.event_log.repeatable and self.image.root.find("proc") is None
+
+    @cached_property
+    def _proc(self) -> Directory:
+        return create_proc(self.machine)
 
     def find(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> tuple[Node, Location]:
         """Resolve a path argument that must exist."""
@@ -152,7 +170,7 @@ class HostFiles:
                 fail(errno.EEXIST, path)
         name = found.path
         if node is None:
-            if not found.parent.links:
+            if not found.parent.accepts_entries:
                 fail(errno.ENOENT, path)
             self.at_once("create", name)
             node = self.image.create_file(found.parent, found.name, mode & 0o7777 & ~self.umask)
@@ -164,6 +182,8 @@ class HostFiles:
             fail(errno.ENOTDIR, path)
         elif isinstance(node, Symlink) and not flags & O_PATH:
             fail(errno.ELOOP, path)
+        elif node.generated and flags & (ACCESS | os.O_TRUNC):
+            fail(errno.EACCES, path)
         elif isinstance(node, Inode) and flags & os.O_TRUNC and node.cached:
             self.resize(node, name, 0)
         elif isinstance(node, Inode) and flags & os.O_TRUNC and not self.image.legacy:

@@ -43,8 +43,10 @@ def status(node: Node) -> os.stat_result:
     elif isinstance(node, Directory):
         kind, size, blocks = stat.S_IFDIR, BLOCK, 1
         links = links and 2 + sum(isinstance(node.find(name), Directory) for name in node.names())
+    elif isinstance(node, Symlink):
+        kind, size = stat.S_IFLNK, len(os.fsencode(node.target))
     else:
-        kind, size = (stat.S_IFLNK, len(os.fsencode(node.target))) if isinstance(node, Symlink) else (stat.S_IFCHR, 0)
+        kind, size = stat.S_IFREG if node.generated else stat.S_IFCHR, 0
     fields = kind | node.mode, node.number + 3, 1, links, node.owner, node.group, size
     return _status(fields, blocks, (node.accessed, node.modified, node.changed), node.set_times)
 
@@ -66,6 +68,8 @@ def _node(machine: Machine, path: Any, dir_fd: int | None = None, follow_symlink
 
 def _changing(machine: Machine, path: Any, dir_fd: int | None, follow_symlinks: bool) -> Node:
     node = _node(machine, path, dir_fd, follow_symlinks)
+    if node.generated:
+        fail(errno.EPERM, path)
     node.changed = machine.clock.wall()
     return node
 
@@ -123,6 +127,8 @@ def _chmod(machine: Machine, real: Real, path: Any, mode: int, *, dir_fd: int | 
     files, node = files_of(machine), _node(machine, path, dir_fd, follow_symlinks)
     if isinstance(node, Symlink):
         raise NotImplementedError("chmod: follow_symlinks unavailable on this platform")
+    if node.generated:
+        fail(errno.EPERM, path)
     mode = index(mode) & 0o7777
     if not files.image.legacy:
         files.at_once("chmod", files.open[path].path if isinstance(path, int) else files.find(path, dir_fd)[1].path)

@@ -12,6 +12,7 @@ from functools import partial
 from operator import index
 from typing import TYPE_CHECKING
 
+from ..fs.generated import GeneratedFile
 from ..fs.nodes import BLOCK, Device, Directory, Inode, Node
 from ..fs.paths import fail
 
@@ -65,6 +66,8 @@ class OpenFile:
         if isinstance(node, Inode):
             self.files.disk.at_once("read", self.path, b"", offset)
             return bytes(node.cached[offset : offset + size])
+        if isinstance(node, GeneratedFile):
+            return node.content[offset : offset + size]
         if not isinstance(node, Device):
             fail(errno.EISDIR)
         if node.name in ("random", "urandom"):

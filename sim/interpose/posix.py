@@ -40,12 +40,14 @@ def _new_entry(files: HostFiles, path: Any, dir_fd: int | None, *, directory: bo
     found = files.locate(path, dir_fd)
     if found.node is not None:
         fail(errno.EEXIST, path)
-    if (found.slash and not directory) or not found.parent.links:
+    if (found.slash and not directory) or not found.parent.accepts_entries:
         fail(errno.ENOENT, path)
     return found
 
 
 def _is_built_in(node: Node | None) -> bool:
+    if node is not None and node.generated:
+        return True
     return isinstance(node, Device) or (isinstance(node, Directory) and node.system)
 
 
@@ -70,7 +72,7 @@ def _rmdir(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None
         fail({".": errno.EINVAL, "..": errno.ENOTEMPTY, "": errno.EBUSY}[found.name], path)
     if not isinstance(found.node, Directory):
         fail(errno.ENOENT if found.node is None else errno.ENOTDIR, path)
-    if found.node.names() or found.node.system:
+    if found.node.names() or _is_built_in(found.node):
         fail(errno.ENOTEMPTY if found.node.names() else errno.EBUSY, path)
     files.at_once("rmdir", found.path)
     if not files.image.legacy:
@@ -95,7 +97,7 @@ def _check_rename(source: Location, target: Location) -> None:
     moved, replaced = source.node, target.node
     if not source.is_entry or not target.is_entry:
         fail(errno.EBUSY)
-    if moved is None or not target.parent.links:
+    if moved is None or not target.parent.accepts_entries:
         fail(errno.ENOENT)
     if target.parent.is_within(moved):
         fail(errno.EINVAL)
@@ -142,7 +144,7 @@ def _link(
     with _about(src, dst):
         node, source = files.find(src, src_dir_fd, follow=follow)
         target = _new_entry(files, dst, dst_dir_fd)
-        if isinstance(node, Directory | Device):
+        if isinstance(node, Directory | Device) or node.generated:
             fail(errno.EPERM if isinstance(node, Directory) else errno.EXDEV)
     files.at_once("link", f"{source.path} -> {target.path}")
     files.image.link(node, target.parent, target.name)

@@ -63,6 +63,8 @@ class EventLog:
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.history: list[Event] = []
         self.logs: list[LogLine] = []
+        self.repeatable = True
+        """See `Schedule.repeatable`."""
         self.conditions: dict[str, bool] = {}
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []

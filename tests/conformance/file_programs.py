@@ -502,7 +502,7 @@ def named_pipe():
 
 @differs(in_host=False)
 def process_file_system():
-    return os.path.exists("/proc/self")
+    return os.path.exists("/proc/self/maps")
 
 
 @differs(in_host=errno.errorcode[errno.EDEADLK])
