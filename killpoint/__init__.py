@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING
 from ._moved import install as _install_old_paths
 
 if TYPE_CHECKING:
-    from . import nemeses, strategies
+    from . import nemeses, servers, strategies
     from . import plots as plots
     from .analysis.result import Sample
     from .analysis.sampling import sample
@@ -83,6 +83,7 @@ __all__ = [
     "operation",
     "planted",
     "sample",
+    "servers",
     "strategies",
     "unique",
 ]
@@ -112,7 +113,7 @@ _HOMES = {
 }
 _HOME = {name: module for module, names in _HOMES.items() for name in names}
 # `plots` is not in __all__, because `from killpoint import *` must work without matplotlib.
-_MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "strategies": "strategies", "plots": "plots"}
+_MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "servers": "servers", "strategies": "strategies", "plots": "plots"}
 
 _install_old_paths()
 

@@ -62,6 +62,15 @@ class _Network(Links, Protocol):
     def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
 
 
+class RealServer(Protocol):
+    """A process outside the simulator that backs a host (see `servers/`)."""
+
+    version: str
+
+    def close(self) -> None:
+        """End the process and free its files."""
+
+
 class MachineWorld(KernelWorld, Protocol):
     """The members of `World` that a host's handle and its replaced library calls use.  `World` documents them."""
 
@@ -134,6 +143,7 @@ class Machine:
         """The thread engine of this incarnation, while it runs or waits for the end of `trio.run`."""
         self._process: AppProcess | None = None
         self.stack: NetworkStack | None = None
+        self.server: RealServer | None = None
         self.powered = True
         self.trio_variables: Mapping[RunVar[Any], Any] = {}
         """The initial run variables of a trio engine, which point trio's sockets at the simulated ones."""
@@ -257,6 +267,8 @@ class Machine:
 
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
+        if self.server is not None:
+            self.server.close()
         self.handle = self.files = self.loggers = self.signals = self.stack = None
         self.stopping = self._threads = self._process = self.delays = self.cancellations = None
         self.held.clear()

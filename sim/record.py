@@ -40,6 +40,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """For each name given to `host.sometimes`, whether its condition held at least once."""
     threaded_code: tuple[tuple[CodeUse, str], ...] = ()
     """The facts about the code that threads ran, each with the name of a package or host.  Only some runs look for shared packages."""
+    servers: Mapping[str, str] = {}
+    """The name and version of the real server of each host that ran one."""
 
 
 class Record(msgspec.Struct, frozen=True):

@@ -49,6 +49,7 @@ from .recording.trace import TraceEvent
 from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
+from .servers import find_servers
 from .world import World
 
 __all__ = ["LINGER", "Session", "run"]
@@ -130,6 +131,8 @@ class Session:
         if persistence not in (*MODELS, LEGACY):
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         self.scenario = kind()
+        for name, server in find_servers(self.scenario):
+            server.prepare(name)
         self.operations = kind.operations()
         self._blocking = {name for name, spec in self.operations.items() if not inspect.iscoroutinefunction(spec.function)}
         noise = noise or Noise()
@@ -607,6 +610,8 @@ class Session:
     def _collect_verdicts(self) -> tuple[list[Verdict], dict[str, Judged]]:
         """Return the verdicts of the run, and what each property judged."""
         world = self.world
+        if world.event_log.inconclusive is not None and world.event_log.verdict is None:
+            return [world.event_log.inconclusive], {}
         cut_short = world.stopped if self._cut_short is None else self._cut_short
         # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
         verdicts = [world.event_log.verdict] if world.event_log.verdict is not None and not self.properties else []
@@ -657,6 +662,7 @@ class Session:
                 busy=self._busy,
                 boundaries=boundaries,
                 conditions=dict(world.event_log.conditions),
+                servers={name: machine.server.version for name, machine in world.machines.items() if machine.server is not None},
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
             ),
             logs=tuple(world.event_log.logs),

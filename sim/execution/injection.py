@@ -9,6 +9,7 @@ from ..base.frames import defined_at
 from ..base.user_errors import AuthorError, describe_user_error, format_location
 from ..fault import EFFECTS, Fault, FaultError, FaultOutcome
 from ..injecting.membership import REMOVED, SPARE
+from ..servers import find_refusal
 
 if TYPE_CHECKING:
     from ..world import World
@@ -22,6 +23,8 @@ def inject_fault(fault: Fault, number: int, world: World) -> FaultOutcome:
     Raises:
         FaultError: The fault raised an exception or did not return a valid `FaultOutcome`.
     """
+    if (refusal := find_refusal(fault, world)) is not None:
+        return FaultOutcome("nothing", detail=refusal)
     try:
         result: object = fault.strike(world)
     except AuthorError:  # raised by a property that saw the fault's effect

@@ -76,6 +76,8 @@ class EventLog:
         """A cache of the monitors that are interested in an observation, by the observed names."""
         self.verdict: Verdict | None = None
         self.violated: Monitor | None = None
+        self.inconclusive: Verdict | None = None
+        """The `unknown` verdict of a run that could not go on."""
         self.digest = Digest()
         self.note = self.digest.note
         self.failed: Exception | None = None
@@ -154,6 +156,11 @@ class EventLog:
         if self.world.running is None:
             raise error
         self.failed = self.failed or error
+
+    def give_up(self, verdict: Verdict) -> None:
+        """End the run with an `unknown` verdict, because the simulation cannot go on."""
+        self.world.stopped = True
+        self.inconclusive = self.inconclusive or verdict
 
     def next_index(self) -> int:
         """Allocate and return the next global index."""
