@@ -2,6 +2,7 @@
 
 C code raises no audit event.  So while a world is driven, each extension module and shared library gets *hooks* in place of the functions
 in `_GUARDED` (see `elf.py`).  cffi gets them when it looks a function up.  A hook forwards every call that does not come from a host.
+The calls of libpq and its drivers are simulated instead (see `libpq/`).
 
 No exception can pass through C.  The hook therefore records the crash and stops the host itself, makes the call fail, and raises
 `EscapeError` once Python code runs again.
@@ -23,7 +24,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from . import current as running
-from . import elf, escapes
+from . import elf, escapes, libpq
 from .host_files import files_of
 
 if TYPE_CHECKING:
@@ -108,8 +109,15 @@ def _check_call(library: str, name: str, arguments: tuple[int, ...], caller: Fra
     path = os.fsdecode(ctypes.string_at(arguments[position])) if position is not None and arguments[position] else ""
     if not _is_escape(machine, name, path, arguments) or escapes.is_importing_package(caller):
         return False
-    advice = _SQLITE_ADVICE if "sqlite" in library else _ADVICE
-    return not machine.alive or escapes.stop_host(machine, f"{library}: {name.removesuffix('64')}", path, advice, caller)
+    return not machine.alive or escapes.stop_host(machine, f"{library}: {name.removesuffix('64')}", path, _advise(library), caller)
+
+
+def _advise(library: str) -> str:
+    if "sqlite" in library:
+        return _SQLITE_ADVICE
+    if library.startswith(("psycopg", "libpq")):
+        return libpq.find_build_error() or _ADVICE
+    return _ADVICE
 
 
 def _call(library: str, name: str, real: Callable[..., int], *arguments: int) -> int:
@@ -190,12 +198,23 @@ class _Hooks:
         """Find the slots of newly loaded libraries.  Hook them at once if a world is driven."""
         for library in self._libraries.find_new() if self._libraries else ():
             if not _EXEMPT.search(library.path):
-                short = _name_library(library.path)
-                for name, slot in library.open_slots(_real_functions()):
-                    if name != "dlsym" or short == "_cffi_backend":
-                        self._slots.append((slot, slot.value, hook := _make_hook(short, name)))
-                        if self._active:
-                            slot.value = hook
+                self._add_library(library)
+
+    def _add_library(self, library: elf.Library) -> None:
+        short = _name_library(library.path)
+        simulated = libpq.find_functions(library.path)
+        if simulated and libpq.find_build_error() is not None:
+            simulated = {}  # the first connection is then an escape, whose advice has the reason
+        for name, slot in library.open_slots({*_real_functions(), *simulated}):
+            if name in simulated:
+                hook = libpq.make_hook(name, simulated[name], slot.value)
+            elif name != "dlsym" or short == "_cffi_backend":
+                hook = _make_hook(short, name)
+            else:
+                continue
+            self._slots.append((slot, slot.value, hook))
+            if self._active:
+                slot.value = hook
 
     def replace(self) -> None:
         """Install the hooks."""

@@ -35,6 +35,7 @@ __all__ = [
     "VFS_PREFIX",
     "WRITING",
     "EscapeError",
+    "crash_host",
     "is_importing_package",
     "raise_after_c_call",
     "report",
@@ -167,22 +168,29 @@ def is_importing_shared_module(caller: FrameType) -> bool:
 
 
 def stop_host(machine: Machine, function: str, argument: str, advice: str, caller: FrameType) -> bool:
-    """Handle an escape of C code that `caller` has called.  Return False if the policy allows it.
+    """Handle an escape like `crash_host`, and raise the error once the C code has returned.  Return False if the policy allows it."""
+    error = crash_host(machine, function, argument, advice, caller)
+    if error is not None:
+        raise_after_c_call(caller, error)
+    return error is not None
 
-    Otherwise record a crash and stop the host, because the library may hide the failure of its call.
+
+def crash_host(machine: Machine, function: str, argument: str, advice: str, caller: FrameType) -> EscapeError | None:
+    """Handle an escape of C code that `caller` has called.  Return None if the policy allows it.
+
+    Otherwise record a crash and stop the host, because the library may hide the failure of its call.  Return the error to raise.
     """
     frames = [frame for frame in _host_frames(caller) if is_program(frame.f_code.co_filename)]
     own = next((frame for frame in frames if not is_installed(frame.f_code.co_filename)), caller)
     where = _user_location(own)
     if _is_allowed():
         machine.world.event_log.escaped(machine, function, where)
-        return False
+        return None
     error = EscapeError(_explain(machine, f"{function}({repr(argument)[:200] if argument else ''})", f"; {advice}"))
     with running.outside():
         lines = traceback.StackSummary.extract((frame, frame.f_lineno) for frame in reversed(frames)).format()
     machine.world.crash_now(machine, "EscapeError", str(error), where, [*map(str.rstrip, lines), f"EscapeError: {error}"])
-    raise_after_c_call(caller, error)
-    return True
+    return error
 
 
 def raise_after_c_call(caller: FrameType, error: BaseException) -> None:

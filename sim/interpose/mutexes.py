@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..runtime.engine import Waiter
 
-__all__ = ["REPLACED", "HostLock", "LockClass", "simple_queue"]
+__all__ = ["REPLACED", "HostLock", "LockClass", "create_lock", "simple_queue"]
 
 
 class _Turn:
@@ -134,7 +134,7 @@ _EitherLock = _for_both_engines(HostLock, LOCK_METHODS)
 _EitherRLock = _for_both_engines(threading._PyRLock, RLOCK_METHODS)  # type: ignore[attr-defined]
 
 
-def _lock(machine: Machine) -> Any:
+def create_lock(machine: Machine) -> Any:
     """Return a lock for the calling host.  Threaded hosts use real locks, whose methods `threaded/locks.py` replaces."""
     if here.thread is None:
         return HostLock(machine)
@@ -142,14 +142,14 @@ def _lock(machine: Machine) -> Any:
 
 
 def _recursive(_machine: Machine, *_: Any) -> Any:
-    """Return a reentrant lock for the calling host.  The pure-Python one is built on `_lock`."""
+    """Return a reentrant lock for the calling host.  The pure-Python one is built on `create_lock`."""
     if here.thread is None:
         return threading._PyRLock()  # type: ignore[attr-defined]
     return _EitherRLock() if here.thread.engine.may_run_trio else RLock()
 
 
 def simple_queue(_machine: Machine, real: type) -> Any:
-    """Return a `SimpleQueue` for the calling host.  The pure-Python one is built on `_lock`."""
+    """Return a `SimpleQueue` for the calling host.  The pure-Python one is built on `create_lock`."""
     if here.thread is not None and not here.thread.engine.may_be_trio:
         return real()
     return queue._PySimpleQueue()  # type: ignore[attr-defined]
@@ -158,7 +158,7 @@ def simple_queue(_machine: Machine, real: type) -> Any:
 class _LockMeta(type):
     def __call__(cls) -> Any:
         machine = running.machine()
-        return allocate_lock() if machine is None else _lock(machine)
+        return allocate_lock() if machine is None else create_lock(machine)
 
     def __instancecheck__(cls, instance: object) -> bool:
         return isinstance(instance, LockType | HostLock)
@@ -169,8 +169,8 @@ class LockClass(metaclass=_LockMeta):
 
 
 REPLACED = (
-    (threading, "_allocate_lock", _lock),
-    (threading, "Lock", _lock),
+    (threading, "_allocate_lock", create_lock),
+    (threading, "Lock", create_lock),
     (threading, "RLock", _recursive),
 )
 """The replaced factories, as (module, name, replacement)."""

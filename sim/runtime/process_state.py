@@ -6,7 +6,7 @@ import gc
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
-from typing import NamedTuple, Protocol
+from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 __all__ = ["Ids", "Incarnation", "ProcessState", "forget_state", "state_of"]
@@ -38,6 +38,7 @@ class ProcessState:
         recursion_limit: The limit that the program has set, or None.
         generator: The generator of the module `random`, once the program has seeded it.
         exit_hooks: The functions that were given to `atexit`, each with its call.
+        libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
     """
 
@@ -56,6 +57,7 @@ class ProcessState:
     stack_size: int = 0
     generator: Random | None = None
     exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)
+    libpq: Any = None
     previous: ProcessState | None = None
 
     def run_exit_hooks(self) -> None:
