@@ -366,7 +366,7 @@ def causal_words(past: HistoryGraph) -> list[str]:
     return [f"{operation.invoked_at:12.6f} s  {operation.describe()}" for operation in operations_of(past)]
 
 
-HIDDEN = frozenset({"boundary", "traceback", "incarnation", "segment", "sent"})
+HIDDEN = frozenset({"boundary", "traceback", "output", "incarnation", "segment", "sent"})
 
 
 def describe_event(event: TraceEventLike) -> str:

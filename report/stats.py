@@ -20,6 +20,7 @@ from ..properties.history import Complete, Invoke, Observe, Outcome
 from ..properties.judged import Judged
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Record
+from ..sim.recording.last_output import list_last_output
 from ..sim.schedule import Action, Inject
 from .checked import describe_idle, describe_unmet
 from .formatting import clean, format_count
@@ -49,6 +50,7 @@ class Tally(msgspec.Struct):
         properties: The number of verdicts, by property name and status.
         aims: For each role, phase and kill point that the scenario names, the number of runs in which it occurred.
         absent: For each expected host, the number of runs in which its program had returned before the end.
+        last_output: For each of those hosts, the last row of its output in the first such run that had any.
         escapes: For each place where a host reached the real world, the number of runs in which it did.
         ineffective: The number of injected faults that changed nothing, by kind.
         judged: What each property judged, by name.
@@ -89,6 +91,7 @@ class Tally(msgspec.Struct):
     observed: list[str] = []
     errors: dict[str, dict[str, int]] = {}
     threaded_code: dict[str, dict[str, int]] = {}
+    last_output: dict[str, str] = {}
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -165,6 +168,8 @@ class Tally(msgspec.Struct):
             self.aims[aim] += aim in seen
         for host in self.absent:
             self.absent[host] += not running.get(host, True)
+            if not running.get(host, True) and host not in self.last_output:
+                self._note_last_output(host, record)
         for boundary, crossed in record.statistics.boundaries.items():
             _count(self.boundaries, boundary, crossed)
         for use, name in record.statistics.threaded_code:
@@ -180,6 +185,10 @@ class Tally(msgspec.Struct):
                 self.reasons[verdict.name] = verdict.reason
             elif verdict.status is not Status.VALID:
                 self.reasons.setdefault(verdict.name, verdict.reason)
+
+    def _note_last_output(self, host: str, record: Record) -> None:
+        if output := list_last_output(host, record.history, record.logs):
+            self.last_output[host] = output[-1]
 
     def _add_judged(self, more: Mapping[str, Judged]) -> None:
         for name, judged in more.items():
@@ -201,6 +210,7 @@ class Tally(msgspec.Struct):
             for key, number in getattr(other, name).items():
                 _count(getattr(self, name), key, number)
         self.reasons = {**other.reasons, **self.reasons}
+        self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
         self.observed = sorted({*self.observed, *other.observed})
@@ -302,7 +312,8 @@ class Tally(msgspec.Struct):
         for host, number in self.absent.items():
             if number:
                 runs = f"{number:,} of {format_count(self.schedules, 'run')}"
-                found.append(f"{host} was not running at the end of {runs}: its program had returned.")
+                output = f"  Its last output: {clean(self.last_output[host], 200)}" if host in self.last_output else ""
+                found.append(f"{host} was not running at the end of {runs}: its program had returned.{output}")
         for place, number in sorted(self.escapes.items()):
             found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
         found += describe_refusals(self.errors)

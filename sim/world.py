@@ -49,6 +49,7 @@ from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
 from .recording.digest import BLOCK, Tag
 from .recording.event_log import EventLog
+from .recording.last_output import list_last_output
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import encode
 from .runtime.engine import Engine, LivelockError
@@ -588,7 +589,11 @@ class World:
 
     def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
         """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
-        self.incident("crash", machine.name, error=error, message=message, where=where, traceback=tuple(lines))
+        detail: dict[str, Value] = {"error": error, "message": message, "where": where, "traceback": tuple(lines)}
+        # An exit status gives no cause, which the program has usually printed.
+        if error in ("SystemExit", "Exit") and (output := list_last_output(machine.name, self.event_log.history, self.event_log.logs)):
+            detail["output"] = output
+        self.event_log.emit("crash", machine.name, None, detail)
 
     def tear_down(self) -> None:
         """Tear down the programs of all hosts, dead or alive.  The world cannot be stepped afterwards."""

@@ -44,6 +44,9 @@ ENOUGH = 3
 CONTEXT = 3
 """The number of matching events to show before the first difference."""
 
+ADDRESS_LINES = 5
+"""The most calls of `id` to name."""
+
 
 class DeterminismWorkerError(RuntimeError):
     """A worker process failed.  The message is its exception, or else the last line of its standard error."""
@@ -62,6 +65,7 @@ class Divergence(msgspec.Struct, frozen=True):
         leaked: The module attributes that have changed since before the first run.
         left_stack: The lines of the user's code that produced `left`, outermost first.
         right_stack: The same for `right`.
+        remedies: The likely sources of the difference, each with the change that removes it.
     """
 
     number: int
@@ -73,6 +77,7 @@ class Divergence(msgspec.Struct, frozen=True):
     leaked: tuple[str, ...] = ()
     left_stack: tuple[str, ...] = ()
     right_stack: tuple[str, ...] = ()
+    remedies: tuple[str, ...] = ()
 
 
 class DeterminismReport(msgspec.Struct, frozen=True):
@@ -225,6 +230,15 @@ _MEMORY = "memory: look for id(), the order of addresses, or the timing of garba
 _EARLIER = "the runs before it in the same process: something outlives a run"
 _GARBAGE = "the runs before it in the same process, or what their garbage does when it is collected: something outlives a run"
 
+_SORT_STRINGS = "Sort the set, or set `hash_seed = 0` in the scenario if the set is in a library."
+_MOVE_STATE = "Create that state inside the host's program, or run the program through killpoint.app."
+_DEFINE_REPR = "The event contains a default repr, which shows an address.  Define __repr__ for that class, or send a name instead."
+_REPLACE_ID = "id() may be used as a key here, so it returns addresses in this file.  Number the objects with a counter instead."
+_SEED_GENERATOR = "this generator was seeded or used before the run.  Create it in the host's program, or use the functions of `random`."
+_ORDER_OBJECTS = (
+    "A set of objects iterates in the order of their addresses.  Use a list or a dict, or give the class a __hash__ of its name."
+)
+
 
 def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: ScheduleResult) -> Divergence:
     """Find the cause of a difference by changing one factor at a time until the runs differ."""
@@ -250,25 +264,26 @@ def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: Schedul
     for cause, how in circumstances:
         answer = parameters.last_answer(how)
         if answer.digest != alone.digest:
-            return _with_stacks(parameters, _compare_traces(number, digests, cause, alone, answer), alone, reference, how)
+            return _with_stacks(parameters, _compare_traces(number, digests, cause, alone, answer), reference, how)
     return Divergence(
         number, digests, f"something that did not happen again: it differed once, and in {len(circumstances)} more processes it did not"
     )
 
 
-def _with_stacks(
-    parameters: _CheckParameters, found: Divergence, alone: ScheduleResult, reference: _Conditions, how: _Conditions
-) -> Divergence:
+def _with_stacks(parameters: _CheckParameters, found: Divergence, reference: _Conditions, how: _Conditions) -> Divergence:
     """Repeat both runs to capture the stacks of the first differing events.  A stack is omitted if its event does not recur."""
     if found.left is None and found.right is None:
         return found
-    place = next((place for place, event in enumerate(alone.events) if event == found.left), len(alone.events))
     stacks = []
     for circumstances, event in ((reference, found.left), (how, found.right)):
-        answer = parameters.last_answer(circumstances, stack_at=place)
-        same = event is not None and place < len(answer.events) and answer.events[place].kind == event.kind
-        stacks.append(answer.stack if same else ())
+        stacks.append(() if event is None else _capture_stack(parameters, circumstances, event))
     return msgspec.structs.replace(found, left_stack=stacks[0], right_stack=stacks[1])
+
+
+def _capture_stack(parameters: _CheckParameters, how: _Conditions, event: Event) -> tuple[str, ...]:
+    answer = parameters.last_answer(how, stack_at=event.place)
+    recurs = any((each.place, each.kind) == (event.place, event.kind) for each in answer.events)
+    return answer.stack if recurs else ()
 
 
 def _up_to(numbers: Sequence[int], last: int) -> tuple[int, ...]:
@@ -279,7 +294,7 @@ def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: Sch
     """Return a `Divergence` that describes the first difference between two traces."""
     place = 0
     for one, other in zip(left.events, right.events, strict=False):
-        if one != other:
+        if (one.time, one.kind, one.host, one.detail) != (other.time, other.kind, other.host, other.detail):  # log lines shift the indices
             break
         place += 1
     leaked = right.leaked if len(right.leaked) >= len(left.leaked) else left.leaked
@@ -291,4 +306,20 @@ def _compare_traces(number: int, digests: tuple[str, str], cause: str, left: Sch
         left.events[place] if place < len(left.events) else None,
         right.events[place] if place < len(right.events) else None,
         leaked,
+        remedies=_suggest_remedies(cause, left, place),
     )
+
+
+def _suggest_remedies(cause: str, result: ScheduleResult, place: int) -> tuple[str, ...]:
+    """Return advice for a cause.  `place` is the position of the first differing event among those of `result`."""
+    if cause == _HASHES:
+        return (_SORT_STRINGS,)
+    if cause in (_EARLIER, _GARBAGE):
+        return (_MOVE_STATE,)
+    if cause not in (_WORLD, _MEMORY):
+        return ()
+    if any(" at 0x" in event.detail for event in result.events[place : place + 1]):
+        return (_DEFINE_REPR,)
+    remedies = [f"{line}: {_REPLACE_ID}" for line in result.address_lines[:ADDRESS_LINES]]
+    remedies += [f"{name}: {_SEED_GENERATOR}" for name in result.generators]
+    return (*remedies, _ORDER_OBJECTS)

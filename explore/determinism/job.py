@@ -18,6 +18,7 @@ import msgspec
 
 from ...sim.base.frames import is_program
 from ...sim.control.patching import rebind_imported_names
+from ...sim.interpose.object_ids import list_address_lines
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.session import run
@@ -52,13 +53,14 @@ class Request(msgspec.Struct, frozen=True):
 
 
 class Event(msgspec.Struct, frozen=True):
-    """One trace event, with its details converted to a string."""
+    """One trace event, with its details converted to a string.  `place` is its position in the trace."""
 
     index: int
     time: float
     kind: str
     host: str
     detail: str
+    place: int = 0
 
 
 class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -66,7 +68,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
     `schedule` is a checksum of the schedule.  `struck` lists the injected fault kinds, and `crossed` the injection points that were
     reached.  Only the traced schedule has `events`, `leaked` (see `leaks.py`) and `stack`, which lists the user's frames at the requested
-    event, outermost first.
+    event, outermost first.  It also has `address_lines`, the calls of `id` that could not be made repeatable, and `generators`, the
+    shared random generators that the runs have drawn from.
     """
 
     number: int
@@ -77,6 +80,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     stack: tuple[str, ...] = ()
     struck: tuple[str, ...] = ()
     crossed: tuple[str, ...] = ()
+    address_lines: tuple[str, ...] = ()
+    generators: tuple[str, ...] = ()
 
 
 def run_schedules(request: Request, parent: Connection) -> None:
@@ -98,6 +103,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
         answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
         if traced and leaks is not None:
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.find_changes()))
+            answer = msgspec.structs.replace(answer, address_lines=tuple(list_address_lines()), generators=leaks.list_used_generators())
         parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()
@@ -136,5 +142,7 @@ def _is_harness_file(filename: str) -> bool:
 
 
 def _events(record: Record) -> Iterator[Event]:
-    for event in record.trace or ():
-        yield Event(event.index, event.time, event.kind, event.host or "", repr(event.detail))
+    """Yield the events of a trace, except log lines, which the digest ignores."""
+    for place, event in enumerate(record.trace or ()):
+        if event.kind != "log":
+            yield Event(event.index, event.time, event.kind, event.host or "", repr(event.detail), place)

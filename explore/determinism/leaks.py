@@ -14,6 +14,7 @@ from binascii import crc32
 from collections import deque
 from collections.abc import Iterator, Mapping
 from itertools import count, cycle
+from random import Random
 from types import FunctionType, MethodType, ModuleType
 from typing import Any
 
@@ -40,6 +41,11 @@ class Leaks:
         self._caches: dict[int, Any] = {}
         self._modules = frozenset(sys.modules)
         self._before = self._describe_state()
+        self._generators = {name: (generator, Random.getstate(generator)) for name, generator in _find_generators()}
+
+    def list_used_generators(self) -> tuple[str, ...]:
+        """Return the names of the random generators in modules whose state has changed since the snapshot."""
+        return tuple(name for name, (generator, state) in self._generators.items() if Random.getstate(generator) != state)
 
     def find_changes(self) -> Iterator[str]:
         """Yield a description of each change since the snapshot, starting with the system under test."""
@@ -72,6 +78,19 @@ class Leaks:
                 info = cache.cache_info()
                 found[f"{name}.{cache.__qualname__}"] = f"a cache of {info.currsize} results, {info.misses} made"
         return dict(sorted(found.items()))
+
+
+def _find_generators() -> Iterator[tuple[str, Random]]:
+    """Yield the random generators among the attributes of modules and classes, and the default arguments of their functions."""
+    found: dict[str, Any] = {}
+    for name, module in sorted(sys.modules.items()):
+        if _is_package(name, module) and hasattr(module, "__dict__"):
+            _note_module(found, name, module, dict.__setitem__)
+    for name, value in found.items():
+        held = [value]
+        if type(value) is FunctionType:
+            held = [*(value.__defaults__ or ()), *(value.__kwdefaults__ or {}).values()]
+        yield from ((name, each) for each in held if issubclass(type(each), Random))
 
 
 def _is_of_the_system(name: str, module: ModuleType, scenario: type[Scenario]) -> bool:

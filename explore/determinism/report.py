@@ -41,6 +41,9 @@ def _describe_divergence(found: Divergence) -> list[str]:
     if found.leaked:
         lines.append("    Attributes that outlive a run:")
         lines += [f"        {text}" for text in found.leaked]
+    if found.remedies:
+        lines.append("    What to check:")
+        lines += [f"        {text}" for text in found.remedies]
     return lines
 
 

@@ -35,11 +35,13 @@ from ..interpose import (
     logs,
     memory_maps,
     mutexes,
+    object_ids,
     polling,
     posix,
     randomness,
     real_files,
     resource_limits,
+    shared_generators,
     socket_class,
     socket_descriptors,
     system_info,
@@ -156,6 +158,7 @@ def _list_captured_functions() -> Iterator[tuple[Any, str, Any]]:
 _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *_list_captured_functions(),
     *randomness.REPLACED,
+    *object_ids.REPLACED,
     *socket_class.REPLACED,
     *((socket, name, _dispatch(getattr(socket, name), getattr(names, name))) for name in names.__all__),
     *((random, name, _dispatch(getattr(random, name), partial(randomness.call_function, name))) for name in randomness.FUNCTIONS),
@@ -203,7 +206,15 @@ _OF_MODULES = tuple(_of_modules())
 
 platform.uname()  # `platform` caches this, so fill the cache with real values
 
-_NATIVES = (*times.NATIVES, *randomness.NATIVES, *host_signals.NATIVES, *interception.NATIVES, *real_files.NATIVES, c_calls.HOOKS)
+_NATIVES: tuple[Any, ...] = (
+    *times.NATIVES,
+    *randomness.NATIVES,
+    *host_signals.NATIVES,
+    *interception.NATIVES,
+    *real_files.NATIVES,
+    c_calls.HOOKS,
+)
+_NATIVES += (shared_generators.STORED_METHODS,)
 
 _IMPORTED = Replacements(_REPLACED)
 _seen: set[str] = set()
@@ -212,14 +223,15 @@ _seen: set[str] = set()
 def rebind_imported_names() -> None:
     """Prepare the modules that were imported since the last call: find their references to functions that hosts must not reach."""
     search_modules()
-    if len(sys.modules) == len(_seen):
+    if len(sys.modules) == len(_seen) and next(reversed(sys.modules)) in _seen:  # the count alone misses a module that replaces another
         return
-    dated = False
+    dated = has_programs = False
     for name in [name for name in sys.modules if name not in _seen]:
         _seen.add(name)
         top = name.partition(".")[0]
         if top in sys.stdlib_module_names or top in ("killpoint", "trio"):
             continue
+        has_programs = True
         names = getattr(sys.modules[name], "__dict__", None)
         if type(names) is dict:
             dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
@@ -227,6 +239,8 @@ def rebind_imported_names() -> None:
             c_calls.guard_cffi(names)
     if dated:
         times.rebind()
+    if has_programs:
+        shared_generators.redirect_unseeded()
 
 
 class Interposition:

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ..fs.generated import GeneratedDirectory, Tree
 from ..fs.nodes import BLOCK
 from ..runtime.process_state import state_of
-from ..threaded import blocking as threads
+from ..threaded.context import here
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -88,7 +88,7 @@ def _list_arguments(machine: Machine) -> list[str]:
 
 
 def _count_threads() -> int:
-    thread = threads.current()
+    thread = here.thread
     return 1 if thread is None else sum(not each.done for each in thread.engine.threads)
 
 

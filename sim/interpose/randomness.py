@@ -1,7 +1,8 @@
 """Redirect the standard library's randomness to the host's generator, which the run's seed determines.
 
 This covers the functions of `random`, which share one global generator, and `random.Random()` without a seed.  It also covers `os.urandom`,
-which `secrets` and `uuid4` use.  `random.Random(seed)` is already deterministic.
+which `secrets` and `uuid4` use.  `random.Random(seed)` is already deterministic.  `shared_generators.py` covers generators that
+were created at import.
 
 A process that seeds the global generator gets one of its own, with CPython's sequence for that seed.
 """
@@ -10,6 +11,7 @@ from __future__ import annotations
 
 import os
 import random
+import sys
 import uuid
 from collections.abc import Callable
 from functools import wraps
@@ -17,9 +19,13 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from ..runtime.process_state import state_of
 from . import current as running
+from .escapes import is_importing_package
 from .native import Native
+from .shared_generators import is_plain, redirect
 
 if TYPE_CHECKING:
+    from types import FrameType
+
     from ..machine import Machine
 
 __all__ = ["FUNCTIONS", "NATIVES", "REPLACED", "call_function", "getnode", "uuid1"]
@@ -107,6 +113,15 @@ NATIVES = (
 vars(_HIDDEN).update(random=random.random, getrandbits=random.getrandbits)
 
 
+def _is_creating(caller: FrameType) -> bool:
+    return caller.f_code is random.Random.__init__.__code__
+
+
+def _is_creating_at_import(generator: random.Random, caller: FrameType) -> bool:
+    """Return True if an installed module creates a generator.  Only the first run may execute that, so it must not use up entropy."""
+    return _is_creating(caller) and is_plain(generator) and is_importing_package(caller)
+
+
 def _seeded_by_host(real: Callable[..., None]) -> Callable[..., None]:
     @wraps(real)
     def seed(generator: random.Random, a: Any = None, version: int = 2) -> None:
@@ -114,8 +129,13 @@ def _seeded_by_host(real: Callable[..., None]) -> Callable[..., None]:
         machine = running.machine()
         if machine is None:
             real(generator, a, version)
+            if a is None and _is_creating(sys._getframe(1)):  # an app imports shared packages outside its host, and uses them at once
+                redirect(generator)
         elif generator is _HIDDEN:
             _seed(machine, a, version)
+        elif a is None and machine.world.event_log.repeatable and _is_creating_at_import(generator, sys._getframe(1)):
+            real(generator, a, version)
+            redirect(generator)
         else:
             real(generator, machine.entropy.getrandbits(128) if a is None else a, version)
 

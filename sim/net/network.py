@@ -9,6 +9,7 @@ Without noise or faults, every link has the same latency, loses nothing and pres
 
 from __future__ import annotations
 
+from bisect import bisect
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping
 from heapq import heappush
@@ -302,7 +303,7 @@ class Network:
         self.delivered += 1
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((Tag.DELIVER, world.now, message.index, target.index))
+        world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
         if log.trace is not None:
             detail = {"sender": message.sender, "body": message.body, "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.index, detail)
@@ -333,7 +334,7 @@ class Network:
         self.delivered += 1
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((Tag.DELIVER, world.now, message.index, target.index))
+        world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
         if log.trace is not None:
             detail = {"sender": message.sender, **_segment_detail(segment), "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.index, detail)
@@ -345,7 +346,7 @@ class Network:
         self._note_affected(why, message)
         log = world.event_log
         log.index = index = log.index + 1
-        world.note((Tag.DROP, world.now, message.index, why))
+        world.note((Tag.DROP, world.now, message.index - bisect(log.unhashed, message.index), why))
         if log.trace is not None:
             content = _segment_detail(message.body) if message.form == SEGMENT else {"body": message.body}
             log.traced(index, "drop", message.to, message.index, {"sender": message.sender, **content, "why": why})

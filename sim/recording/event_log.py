@@ -29,7 +29,7 @@ from .trace import TraceEvent
 __all__ = ["Chronicle", "EventLog"]
 
 
-_NOT_HASHED = ("message", "traceback", "where", "loss")
+_NOT_HASHED = ("message", "traceback", "where", "output", "loss")
 """The details of incidents that the digest omits.  Crash texts contain paths and addresses that vary, and `loss` repeats `kept`."""
 
 
@@ -65,6 +65,8 @@ class EventLog:
         self.logs: list[LogLine] = []
         self.repeatable = True
         """See `Schedule.repeatable`."""
+        self.unhashed: list[int] = []
+        """The indices of the log lines.  The digest names a send by its index without them, because some are logged once per process."""
         self.conditions: dict[str, bool] = {}
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []
@@ -242,6 +244,8 @@ class EventLog:
         if running is not None and running.alive:
             index = self.next_index()
             self.logs.append(LogLine(index, self.world.now, running.name, level, text))
+            if self.repeatable:
+                self.unhashed.append(index)
             if self.trace is not None:
                 self.traced(index, "log", running.name, None, {"level": level, "message": text})
 

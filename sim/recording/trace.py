@@ -60,7 +60,7 @@ class TraceEvent(msgspec.Struct, frozen=True):
     log           `level`, `message`
     start         `incarnation`
     exit          the host's program returned
-    crash         `error`, `where` (file:line), `traceback`
+    crash         `error`, `where` (file:line), `traceback`, and the last `output` before an exit
     strike        a fault's turn: `action` (its position in the schedule), `fault`, `target`, `effect`, `why` if it did nothing
     kill          `mode` (process or power), `kept` (what the disk kept), `loss` (its two numbers); cause: the strike
     restart       `incarnation`

@@ -37,6 +37,8 @@ class ProcessState:
         process_group: The id of the process group.  A process starts in the group and the session of its parent, which is 1.
         recursion_limit: The limit that the program has set, or None.
         generator: The generator of the module `random`, once the program has seeded it.
+        own_generators: The replacement for each generator that was created at import.
+        object_numbers: The repeatable results of `id`, as an `ObjectNumbers`, which only `interpose/` uses.
         exit_hooks: The functions that were given to `atexit`, each with its call.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
@@ -56,6 +58,8 @@ class ProcessState:
     switch_interval: float = 0.005
     stack_size: int = 0
     generator: Random | None = None
+    own_generators: dict[Random, Random] = field(default_factory=dict)
+    object_numbers: Any = None
     exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)
     libpq: Any = None
     previous: ProcessState | None = None

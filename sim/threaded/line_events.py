@@ -9,6 +9,7 @@ from __future__ import annotations
 import inspect
 import os
 import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Iterable
 from types import CodeType, FrameType, FunctionType, MethodType
 from typing import TYPE_CHECKING, Any, ClassVar, Protocol

@@ -1,0 +1,190 @@
+"""Results of `id`, generators that were created at import and lines that are logged once do not make runs differ."""
+
+import ast
+import importlib
+import random
+import sys
+import textwrap
+from itertools import count
+
+import pytest
+import trio
+
+from killpoint.sim.interpose.id_sites import find_id_sites
+from killpoint.sim.world import World
+
+NUMBERS = count()
+
+
+@pytest.fixture
+def load(tmp_path, monkeypatch):
+    """Return a function that imports source text as a new module."""
+    monkeypatch.syspath_prepend(tmp_path)
+    names = []
+
+    def load(source):
+        names.append(f"repeatable_{next(NUMBERS)}")
+        (tmp_path / f"{names[-1]}.py").write_text(textwrap.dedent(source))
+        importlib.invalidate_caches()
+        return importlib.import_module(names[-1])
+
+    yield load
+    for name in names:
+        del sys.modules[name]
+
+
+def run(programs, *, seed=0, repeatable=True, loop="trio"):
+    world = World(programs, trace=True, seed=seed, loop=loop)
+    world.event_log.repeatable = repeatable
+    world.boot()
+    world.advance(1)
+    assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []
+    return world
+
+
+def call_in_hosts(function, runtime="thread", **options):
+    results = []
+
+    async def main(host):
+        results.append(function())
+
+    program = (lambda host: results.append(function())) if runtime == "thread" else main
+    run({"a": program, "b": program}, loop="asyncio" if runtime == "asyncio" else "trio", **options)
+    return results
+
+
+NAMES = """
+    import copy, ctypes, pickle
+
+    class App:
+        def __deepcopy__(self, memo):
+            twin = memo[id(self)] = App()
+            twin.me = copy.deepcopy(self.me, memo)
+            return twin
+
+    kept = []
+
+    def name(thing):
+        return "{:x}".format(id(thing))
+
+    def list_names():
+        app = App()
+        app.me = app
+        kept.append(app)
+        twin = copy.deepcopy(app)
+        assert twin.me is twin
+        assert ctypes.cast(id(app), ctypes.py_object).value is app
+        assert name(app) == f"{id(app):x}"
+        return [name(app), name(twin), name(copy), *(name(kind()) for kind in (App, App, dict, dict, object))]
+"""
+
+
+@pytest.mark.parametrize("runtime", ["thread", "trio", "asyncio"])
+def test_ids_in_text_repeat_and_are_unique(load, runtime):
+    module = load(NAMES)
+    first, second = call_in_hosts(module.list_names, runtime)
+    assert call_in_hosts(module.list_names, runtime) == [first, second]
+    assert len({*first, *second}) == 2 * len(first)
+    assert call_in_hosts(module.list_names, runtime, seed=1) != [first, second]
+
+
+def test_ids_are_addresses_outside_hosts_and_in_schedules_of_earlier_releases(load):
+    module = load(NAMES)
+    address = module.name(sys)
+    assert address == f"{id(sys):x}"
+    assert call_in_hosts(lambda: module.name(sys), repeatable=False) == [address, address]
+
+
+def test_a_file_that_uses_ids_as_keys_gets_addresses(load):
+    module = load("""
+        class Sender: ...
+        receivers = {id(Sender): "registered at import"}
+        def look_up():
+            return receivers[int("%d" % id(Sender))]
+    """)
+    assert call_in_hosts(module.look_up) == ["registered at import"] * 2
+
+
+@pytest.mark.parametrize(
+    ("body", "is_output"),
+    [
+        ("return b'%d %s' % (id(x), y)", True),
+        ("return hex(id(x) & 0xFFFF)", True),
+        ("host.send('b', {'from': id(x)})", True),
+        ("number = id(x); print(number); return f'{number}'", True),
+        ("return label(1, id(x))", True),
+        ("x.number = id(x); return json.dumps([x.number])", True),
+        ("return struct.pack('!Q', id(x))", True),
+        ("return struct.pack('P', id(x))", False),
+        ("return label(id(x), 1)", False),
+        ("number = id(x); print(number); return table[number]", False),
+        ("x.number = id(x)", False),
+        ("return table[str(id(x))]", False),
+        ("return table.get(f'{id(x)}')", False),
+        ("return {id(x): 1}", False),
+        ("return id(x)", False),
+    ],
+)
+def test_a_result_is_followed_to_its_uses(body, is_output):
+    tree = ast.parse(f"def use(x):\n    {body}\ndef label(key, number):\n    return table[key] + str(number)")
+    sites = find_id_sites(tree, follow_attributes=True)
+    assert (len(sites.output), sites.unknown) == ((1, ()) if is_output else (0, (2,)))
+
+
+GENERATORS = """
+    import random
+
+    stored = random.Random().getrandbits
+    seeded = [random.Random(seed) for seed in (0, 7, "text", 1 << 200)]
+
+    def draw(source=random.Random()):
+        return source.random(), source.gauss(), source.choice(range(1 << 30)), stored(32)
+"""
+
+
+@pytest.mark.parametrize("runtime", ["thread", "trio", "asyncio"])
+def test_a_generator_from_import_depends_on_the_seed_and_the_host(load, runtime):
+    first, second = call_in_hosts(load(GENERATORS).draw, runtime)
+    assert set(first).isdisjoint(second)
+    module = load(GENERATORS)
+    assert call_in_hosts(module.draw, runtime, seed=1) != [first, second]
+    assert module.draw() != module.draw()
+    assert call_in_hosts(module.draw, runtime) == [first, second]
+
+
+def test_a_generator_with_a_seed_keeps_its_sequence(load):
+    module = load(GENERATORS)
+    drawn = call_in_hosts(lambda: [generator.random() for generator in module.seeded])
+    assert drawn[0] == [random.Random(seed).random() for seed in (0, 7, "text", 1 << 200)]
+    source = module.draw.__defaults__[0]
+    source.seed(5)
+    assert call_in_hosts(source.random)[0] == random.Random(5).random()
+
+
+def test_a_generator_of_a_package_that_a_host_imports_repeats_in_later_runs(tmp_path, monkeypatch):
+    folder = tmp_path / "site-packages"
+    folder.mkdir()
+    (folder / "lazy_masks.py").write_text("import random\nsource = random.Random()\n")
+    monkeypatch.syspath_prepend(folder)
+
+    def draw():
+        return importlib.import_module("lazy_masks").source.random(), random.random()
+
+    try:
+        assert call_in_hosts(draw) == call_in_hosts(draw)
+    finally:
+        del sys.modules["lazy_masks"]
+
+
+@pytest.mark.parametrize("repeatable", [True, False])
+def test_a_log_line_changes_only_the_digests_of_earlier_releases(repeatable):
+    def find_digest(lines):
+        async def main(host):
+            for line in lines:
+                print(line)
+            host.send("b", "hello")
+            await trio.sleep_forever()
+
+        return run({"a": main, "b": main}, repeatable=repeatable).event_log.digest.hexdigest()
+
+    assert (find_digest([]) == find_digest(["first use"])) is repeatable
