@@ -21,9 +21,9 @@ PyObject *PyObject_CallFunction(PyObject *function, const char *format, ...);
 void Py_IncRef(PyObject *object);
 void Py_DecRef(PyObject *object);
 
-/* Every hooked function takes at most six integers or pointers, which are passed in registers. */
-#define PARAMETERS long a, long b, long c, long d, long e, long f
-#define ARGUMENTS a, b, c, d, e, f
+/* Every hooked function takes at most eight integers or pointers, as PQexecParams does.  The others' extra arguments are arbitrary. */
+#define PARAMETERS long a, long b, long c, long d, long e, long f, long g, long h
+#define ARGUMENTS a, b, c, d, e, f, g, h
 
 typedef long (*Function)(PARAMETERS);
 
@@ -60,7 +60,7 @@ static long call_hook(const struct Hook *hook, PARAMETERS)
 
     long result = hook->failure;
     int error = -1; /* stays so if the answer is empty */
-    PyObject *answer = PyObject_CallFunction(hook->serve, "llllll", ARGUMENTS);
+    PyObject *answer = PyObject_CallFunction(hook->serve, "llllllll", ARGUMENTS);
     if (answer == NULL || !PyArg_ParseTuple(answer, "|li", &result, &error)) {
         report_exception(hook);
         error = EIO;
