@@ -7,12 +7,13 @@ few runs, and then aims faults at each observed situation with equal probability
 ALICE (Pillai et al. 2014) and CrashTuner (Lu et al. 2019) also place faults at observed events.  Killpoint needs no program analysis for
 this, because hosts report their role and phase.
 
-The result depends only on the scenario's code.  Cost: `RUNS` traced runs, once per process.
+The result depends only on the scenario's code.  Cost: up to `RUNS` traced runs, once per process, and less than twice `event_budget`
+events.  The runs are the first schedules of seed 0, so a campaign that has checked those does not repeat them.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from random import Random
 from typing import TYPE_CHECKING, NamedTuple
 
@@ -22,29 +23,40 @@ from ..properties.history import Observe
 from ..sim.base.thread_observer import observe_threads
 from ..sim.execution.duration import await_programs, find_returned, is_server
 from ..sim.faults import Kill
+from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.schedule import UNLIMITED, Inject
 from ..sim.session import Session, run
+from .cost import is_expensive
+from .nemeses.thread_survey import ThreadProbe
 
 if TYPE_CHECKING:
     from ..sim.schedule import Schedule
-    from .nemeses.thread_survey import ThreadProbe
 
 __all__ = [
     "RUNS",
     "FailoverMeasurement",
     "InjectionPoint",
     "ProgramMeasurement",
+    "RunObservation",
     "choose",
     "collect_injection_points",
+    "event_budget",
     "injection_point_hits",
     "log_uniform",
     "measure_failover",
     "measure_programs",
+    "merge_points",
+    "observe_checked_run",
+    "observe_run",
 ]
 
 RUNS = 6
+"""The number of opening schedules of each seed.  Those of seed 0 are the calibration runs."""
+
+EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
+"""The number of traced events after which calibration ends, in general and for an expensive scenario without roles and phases."""
 
 STARTED, FAILOVER_TIMEOUT = 2.0, 6.0
 """Virtual seconds to wait for the first leader, and for its successor after the leader is killed."""
@@ -93,6 +105,37 @@ class ProgramMeasurement(NamedTuple):
     servers: tuple[str, ...]
 
 
+class RunObservation(NamedTuple):
+    """The findings of one calibration run.
+
+    Attributes:
+        points: The injection points that the system's hosts reached.
+        events: The number of traced events.
+        has_threads: A host ran with several threads.
+        aborted: A host hung or flooded the network.
+    """
+
+    points: frozenset[InjectionPoint]
+    events: int
+    has_threads: bool
+    aborted: bool
+
+
+class _BoundedTrace(list[TraceEvent]):
+    """A trace that keeps the first `limit` events, and calls `on_full` for each later one."""
+
+    def __init__(self, limit: int, on_full: Callable[[], None] = lambda: None) -> None:
+        super().__init__()
+        self._limit = limit
+        self._on_full = on_full
+
+    def append(self, event: TraceEvent) -> None:
+        if len(self) < self._limit:
+            super().append(event)
+        else:
+            self._on_full()
+
+
 def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
     """Run a scenario until its programs return.  Cost: one run, of at most `MAX_INSTANTS` virtual instants."""
     session = Session(scenario, judge=False, until_return=True)
@@ -129,25 +172,74 @@ def choose(random: Random, among: Sequence[InjectionPoint]) -> InjectionPoint:
     return among[0]
 
 
-def collect_injection_points(
-    scenario: type[Scenario], schedules: Iterable[Schedule], probe: ThreadProbe | None = None
-) -> tuple[InjectionPoint, ...]:
-    """Run the schedules and return the sorted injection points that the system's hosts reached.
+def event_budget(scenario: type[Scenario]) -> int:
+    """Return the number of events that ends a calibration run, and after which no further one starts.
+
+    Without roles and phases there are only a few injection points, and hosts reach them early.
+    """
+    if is_expensive(scenario) and not scenario.roles and not scenario.phases:
+        return EXPENSIVE_EVENTS
+    return EVENTS
+
+
+def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
+    """Run a schedule for at most `event_budget` events.  Properties are not checked, so a slow one cannot delay this."""
+    probe = ThreadProbe()
+    with observe_threads(probe):
+        session = Session.under(schedule, scenario, trace=True, judge=False)
+        world = session.world
+
+        def stop() -> None:
+            world.stopped = True
+
+        trace = _BoundedTrace(event_budget(scenario), stop)
+        trace.extend(world.event_log.trace or ())
+        world.event_log.trace = trace
+        try:
+            with world.drive:
+                for action in schedule.actions:
+                    session.apply(action)
+                session.calm()
+            record = session.finish()
+        finally:
+            session.close()
+    return _summarize(record, scenario, probe)
+
+
+def observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[Record, RunObservation | None]:
+    """Run and check a whole schedule.  Return its record, and the result of `observe_run` if this run is known to be the same."""
+    probe = ThreadProbe()
+    budget = event_budget(scenario)
+    with observe_threads(probe):
+        traced = run(schedule, scenario, trace_to=_BoundedTrace(budget), trace=True)
+    record = msgspec.structs.replace(traced, trace=None, asked={})
+    observation = _summarize(traced, scenario, probe)
+    if record.failure is not None or observation.events >= budget:
+        return record, None
+    return record, observation
+
+
+def _summarize(record: Record, scenario: type[Scenario], probe: ThreadProbe) -> RunObservation:
+    trace = record.trace or ()
+    points = frozenset(point for _, point in injection_point_hits(trace, scenario))
+    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None)
+
+
+def merge_points(scenario: type[Scenario], observations: Iterable[RunObservation]) -> tuple[InjectionPoint, ...]:
+    """Return the sorted injection points of some runs.
 
     Only declared roles and phases are distinguished.  If the scenario declares kill points, undeclared ones are ignored.  A declared kill
-    point that was never reached is included with an empty role and phase.  Properties are not checked, so a slow one cannot delay this.
-    `probe` observes the runs until it has found threads.
+    point that was never reached is included with an empty role and phase.
     """
-    found: dict[InjectionPoint, None] = {}
-    for schedule in schedules:
-        with observe_threads(None if probe is None or probe.found else probe):
-            record = run(schedule, scenario, trace=True, judge=False)
-        found.update((point, None) for _, point in injection_point_hits(record.trace or (), scenario))
-        if record.failure is not None:
-            break
+    found = {point for observation in observations for point in observation.points}
     reached = {point.event for point in found}
     missed = [InjectionPoint("", "", "killpoint", name) for name in scenario.killpoints if name not in reached]
     return tuple(sorted([*found, *missed]))
+
+
+def collect_injection_points(scenario: type[Scenario], schedules: Iterable[Schedule]) -> tuple[InjectionPoint, ...]:
+    """Run the schedules and return the sorted injection points that the system's hosts reached."""
+    return merge_points(scenario, (observe_run(schedule, scenario) for schedule in schedules))
 
 
 def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:

@@ -2,12 +2,15 @@
 
 A schedule first draws its swarm configuration (`nemeses/swarm.py`).  Then a nemesis draws its actions.  The nemeses aim at the injection
 points and use the failover time that a few calibration runs have measured (`calibration.py`).
+
+The first `RUNS` schedules of a seed are its **opening**.  They need no measurement, because their faults come at fixed times, and they are
+numbered from the shortest to the longest.  The opening of seed 0 is also the calibration.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from itertools import islice, takewhile
+from itertools import islice
 from random import Random
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
@@ -16,18 +19,23 @@ import msgspec
 
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
+from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action, Inject, Schedule
-from ..sim.session import LINGER
+from ..sim.session import LINGER, run
 from .arguments import argument_drawer, draw_argument
 from .calibration import (
     RUNS,
     FailoverMeasurement,
     InjectionPoint,
     ProgramMeasurement,
-    collect_injection_points,
+    RunObservation,
+    event_budget,
     measure_failover,
     measure_programs,
+    merge_points,
+    observe_checked_run,
+    observe_run,
 )
 from .errors import NemesisRefusedError
 from .nemeses.base import Nemesis, NemesisLike
@@ -37,7 +45,6 @@ from .nemeses.default import DEFAULT, DEFAULT_WITHOUT_REWRITES, ONE_IN
 from .nemeses.kinds import with_tag
 from .nemeses.preemptions import SURVEY_RUNS, Target, find_targets, plan_preemptions
 from .nemeses.selection import THEFT, is_built_in, requested, select
-from .nemeses.thread_survey import ThreadProbe
 from .nemeses.window import fit_to_duration, fit_to_programs
 
 __all__ = [
@@ -52,9 +59,11 @@ __all__ = [
     "fault_mix",
     "find_injection_points",
     "generate",
+    "generate_calibrated",
     "generate_contention",
     "generate_named",
     "has_quorum_contention",
+    "run_numbered",
 ]
 
 
@@ -106,6 +115,27 @@ def generate_named(
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.  `arguments` replaces the pools of argument values."""
     scenario._check_nemesis(nemesis)
+    has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
+    if 0 <= number < RUNS and has_default_nemeses and where is None and arguments is None:
+        own = scenario._own_schedule(seed, number, budget)
+        if own is not None:
+            return Generated(own, ())
+        return _draw_opening(scenario, seed, mutant, budget)[number]
+    return generate_calibrated(scenario, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments)
+
+
+def generate_calibrated(
+    scenario: type[Scenario],
+    seed: int,
+    number: int,
+    *,
+    mutant: str | None = None,
+    budget: str | None = None,
+    where: Sequence[InjectionPoint] | None = None,
+    nemesis: str | NemesisLike | None = None,
+    arguments: Arguments | None = None,
+) -> Generated:
+    """Return a schedule like `generate_named`, but draw the numbers of the opening like all later ones."""
     if (own := scenario._own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
     ctx = _make_context(scenario, seed, number, mutant, budget, where)
@@ -114,6 +144,15 @@ def generate_named(
     if where is None and schedule.noise.threads:
         schedule = plan_preemptions(schedule, _cached_targets(scenario, mutant), ctx.stream("planned preemptions"))
     return Generated(schedule, tuple(ctx.used))
+
+
+def _draw_opening(scenario: type[Scenario], seed: int, mutant: str | None = None, budget: str | None = None) -> list[Generated]:
+    """Return the first `RUNS` schedules of a seed, the shortest first."""
+    opening = []
+    for number in range(RUNS):
+        schedule, nemeses = generate_calibrated(scenario, seed, number, mutant=mutant, budget=budget, where=())
+        opening.append(Generated(_for_calibration(schedule), nemeses))
+    return sorted(opening, key=lambda generated: len(generated.schedule.actions))
 
 
 def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str | None = None) -> None:
@@ -272,10 +311,24 @@ def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | No
 # -- calibration, cached per scenario ---------------------------------------------------------------
 
 _injection_points: WeakKeyDictionary[type[Scenario], tuple[InjectionPoint, ...]] = WeakKeyDictionary()
+_calibration_runs: WeakKeyDictionary[type[Scenario], dict[int, RunObservation]] = WeakKeyDictionary()
+"""By number.  It has only the runs that a campaign has made."""
 _replacements: WeakKeyDictionary[type[Scenario], FailoverMeasurement | None] = WeakKeyDictionary()
 _programs: WeakKeyDictionary[type[Scenario], ProgramMeasurement] = WeakKeyDictionary()
 _targets: WeakKeyDictionary[type[Scenario], dict[str | None, tuple[Target, ...]]] = WeakKeyDictionary()
 """By mutant.  Only the scenarios whose hosts had several threads during the calibration have an entry."""
+
+
+def run_numbered(schedule: Schedule, scenario: type[Scenario], seed: int, number: int) -> Record:
+    """Run and check schedule `number` of a campaign.  If it is a calibration run, keep its observations, so that it need not run again."""
+    if seed != 0 or not 0 <= number < RUNS or schedule.mutant is not None:
+        return run(schedule, scenario)
+    if schedule != _draw_opening(scenario, 0)[number].schedule.replace(scenario=schedule.scenario):
+        return run(schedule, scenario)
+    record, observation = observe_checked_run(schedule, scenario)
+    if observation is not None:
+        _calibration_runs.setdefault(scenario, {})[number] = observation
+    return record
 
 
 def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
@@ -285,14 +338,27 @@ def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = l
     """
     found = _injection_points.get(scenario)
     if found is None:
-        schedules = (_for_calibration(generate(scenario, 0, number, where=())) for number in range(RUNS))
-        probe = ThreadProbe()
-        found = collect_injection_points(scenario, takewhile(lambda _schedule: not stop(), schedules), probe)
-        if probe.found:
+        observations = list(_calibrate(scenario, stop))
+        found = merge_points(scenario, observations)
+        if any(observation.has_threads for observation in observations):
             _targets.setdefault(scenario, {})
         if not stop():
             _injection_points[scenario] = found
     return found
+
+
+def _calibrate(scenario: type[Scenario], stop: Callable[[], bool]) -> Iterator[RunObservation]:
+    """Yield the observations of the calibration runs, until the budget of events is spent."""
+    known = _calibration_runs.get(scenario, {})
+    remaining = event_budget(scenario)
+    for number, (schedule, _nemeses) in enumerate(_draw_opening(scenario, 0)):
+        if remaining <= 0 or stop():
+            return
+        observation = known.get(number) or observe_run(schedule, scenario)
+        yield observation
+        if observation.aborted:  # every further run might also wait for the watchdog
+            return
+        remaining -= observation.events
 
 
 def _for_calibration(schedule: Schedule) -> Schedule:

@@ -15,8 +15,7 @@ from ...properties._support.interruption import check_watcher
 from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.session import run
-from ..generate import generate_named
+from ..generate import generate_named, run_numbered
 from ..nemeses.base import NemesisLike
 from .fault_free import find_fault_free_failure
 
@@ -49,7 +48,8 @@ def search(
             if stop():
                 return None
             schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
-            record = run(schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions]), scenario)
+            schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
+            record = run_numbered(schedule, scenario, seed, number)
             if record.failure is None and not check_watcher.stopped:
                 record = find_fault_free_failure(scenario, number, record) or record
             record = msgspec.structs.replace(record, nemeses=nemeses)

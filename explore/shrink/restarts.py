@@ -19,7 +19,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
 from ..calibration import InjectionPoint, log_uniform
-from ..generate import cached_failover, fault_mix, find_injection_points, generate, generate_contention
+from ..generate import cached_failover, fault_mix, find_injection_points, generate_calibrated, generate_contention
 from ..nemeses.double_crash import CRASHES
 from ..nemeses.leader_churn import prefer_killpoints
 from .denoise import without_noise
@@ -37,7 +37,7 @@ PREFIX = 20
 
 def generate_prefix(record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return the first actions of a newly generated schedule."""
-    fresh = generate(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant)
+    fresh = generate_calibrated(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant).schedule
     return without_noise(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
 
 

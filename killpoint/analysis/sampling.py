@@ -6,6 +6,7 @@ from contextlib import closing, suppress
 from math import inf
 from numbers import Integral, Real
 
+from ..explore.calibration import RUNS
 from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
@@ -80,7 +81,7 @@ def sample(
     results: list[Rows] = []
     meter = Progress(clean(kind.label()), runs, shown=progress)
     with closing(meter), suppress(KeyboardInterrupt), interruptible() as stop:
-        plan.generate(0)  # calibrate the generator once, before workers are forked
+        plan.generate(min(runs - 1, RUNS))  # calibrate the generator once, before workers are forked
         with closing(execute(plan, runs, jobs, stop)) as finished:
             for rows in finished:
                 results.append(rows)

@@ -25,7 +25,7 @@ from ..explore.campaign.regressions import SavedFailure, saved_failures
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.finding import Finding, format_saved_notice, make_empty_tally, shrink_and_save
-from ..explore.generate import check_nemesis, find_injection_points
+from ..explore.generate import check_nemesis
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
 from ..report.formatting import format_count
@@ -111,8 +111,6 @@ class _Campaign:
                         return None
                 owed = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
             if self.next < self.examples:
-                options.heartbeat.begin("looking for injection points")
-                find_injection_points(self.scenario, lambda: interrupt.requested)  # calibration takes several runs
                 options.heartbeat.begin(f"schedule {self.next}")
             return search(
                 self.scenario,

@@ -1,0 +1,20 @@
+"""Estimate whether a scenario's runs are expensive, without measuring time.
+
+Calibration and shrinking spend fewer runs on an expensive scenario.  Their results must not depend on the speed of the machine, so the
+estimate uses only the declaration.
+"""
+
+from __future__ import annotations
+
+from ..sim.scenario import Scenario
+
+__all__ = ["is_expensive"]
+
+_PROCESS_PACKAGES = ("killpoint.sim.apps.", "killpoint.sim.servers.")
+"""The packages whose host programs start a whole application or server.  They are named here so that asking does not import them."""
+
+
+def is_expensive(scenario: type[Scenario]) -> bool:
+    """Return True if a host is an `app` or a real server.  A run then typically takes 100 ms or more."""
+    programs = (*scenario.hosts.values(), *scenario.outsiders.values())
+    return any(type(program).__module__.startswith(_PROCESS_PACKAGES) for program in programs)
