@@ -152,7 +152,13 @@ def _draw_opening(scenario: type[Scenario], seed: int, mutant: str | None = None
     for number in range(RUNS):
         schedule, nemeses = generate_calibrated(scenario, seed, number, mutant=mutant, budget=budget, where=())
         opening.append(Generated(_for_calibration(schedule), nemeses))
-    return sorted(opening, key=lambda generated: len(generated.schedule.actions))
+    return sorted(opening, key=_rank_in_opening)
+
+
+def _rank_in_opening(generated: Generated) -> tuple[int, int]:
+    """Return the sort key of an opening schedule.  One that lacks calls or faults comes last, because it would test little."""
+    actions = generated.schedule.actions
+    return -len({type(action) for action in actions}), len(actions)
 
 
 def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str | None = None) -> None:

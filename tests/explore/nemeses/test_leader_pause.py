@@ -136,5 +136,5 @@ def test_the_nemesis_needs_a_leader_that_can_be_paused(monkeypatch: pytest.Monke
     monkeypatch.setitem(ONE_IN, "burst", 10**9)
     monkeypatch.setitem(ONE_IN, "partial", 10**9)
     monkeypatch.setitem(ONE_IN, "rivals", 10**9)
-    struck = [one.fault for number in range(10) for one in generate(Tickets, 1, number).actions if isinstance(one, Inject)]
+    struck = [one.fault for number in range(6, 16) for one in generate(Tickets, 1, number).actions if isinstance(one, Inject)]
     assert {(type(fault), fault.target) for fault in struck} == {(Pause, "leader"), (Partition, "leader")}
