@@ -23,7 +23,7 @@ import msgspec
 from ..properties._support.atomic_write import write_atomically
 from ..properties.graph_check import GraphCheck
 from ..report.crash_report import CrashReport, crash_report_lines
-from ..report.formatting import format_count
+from ..report.formatting import clean, format_count
 from ..report.races import RaceReport, race_report_lines
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines, unusual_conditions_text
@@ -33,9 +33,10 @@ from ..sim.fault import draw_from_mix
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .annotated_run import add_contacted_hosts
+from .campaign.abandon import RunAbandoned
 from .campaign.check_timeout import seconds_in
 from .conditions import declared_conditions
-from .determinism.confirm import Confirmation, confirm
+from .determinism.confirm import INTERRUPTED, Confirmation, confirm
 from .explain.crashes import explain_crashes
 from .explain.races import explain_races
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
@@ -222,9 +223,12 @@ def compare_with_ext4(record: Record, scenario: type[Scenario], stop: Callable[[
     return check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due)
 
 
-def format_saved_notice(path: Path) -> str:
-    """Return the message that announces a saved failure before shrinking starts."""
-    return f"A failure was found and is saved in {path} while it is being shrunk."
+def format_saved_notice(path: Path, record: Record | None = None) -> str:
+    """Return the message that announces a saved failure before shrinking starts, with the reason if `record` is given."""
+    notice = f"A failure was found and is saved in {path} while it is being shrunk."
+    if record is None or record.failure is None:
+        return notice
+    return f"{notice}\n    {clean(record.failure.signature[0], 100)}: {clean(record.failure.reason, 300)}"
 
 
 def shrink_and_save(
@@ -248,8 +252,17 @@ def shrink_and_save(
     seconds = time.monotonic() - started
     path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next)
     draft.path.unlink(missing_ok=True)
+    if not shrinker.interrupted():
+        with suppress(RunAbandoned):
+            return _follow_up(scenario, shrinker, shrunk, path, seconds)
+    return Finding(shrunk, path, seconds, INTERRUPTED)
+
+
+def _follow_up(scenario: type[Scenario], shrinker: Shrinker, shrunk: Shrunk, path: Path, seconds: float) -> Finding:
+    """Explain and confirm a saved failure."""
     shrunk = msgspec.structs.replace(shrunk, record=add_contacted_hosts(shrunk.record, scenario))
     ext4 = compare_with_ext4(shrunk.record, scenario, shrinker.interrupted)
     report = explain_crashes(shrunk.record, scenario, shrinker.interrupted)
     races = None if shrinker.interrupted() else explain_races(shrunk.record, scenario)
-    return Finding(shrunk, path, seconds, confirm(path, shrunk.record), confirm_on_graph(shrunk.record, scenario), ext4, report, races)
+    confirmation = confirm(path, shrunk.record, shrinker.interrupted)
+    return Finding(shrunk, path, seconds, confirmation, confirm_on_graph(shrunk.record, scenario), ext4, report, races)

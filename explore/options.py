@@ -14,13 +14,16 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any, Literal
 
-__all__ = ["DEFAULT_MOST", "DEFAULT_SECONDS", "PROFILES", "ExploreOptions", "as_seed", "current", "use"]
+__all__ = ["DEFAULT_LIMIT", "DEFAULT_MOST", "DEFAULT_SECONDS", "PROFILES", "ExploreOptions", "as_seed", "current", "use"]
 
 PROFILES = {"quick": 25, "default": 150, "nightly": 5000}
 """Schedules per test."""
 
 DEFAULT_MOST, DEFAULT_SECONDS = 1000, 30.0
 """Under the default profile, a test continues to this many schedules or seconds of real time."""
+
+DEFAULT_LIMIT = 60.0
+"""Under the default profile, a test stops after this many seconds of real time even if it has not run its minimum of schedules."""
 
 
 @dataclass(frozen=True)

@@ -19,6 +19,7 @@ import threading
 import warnings
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from concurrent.futures import Future, ThreadPoolExecutor
+from concurrent.futures import wait as wait_for_futures
 from contextlib import contextmanager, suppress
 from functools import partial
 from multiprocessing.connection import Connection, Pipe, wait
@@ -35,6 +36,9 @@ Job: TypeAlias = Callable[[Connection], None]
 
 POLL = 0.1
 """Seconds between two checks for a stop request while the parent waits for workers."""
+
+LAST_CALL = 0.2
+"""Seconds that a closing pool waits for the calls in progress, before it kills their workers."""
 
 _PR_SET_PDEATHSIG = 1
 _BOOT = f"import sys; sys.path[:] = sys.argv[2:] or sys.path; from {__name__} import _main; _main(int(sys.argv[1]))"
@@ -167,10 +171,14 @@ class Worker:
 
     def kill(self) -> int:
         """End the process at once, and return its exit code."""
+        self.send_kill()
+        return self.join()
+
+    def send_kill(self) -> None:
+        """End the process without waiting for it.  Unlike `kill`, this is safe while another thread receives from the worker."""
         if self._exit_code is None:
             with suppress(ProcessLookupError):
                 os.kill(self._pid, signal.SIGKILL)
-        return self.join()
 
 
 def wait_for_any(workers: Collection[Worker], timeout: float | None = None) -> list[Worker]:
@@ -199,6 +207,8 @@ class WorkerPool(ThreadPoolExecutor):
         self._size = size
         self._workers: list[Worker] = []
         self._idle: SimpleQueue[Worker] = SimpleQueue()
+        self._busy: set[Worker] = set()
+        self._calls: list[Future[Any]] = []
         self._stop_reader, self._stop_writer = Pipe(duplex=False)
 
     def submit(self, function: Callable[..., T], /, *args: Any, **kwargs: Any) -> Future[T]:
@@ -208,15 +218,20 @@ class WorkerPool(ThreadPoolExecutor):
             worker = Worker.spawn(partial(_answer_until_stopped, stop_fd), pass_fds=[stop_fd])
             self._workers.append(worker)
             self._idle.put(worker)
-        return super().submit(self._call, partial(function, *args, **kwargs))
+        future = super().submit(self._call, partial(function, *args, **kwargs))
+        self._calls = [call for call in self._calls if not call.done()]
+        self._calls.append(future)
+        return future
 
     def _call(self, function: Callable[[], T]) -> T:
         worker = self._idle.get()
+        self._busy.add(worker)
         try:
             return worker.call(function)
         except WorkerDiedError as error:
             raise WorkerError(f"its process {error}") from None
         finally:
+            self._busy.discard(worker)
             self._idle.put(worker)
 
     def request_stop(self) -> None:
@@ -224,9 +239,13 @@ class WorkerPool(ThreadPoolExecutor):
         self._stop_writer.close()
 
     def close(self) -> None:
-        """Request a stop, cancel the calls that have not started, and wait until the workers have exited."""
+        """Request a stop, cancel the calls that have not started, kill the workers that stay busy, and wait until all have exited."""
         self.request_stop()
-        self.shutdown(cancel_futures=True)
+        self.shutdown(wait=False, cancel_futures=True)
+        wait_for_futures([call for call in self._calls if not call.done()], LAST_CALL)
+        for worker in self._busy.copy():
+            worker.send_kill()
+        self.shutdown()
         for worker in self._workers:
             worker.connection.close()  # all first, so that the workers exit in parallel
         for worker in self._workers:

@@ -144,9 +144,18 @@ def settings_text(record: Record) -> str:
     return f"settings {changed}; " if changed else ""
 
 
+_FEW_LATER = 3
+
+
 def run_lines(record: Record) -> list[str]:
-    """Return the schedule of a run, with the effect of each action."""
-    return schedule_lines(record.schedule, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
+    """Return the schedule of a run, with the effect of each action.  Actions after its end are only counted, unless they are few."""
+    schedule = record.schedule
+    later = sum(action.at > record.ended for action in schedule.actions)
+    if later <= _FEW_LATER:
+        return schedule_lines(schedule, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
+    reached = schedule.replace(actions=schedule.actions[:-later])
+    lines = schedule_lines(reached, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
+    return [*lines, *indent_lines([f"(the run ended at {seconds(record.ended)}, before {later:,} more actions)"])]
 
 
 def schedule_lines(

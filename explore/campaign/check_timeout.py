@@ -31,7 +31,7 @@ BRIEF = 10.0
 MOST = 10.0
 """The maximum number of seconds between two progress messages."""
 
-GRACE = 1.0
+GRACE = 0.5
 """Seconds that a check may run before a stop request interrupts it.  Nearly all checks finish sooner, so their verdicts are kept."""
 
 AGAIN = 5.0

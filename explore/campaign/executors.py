@@ -54,7 +54,7 @@ class Pool(msgspec.Struct):
 def processes(number: int) -> Iterator[Pool]:
     """Start a pool of local processes.  They are spawned, so they inherit no Python state.  Cost: a second, and 80 MB per process.
 
-    When the block ends, each process exits after its current run.
+    When the block ends, each process exits after its current run, or is killed if that run is slow.
     """
     with closing(WorkerPool(number)) as executor:
         yield Pool(executor, number, run_for_parent, executor.request_stop)

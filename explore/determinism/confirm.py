@@ -11,13 +11,16 @@ import json
 import os
 import subprocess
 import sys
+import time
+from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 
 import msgspec
 
 from ...sim.record import Record
 
-__all__ = ["Confirmation", "confirm", "foreign_environment", "fresh_environment"]
+__all__ = ["INTERRUPTED", "Confirmation", "confirm", "foreign_environment", "fresh_environment"]
 
 PATIENCE = 300.0
 """The timeout of the fresh process, in seconds of real time."""
@@ -31,6 +34,10 @@ class Confirmation(msgspec.Struct, frozen=True):
 
     same: bool
     words: str
+
+
+INTERRUPTED = Confirmation(False, "not replayed in a fresh process")
+"""The result when a stop was requested before the replay ended."""
 
 
 def fresh_environment(hash_seed: int) -> dict[str, str]:
@@ -49,15 +56,29 @@ def other_hash_seed() -> int:
     return 2 if os.environ.get("PYTHONHASHSEED") == "1" else 1
 
 
-def confirm(path: Path, record: Record) -> Confirmation:
+def _run_fresh(command: list[str], stop: Callable[[], bool]) -> subprocess.CompletedProcess[str] | None:
+    """Run a command under another hash seed.  Kill it and return None after `PATIENCE` seconds, or when `stop` returns True."""
+    due = time.monotonic() + PATIENCE
+    environment = fresh_environment(other_hash_seed())
+    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:  # noqa: S603
+        try:
+            while not stop() and time.monotonic() < due:
+                with suppress(subprocess.TimeoutExpired):
+                    output, errors = process.communicate(timeout=0.1)
+                    return subprocess.CompletedProcess(command, process.returncode, output, errors)
+        finally:
+            process.kill()
+    return None
+
+
+def confirm(path: Path, record: Record, stop: Callable[[], bool] = lambda: False) -> Confirmation:
     """Replay a schedule file in a fresh process, and compare the result with `record`."""
     assert record.failure is not None, "only a failure can be confirmed"
     command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json"]
-    try:
-        ended = subprocess.run(  # noqa: S603  # our own command
-            command, env=fresh_environment(other_hash_seed()), capture_output=True, text=True, timeout=PATIENCE, check=False
-        )
-    except subprocess.TimeoutExpired:
+    ended = _run_fresh(command, stop)
+    if stop():  # Ctrl-C reaches the fresh process too
+        return INTERRUPTED
+    if ended is None:
         return Confirmation(False, f"NOT confirmed: a fresh process did not finish within {PATIENCE:.0f} s")
     if ended.returncode not in (0, 1, 2):
         complaint = (ended.stderr.strip() or "no error message").splitlines()[-1]

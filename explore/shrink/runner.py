@@ -7,6 +7,7 @@ seconds.  Whether a candidate is kept never depends on the speed of the machine.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
+from contextlib import suppress
 from hashlib import blake2b
 from typing import TypeAlias, TypeVar
 
@@ -36,6 +37,10 @@ class BudgetSpent(Exception):  # noqa: N818
     """Shrinking must end, because the run budget is used up or a stop was requested."""
 
 
+class _AllowanceSpent(Exception):  # noqa: N818
+    """The current pass must end, because it has used the runs that `run_limited` gave it."""
+
+
 class CandidateRunner:
     """The candidate runner of the shrinker.  `record` is the latest run that failed in the same way, initially the original."""
 
@@ -56,6 +61,7 @@ class CandidateRunner:
         self._signature = record.failure.signature
         self._properties = scenario.mutant(record.schedule.mutant).properties
         self._budget = budget
+        self._allowed_until: int | None = None
         self._seen: set[bytes] = set()
         self._slow_left = SLOW_RUNS
         self._checkpoints: list[Record] = []
@@ -101,6 +107,15 @@ class CandidateRunner:
             self._checkpoints.pop()
         return self.record is not before
 
+    def run_limited(self, function: Pass, runs: int) -> None:
+        """Run a pass, and end it after this many runs."""
+        self._allowed_until = self.runs + runs
+        try:
+            with suppress(_AllowanceSpent):
+                function(self)
+        finally:
+            self._allowed_until = None
+
     def _attempt_any_size(self, candidate: Schedule) -> bool:
         """Run a candidate that has not been tried yet.  Keep it and return True if it fails in the same way."""
         if candidate == self.schedule:
@@ -108,8 +123,8 @@ class CandidateRunner:
         name = blake2b(repr(candidate).encode("utf-8", "surrogatepass"), digest_size=16).digest()
         if name in self._seen:
             return False
-        self._seen.add(name)
         record = self.reproduce(candidate)
+        self._seen.add(name)
         if record is not None:
             self.keep(record)
         return record is not None
@@ -174,6 +189,8 @@ class CandidateRunner:
             raise BudgetSpent
         if self.runs >= self._budget or self._slow_left <= 0:
             raise BudgetSpent
+        if self._allowed_until is not None and self.runs >= self._allowed_until:
+            raise _AllowanceSpent
         self.runs += 1
 
     def delete(self, items: Sequence[_Item], apply: Callable[[tuple[_Item, ...]], Schedule], smallest_chunk: int = 1) -> None:

@@ -19,9 +19,10 @@ from ...properties._support.gc_control import gc_frozen
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
+from ..campaign.abandon import RunAbandoned
 from .ordering import load
-from .passes.deletion import delete_idle, delete_large_chunks
-from .passes.table import ROUND, Shape, Step, shape_of
+from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
+from .passes.table import ROUND, Shape, Step, choose_round, shape_of
 from .runner import BudgetSpent, CandidateRunner, Pass
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
@@ -95,6 +96,7 @@ class Shrinker(CandidateRunner):
         self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
         self._original = record.schedule
+        self._round = choose_round(scenario)
         self._first = first
         self._position = first
         self._load_before_step = load(record.schedule)
@@ -104,7 +106,7 @@ class Shrinker(CandidateRunner):
         with gc_frozen():
             try:
                 self._run_rounds()
-            except BudgetSpent:
+            except (BudgetSpent, RunAbandoned):
                 return self._result(finished=False)
             return self._result(finished=True)
 
@@ -115,12 +117,20 @@ class Shrinker(CandidateRunner):
     def _steps(self) -> list[Step]:
         """Return the steps of one round for the current schedule."""
         shape = shape_of(self.schedule)
-        return [step for step in ROUND if shape in step.shapes]
+        return [step for step in self._round if shape in step.shapes]
 
-    def _run_rounds(self) -> None:
+    def _cut_roughly(self) -> None:
+        """Delete the actions after the failure.  If long runs are affordable, also delete idle actions and large chunks."""
+        if self._round is not ROUND:
+            self.run_pass(delete_after_failure)
+            return
         self.run_pass(delete_idle)
+        self.run_pass(delete_after_failure)
         if self._first == 0 and shape_of(self.schedule) is Shape.OVER_40:
             self.run_pass(delete_large_chunks)  # this may save most of the work
+
+    def _run_rounds(self) -> None:
+        self._cut_roughly()
         steps = self._steps()
         stalled = 0
         while stalled < len(steps):

@@ -10,6 +10,8 @@ Bad input gets a one-line message, never a traceback.  Code that reads files or 
 
 from __future__ import annotations
 
+import atexit
+import gc
 import os
 import sys
 from collections.abc import Sequence
@@ -27,6 +29,7 @@ __all__ = ["main"]
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run one command and return its exit code."""
     open_closed()
+    atexit.register(gc.freeze)  # collecting the objects of large packages would delay the exit by half a second
     try:
         code = _run_with_hash_seed(arguments)
         sys.stdout.flush()

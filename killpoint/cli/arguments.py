@@ -178,6 +178,7 @@ def _add_crashes_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
     command.add_argument("--again", action="store_true", help="crash a second time, at every injection point of the recovery")
     command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help=_JOBS)
+    command.add_argument("--fail-fast", "-x", action="store_true", help="stop at the first failure, and shrink it")
     command.add_argument("--resume", action="store_true", help="resume an interrupted sweep that had the same options")
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
 

@@ -19,6 +19,7 @@ from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
 from ..report.stats import Tally
 from .console import tell
+from .interrupt import is_interrupted
 
 __all__ = ["BATCH_SIZE", "Campaign", "batches", "tallies", "tallies_of"]
 
@@ -28,11 +29,11 @@ BATCH_SIZE = 4
 PATIENCE = 5.0
 """Seconds without a result before the workers' progress is reported.  Later reports come at twice this interval."""
 
-LOOK_EVERY = 0.2
+LOOK_EVERY = 0.1
 """Seconds between checks for a stop request."""
 
-LAST_WORD = 5.0
-"""Seconds that workers get to finish their current run after a stop request."""
+LAST_WORD, LAST_WORD_IF_INTERRUPTED = 5.0, 0.3
+"""Seconds that workers get to finish their current run when the time is up, and after Ctrl-C."""
 
 AHEAD = 3
 """The number of batches that are queued per worker."""
@@ -121,7 +122,10 @@ def _collect_partial(pool: Pool, submitted: list[_Row]) -> Iterator[tuple[int, B
         future.cancel()  # has no effect on a running batch
     pool.end()
     begun = [(start, future) for start, _end, future in submitted if not future.cancelled()]
-    wait([future for _start, future in begun], LAST_WORD)
+    due = time.monotonic() + LAST_WORD
+    while wait([future for _start, future in begun], LAST_WORD_IF_INTERRUPTED).not_done:
+        if is_interrupted() or time.monotonic() >= due:
+            break
     for start, future in begun:
         if future.done() and future.exception() is None and future.result().tallies:
             yield start, future.result()

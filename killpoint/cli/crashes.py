@@ -5,13 +5,15 @@ from __future__ import annotations
 import shlex
 import time
 from argparse import Namespace
-from collections.abc import Iterator
+from collections.abc import Generator
+from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 import msgspec
 from rich.progress import Progress
 
+from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.crashes.jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.reasons import pattern_of
@@ -59,11 +61,12 @@ def run(options: Namespace) -> int:
     options.kinds = _parse_kinds(options.kinds)
     sweep = _Sweep(options)
     interrupt = Interruptible()
-    with interrupt, progress_bar(quiet=options.json) as progress:
+    with interrupt, abandon_runs(interrupt), progress_bar(quiet=options.json) as progress:
         sweep.run_crashes(progress, interrupt)
         stopped = bool(interrupt)
         if not stopped:
-            sweep.shrink(progress, interrupt)
+            with suppress(RunAbandoned):
+                sweep.shrink(progress, interrupt)
     (sweep.print_json if options.json else sweep.print)(stopped=stopped)
     if options.failure_list is not None:
         options.failure_list.write_bytes(msgspec.json.encode(sweep.list_files()))
@@ -104,6 +107,8 @@ class _Sweep:
         self._unshrunk: dict[tuple[Crash, ...], Path] = {}
         """The files of failures that cannot be shrunk.  Like the two mappings above, it is keyed by a violation's `crashes`."""
         self.seconds = 0.0
+        self._failed_fast = False
+        """True if `--fail-fast` ended the sweep before its last crash."""
         label = f"{self.scenario.label()}-{options.mutant}" if options.mutant else self.scenario.label()
         self.name = sanitize_name(label) or "scenario"
         self.path: Path = options.out / f"{self.name}.crashes.json"
@@ -132,8 +137,9 @@ class _Sweep:
         started = saved = time.monotonic()
         task = progress.add_task("crashing", total=None, told="")
         pulse = ProgressLog(quiet=self.options.json)
+        received = self._receive_messages(interrupt)
         try:
-            for message in self._receive_messages(interrupt):
+            for message in received:
                 if isinstance(message, SweepStarted):
                     self.tally.expect(message.boundaries, message.crashes, message.left_out)
                     self._begun, self.coverage, self.tally.sources = message, message.coverage, message.sources
@@ -143,6 +149,7 @@ class _Sweep:
                         self.tally.violations.append(SweepViolation(first.property, first.kind, first.reason, (), first.calls, 1))
                 elif isinstance(message, CrashFinished):
                     outcomes = [self._ensure_verdict(outcome) for outcome in message.outcomes]
+                    known = len(self.tally.violations)
                     for violation in self.tally.add(outcomes, self.scenario._script_source):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
@@ -152,15 +159,21 @@ class _Sweep:
                     if time.monotonic() - saved > SAVE_EVERY:
                         self._save_progress()
                         saved = time.monotonic()
+                    if self.options.fail_fast and len(self.tally.violations) > known and self.tally.next < self.tally.total:
+                        self._failed_fast = True
+                        break
+        except RunAbandoned:
+            pass  # the failure that was being saved is counted, so `--resume` shrinks it
         finally:
+            received.close()
             self.seconds = time.monotonic() - started
             progress.stop_task(task)
-        if interrupt:
+        if interrupt or self._failed_fast:
             self._save_progress()
         else:
             self.path.unlink(missing_ok=True)
 
-    def _receive_messages(self, interrupt: Interruptible) -> Iterator[SweepStarted | CrashFinished]:
+    def _receive_messages(self, interrupt: Interruptible) -> Generator[SweepStarted | CrashFinished, None, None]:
         """Yield the messages of the worker process until it finishes or the user presses Ctrl-C."""
         options = self.options
         asked = SweepRequest(**{name: getattr(options, name) for name in (*ASKED, "jobs")}, first=self.tally.next, workload=self._workload)
@@ -241,7 +254,8 @@ class _Sweep:
         draft = path.with_name(file_name(self.name, record, UNSHRUNK))
         self._drafts[violation.crashes] = path.replace(draft)
         if not self.options.json:
-            said = f"{violation.property} fails after a crash; saved in {draft}, to be shrunk when all crashes are done."
+            when = "next" if self.options.fail_fast else "when all crashes are done (--fail-fast stops here)"
+            said = f"{violation.property} fails after a crash; saved in {draft}, to be shrunk {when}.\n    {clean(violation.reason, 300)}"
             progress.console.print(said, soft_wrap=True, markup=False)
 
     def shrink(self, progress: Progress, interrupt: Interruptible) -> None:
@@ -252,6 +266,8 @@ class _Sweep:
             UsageError: A schedule cannot be saved.
         """
         for violation in self.tally.detailed():
+            if interrupt:
+                return
             record = self._record(violation)
             if record.failure is None or self._record(violation).digest != record.digest:
                 self._save_unshrunk(violation)
@@ -324,7 +340,7 @@ class _Sweep:
         )
         if any(not violation.crashes for violation in tally.violations):
             lines.append("It fails without any crash, so none was tried.")
-        elif tally.total and not (stopped or tally.unreached or POWER_LOSS in self._untried):
+        elif tally.total and not (stopped or self._failed_fast or tally.unreached or POWER_LOSS in self._untried):
             lines.append(self._coverage_line())
         if self._untried:
             names = " and ".join("kills" if kind == KILL else "power losses" for kind in self._untried)
@@ -338,15 +354,30 @@ class _Sweep:
                 lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
                 lines += ["Confirmed in a fresh process.  Not shrunk: runs in one process differ, probably through state in a module."]
                 lines += [f"Replay:   killpoint replay {shlex.quote(str(path))}"]
+        lines += self._describe_drafts()
         lines += self._other_reasons()
         if stopped:
             lines += [f"Interrupted after crash {tally.next:,} of {tally.total:,}.  To continue:", f"    {self._format_command()}"]
+        elif self._failed_fast:
+            lines += ["", f"Stopped after crash {tally.next:,} of {tally.total:,}, since --fail-fast is given.  To continue:"]
+            lines += [f"    {self._format_command()}"]
         elif gaps := self.gaps():
             lines += ["", *(f"{'Also' if tally.violations else 'Unknown'}: {clean(gap, 1000)}" for gap in gaps)]
         elif not tally.violations:
             partly = self.coverage.sampled or tally.left_out or self._untried
             lines += [f"Every property held after every crash{' that was tried' if partly else ''}."]
         show(lines)
+
+    def _describe_drafts(self) -> list[str]:
+        """Return the lines for the failures that an interruption has left unshrunk."""
+        lines = []
+        for violation in self.tally.detailed():
+            if violation.crashes in self._findings or violation.crashes in self._unshrunk:
+                continue
+            lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
+            if (path := self._drafts.get(violation.crashes)) is not None:
+                lines += [f"Shrink:   killpoint shrink {shlex.quote(str(path))}"]
+        return lines
 
     def _other_reasons(self) -> list[str]:
         """Return a line for each violation that gets no full report."""
@@ -395,6 +426,7 @@ class _Sweep:
                 "not_tried": self._untried,
                 "disk_states": self.coverage,
                 "interrupted": stopped,
+                "failed_fast": self._failed_fast,
                 "crashes": tally.crashes,
                 "left_out": tally.left_out,
                 "next": tally.next,

@@ -13,10 +13,13 @@ import time
 from argparse import Namespace
 from collections import Counter
 from collections.abc import Generator
+from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from rich.progress import Progress
 
+from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.coverage import Novelty
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import preflight_warnings
@@ -124,6 +127,8 @@ class _Campaign:
                 each=self._count,
                 stop=stop,
             )
+        except RunAbandoned:
+            return None
         except AuthorError as error:
             raise AuthorError(f"{error}.  This was {self._describe_schedule(self.next)}") from error
         finally:
@@ -185,13 +190,14 @@ class _Campaign:
         """Rerun the saved failures.  Return the first one that still fails, or None."""
         options = self.options
         options.heartbeat.begin(f"rerunning the failures saved in {options.out}")
-        for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
-            if saved.record.failure is not None:
-                return saved
-            if saved.stale is None:
-                self.fixed += 1
-            else:
-                self.stale.append(f"{saved.path}: {saved.stale}")
+        with suppress(RunAbandoned):
+            for saved in saved_failures(self.scenario, options.out, mutant=options.mutant, budget=options.budget, stop=interrupt):
+                if saved.record.failure is not None:
+                    return saved
+                if saved.stale is None:
+                    self.fixed += 1
+                else:
+                    self.stale.append(f"{saved.path}: {saved.stale}")
         return None
 
     def shrink(self, record: Record, interrupt: Interruptible) -> Finding:
@@ -204,15 +210,16 @@ class _Campaign:
         shrinker = shrinker_with_progress(self.scenario, record, self._progress, self._pulse, interrupt, heartbeat=self.options.heartbeat)
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
         try:
-            return shrink_and_save(self.scenario, shrinker, folder=self.options.out, name=name, saved=self._announce_saved)
+            announce = partial(self._announce_saved, record)
+            return shrink_and_save(self.scenario, shrinker, folder=self.options.out, name=name, saved=announce)
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:
             raise AuthorError(f"{error}.  Raised while shrinking {self._describe_schedule(self.next - 1)}") from error
 
-    def _announce_saved(self, path: Path) -> None:
+    def _announce_saved(self, record: Record, path: Path) -> None:
         if not self.options.json:
-            self._progress.console.print(format_saved_notice(path), soft_wrap=True, markup=False)
+            self._progress.console.print(format_saved_notice(path, record), soft_wrap=True, markup=False)
 
     def _describe_schedule(self, number: int) -> str:
         return f"schedule {number} of seed {self.options.seed}; to run it again: {self.command(number + 1, start=number)}"
@@ -248,7 +255,7 @@ def run(options: Namespace) -> int:
             raise UsageError(f"--results cannot be used with this script, because {UNFINISHED}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()
-    with interrupt, progress_bar(quiet=options.json) as progress:
+    with interrupt, abandon_runs(interrupt), progress_bar(quiet=options.json) as progress:
         for line in preflight_warnings(scenario):
             tell(line)
         campaign = _Campaign(options, scenario, progress)

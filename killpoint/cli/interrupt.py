@@ -1,7 +1,8 @@
-"""Handle Ctrl-C and SIGTERM without losing results.  The first signal stops after the current run, and the second aborts.
+"""Handle Ctrl-C and SIGTERM without losing results.  The first signal requests a stop, and the second aborts.
 
 An exception at an arbitrary bytecode would run the clean-up code of the hosts' trio programs at a point that no schedule describes.  The
-handler therefore only sets a flag, which campaigns and the shrinker check between runs.
+handler therefore only sets a flag, which campaigns and the shrinker check between runs.  `explore/campaign/abandon.py` also ends a slow run
+that is in progress.
 """
 
 from __future__ import annotations
@@ -16,16 +17,23 @@ from typing import Self
 from ..properties._support.interruption import check_watcher
 from .arguments import INTERRUPTED
 
-__all__ = ["Interruptible"]
+__all__ = ["Interruptible", "is_interrupted"]
 
 SHOW_CURSOR = "\x1b[?25h"
 """The escape code that restores the cursor, which the progress display hides."""
+
+_entered: list[Interruptible] = []
+
+
+def is_interrupted() -> bool:
+    """Return True if the command that is running has received Ctrl-C or SIGTERM."""
+    return any(_entered)
 
 
 class Interruptible:
     """A context manager that sets `requested` on Ctrl-C or SIGTERM, and restores the previous handlers on exit.
 
-    A request also stops a property check that has run for more than a second.
+    A request also stops a property check that has run for more than half a second.
     """
 
     def __init__(self) -> None:
@@ -41,12 +49,14 @@ class Interruptible:
         return self.requested
 
     def __enter__(self) -> Self:
+        _entered.append(self)
         self._stop, check_watcher.stop = check_watcher.stop, self
         if threading.current_thread() is threading.main_thread():
             self._before = {number: signal.signal(number, self._handle_signal) for number in (signal.SIGINT, signal.SIGTERM)}
         return self
 
     def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> None:
+        _entered.remove(self)
         check_watcher.stop = self._stop
         for number, before in self._before.items():
             signal.signal(number, before)  # type: ignore[arg-type]  # returned by signal.signal
@@ -58,4 +68,4 @@ class Interruptible:
             sys.stderr.flush()
             os._exit(INTERRUPTED)
         self.requested = True
-        sys.stderr.write("\nstopping after the run in progress; Ctrl-C again aborts\n")
+        sys.stderr.write("\nstopping; Ctrl-C again aborts\n")

@@ -10,11 +10,11 @@ from collections.abc import Callable
 from rich.progress import Progress
 
 from ..explore import shrink
+from ..explore.campaign.abandon import abandon_runs
 from ..explore.finding import next_step, read_shrink_limit, shrink_and_save
 from ..explore.shrink.shrinker import Shrinker
 from ..report.formatting import format_count
 from ..report.text import action_text
-from ..run import load
 from ..sim import codec
 from ..sim.record import Record
 from ..sim.scenario import Scenario
@@ -32,6 +32,8 @@ FEW = 6
 
 def run(options: Namespace) -> int:
     """Shrink the schedule, save it beside the file, and confirm it.  Ctrl-C and SIGTERM keep the smallest schedule so far."""
+    from ..run import load  # noqa: PLC0415  # slow to import, and `explore` and `crashes` use this module without it
+
     if not options.runs:
         raise UsageError("--runs 0 leaves nothing to try: give the number of runs, at least 1")
     if options.seconds is not None:
@@ -42,7 +44,7 @@ def run(options: Namespace) -> int:
     if record.failure is None:
         raise UsageError(f"{options.file}: this schedule does not fail, so there is nothing to shrink; `killpoint replay` shows its run")
     interrupt = Interruptible()
-    with interrupt, progress_bar(quiet=False) as progress:
+    with interrupt, abandon_runs(interrupt), progress_bar(quiet=False) as progress:
         first = next_step(codec.read(options.file, loaded.scenario), record)
         pulse, heartbeat = ProgressLog(quiet=False), options.heartbeat
         shrinker = shrinker_with_progress(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)

@@ -47,7 +47,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     """Add Killpoint's options."""
     add = parser.getgroup("killpoint", "exploring scenarios with Killpoint").addoption
     add("--killpoint-seed", type=int, metavar="N", help="explore from this seed (default: --hypothesis-seed, or a new one)")
-    add("--killpoint-profile", choices=tuple(PROFILES), help="schedules per test: 25, 150 to 1,000, or 5,000")
+    add("--killpoint-profile", choices=tuple(PROFILES), help="schedules per test: 25, 150 to 1,000 within a minute, or 5,000")
     add("--killpoint-examples", type=int, metavar="N", help="run N schedules per test, whatever else is set")
     add("--killpoint-nemesis", metavar="NAMES", help="draw schedules with these nemeses only, separated by commas")
     add("--killpoint-require-sometimes", action="store_true", help="fail a test if one of its host.sometimes conditions never holds")

@@ -76,7 +76,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     try:
         found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
     except AuthorError as error:
-        again = config.again(max(tally.schedules + 1, progress.batch_end))
+        again = config.again(max(tally.schedules + 1, progress.batch_end), progress.seconds)
         raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} reproduces it") from error
     except KeyboardInterrupt:
         progress.write_notes(failed=False)

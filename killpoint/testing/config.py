@@ -5,12 +5,13 @@ from __future__ import annotations
 import warnings
 from dataclasses import dataclass
 from datetime import timedelta
+from math import inf
 from typing import TYPE_CHECKING
 
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.database import ExampleDatabase
 
-from ..explore.options import DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
+from ..explore.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
 from .errors import KillpointWarning
 from .hypothesis_adapter import get_seed, has_own_profile, has_reproduce_failure
 
@@ -35,6 +36,7 @@ class Config:
         most: The maximum number of schedules.  After `least`, the test continues only until `seconds` of real time have passed.
         database: The example database from Hypothesis's settings, in which failures are stored.
         reuses_database: False if a seed was given, because a seed must repeat a test exactly.
+        limit: The seconds of real time after which the test stops before `least` schedules.
     """
 
     options: ExploreOptions
@@ -46,6 +48,7 @@ class Config:
     seconds: float
     database: ExampleDatabase | None
     reuses_database: bool
+    limit: float = inf
 
     @property
     def max_actions(self) -> int | None:
@@ -58,11 +61,14 @@ class Config:
 
     def is_enough(self, schedules: int, seconds: float) -> bool:
         """Return True if the test may stop after this many schedules and seconds of real time."""
-        return schedules >= self.most or (schedules >= self.least and seconds >= self.seconds)
+        if schedules >= self.least:
+            return schedules >= self.most or seconds >= self.seconds
+        return schedules > 0 and seconds >= self.limit
 
-    def again(self, schedules: int) -> str:
-        """Return the pytest options that run the first `schedules` schedules again, however slow the machine is."""
-        count = self.options.examples or (schedules if schedules > self.least else None)
+    def again(self, schedules: int, seconds: float = 0.0) -> str:
+        """Return the pytest options that run the first `schedules` schedules again.  They took `seconds` on this machine."""
+        depends_on_time = schedules > self.least or seconds > self.limit / 4
+        count = self.options.examples or (schedules if depends_on_time else None)
         profile = f" --killpoint-profile={self.options.profile}" if self.options.profile_given else ""
         return self.options.again or f"--killpoint-seed={self.seed}{f' --killpoint-examples={count}' if count else profile}"
 
@@ -87,7 +93,8 @@ def configure(kind: type[BaseMachine], assigned: settings, options: ExploreOptio
     count = _count(kind, chosen, options, own=own)
     least, most = (PROFILES["default"], DEFAULT_MOST) if count is None else (count, count)
     reuses = is_random and Phase.reuse in chosen.phases
-    return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses)
+    limit = DEFAULT_LIMIT if count is None else inf
+    return Config(options, name, chosen, as_seed(seed), least, most, DEFAULT_SECONDS, chosen.database, reuses, limit)
 
 
 def _count(kind: type[BaseMachine], chosen: settings, options: ExploreOptions, *, own: bool) -> int | None:

@@ -8,6 +8,7 @@ import unittest
 import warnings
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -249,7 +250,7 @@ class MarkedSearch:
             if quiet.failure is not None:  # it depends on random numbers or on the clock
                 self._refuse_unmarked(quiet)
             finding = shrink_and_save(
-                scenario, Shrinker(scenario, record), folder=options.folder, name=self._name, saved=self._announce_saved
+                scenario, Shrinker(scenario, record), folder=options.folder, name=self._name, saved=partial(self._announce_saved, record)
             )
             self._run_and_catch(finding.record.schedule)
         tried = f"Tried:    {format_count(self._tally.schedules, 'run')}"
@@ -259,9 +260,9 @@ class MarkedSearch:
         lines = finding.summary_lines()[len(failing_lines(finding.record)) :]
         return self._make_report(finding.record, finding.path, [*lines, *output_lines(finding.record), tried], seed)
 
-    def _announce_saved(self, path: Path) -> None:
+    def _announce_saved(self, record: Record, path: Path) -> None:
         if time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules:  # otherwise the report follows at once
-            self._options.tell(format_saved_notice(path))
+            self._options.tell(format_saved_notice(path, record))
 
     def _describe(self, record: Record, path: Path, heading: str) -> PropertyFailedError:
         lines = [f"{heading}: {path}{unusual_conditions_text(record)}", *run_lines(record)]

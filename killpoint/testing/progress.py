@@ -48,7 +48,7 @@ class Progress:
     @property
     def again(self) -> str:
         """The pytest options that repeat the test up to its latest schedule."""
-        return self.config.again(max(self.tally.schedules, self.batch_end))
+        return self.config.again(max(self.tally.schedules, self.batch_end), self.seconds)
 
     def add(self, record: Record) -> None:
         """Count a finished run."""
@@ -71,6 +71,8 @@ class Progress:
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
         idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]
+        if not failed and self._is_out_of_time():
+            idle.append(self._describe_shortfall())
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         notes["errors"] = "\n".join(describe_errors(tally.errors))
         if not failed:
@@ -82,6 +84,16 @@ class Progress:
         if options.statistics:
             notes["statistics"] = self.statistics.describe(options.node, self._stop_reason(failed=failed))
         options.notes.update({key: text for key, text in notes.items() if text})
+
+    def _is_out_of_time(self) -> bool:
+        return self.tally.schedules < self.config.least and self.seconds >= self.config.limit
+
+    def _describe_shortfall(self) -> str:
+        config = self.config
+        return (
+            f"Only {self.tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s, "
+            "so little was tried; set examples= or --killpoint-examples to run more."
+        )
 
     def _novelty_line(self) -> str:
         later, fresh = self._novelty.lately
@@ -97,4 +109,6 @@ class Progress:
             return "a failure was found"
         if self.tally.schedules >= config.most:
             return f"settings.max_examples={config.most}"
+        if self._is_out_of_time():
+            return f"{config.limit:g} seconds had passed"
         return f"{config.seconds:g} seconds had passed" if self.seconds >= config.seconds else "nothing left to do"

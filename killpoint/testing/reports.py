@@ -43,7 +43,7 @@ def shrink_and_report(kind: type[BaseMachine], config: Config, record: Record, a
         return report_run(kind, config, record, path, "Not shrunk, because the settings leave out Phase.shrink", again, tried=tried)
     shrinker = Shrinker(kind.scenario, record)
     finding = shrink_and_save(
-        kind.scenario, shrinker, folder=options.folder, name=config.name, saved=lambda path: options.tell(format_saved_notice(path))
+        kind.scenario, shrinker, folder=options.folder, name=config.name, saved=lambda path: options.tell(format_saved_notice(path, record))
     )
     lines = [*finding.summary_lines(), *output_lines(finding.record), *_commands(config, finding.path, again, tried)]
     return PropertyFailedError(lines, finding.path, options.replay_command(finding.path), kind.scenario, finding.record)

@@ -109,6 +109,11 @@ class Drive:
         # The watchdog's exception may arrive just after its slice has ended.  Suppress it here.
         return self._alarmed and isinstance(error, NeverYieldsError)
 
+    @property
+    def is_entered(self) -> bool:
+        """True inside a `with` block."""
+        return self._depth > 0
+
     def use_threads(self) -> None:
         """Install the patches for simulated threads, now and whenever this world is driven again."""
         self._threaded = True

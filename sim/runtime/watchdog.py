@@ -183,6 +183,10 @@ class Watchdog:
                 continue  # the pending exception arrived here
             return alarm
 
+    def expire(self) -> None:
+        """Interrupt every slice that has been running since the previous call, whatever the limit.  Call it from another thread."""
+        self._look(self.limit)
+
     def complaint(self) -> str:
         """Return the error message for an interrupted host."""
         how = "the environment variable KILLPOINT_WATCHDOG sets another limit in seconds, 0 none"

@@ -340,8 +340,8 @@ class Misjudged(Sound):
 
 def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_was_shrunk(killpoint: Killpoint) -> None:
     Path("broken.py").write_text(SHORT_OF_BREATH)
-    ended = killpoint("explore", "broken.py:Misjudged", "--seed", 4)
-    saved, told = ended.err.splitlines()
+    ended = killpoint("explore", "broken.py:Misjudged", "--seed", 4, "--start", 6)
+    saved, _reason, told = ended.err.splitlines()
     assert ended.code == 3
     (file,) = Path(".killpoint").iterdir()
     assert str(file) in saved

@@ -189,7 +189,7 @@ def test_ctrl_c_keeps_the_results_and_prints_a_resume_command(killpoint: Killpoi
     with interrupted_after(8, monkeypatch):
         ended = killpoint(*arguments)
     assert ended.code == 130
-    assert "stopping after the run in progress; Ctrl-C again aborts" in ended.err
+    assert "stopping; Ctrl-C again aborts" in ended.err
     assert "7 schedules" in ended.out
     goes_on = "killpoint explore explore_scenarios.py:OneServer --seed 2 --examples 30 --budget quorum-safe --start 7"
     assert goes_on in ended.out
@@ -209,7 +209,8 @@ def test_ctrl_c_while_shrinking_saves_the_smallest_failure_so_far(killpoint: Kil
     assert isinstance(partly, dict)
     assert partly["shrinking_runs"] < whole["shrinking_runs"]
     assert partly["actions"] >= whole["actions"]
-    assert partly["confirmed"] is True
+    assert partly["confirmed"] is False  # a fresh process would delay the exit
+    assert killpoint("replay", partly["file"]).code == 1
 
 
 def test_a_second_ctrl_c_aborts() -> None:
@@ -248,7 +249,7 @@ class Busy(Scenario):
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize(("times", "told"), [(1, "stopping after the run in progress; Ctrl-C again aborts\n"), (2, "aborted\n")])
+@pytest.mark.parametrize(("times", "told"), [(1, "stopping; Ctrl-C again aborts\n"), (2, "aborted\n")])
 def test_ctrl_c_while_a_hosts_code_runs_is_heard(times: int, told: str) -> None:
     Path("pressed.py").write_text(PRESSED.format(times=times))
     code = """if True:

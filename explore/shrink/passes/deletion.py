@@ -42,6 +42,13 @@ def delete_idle(runner: CandidateRunner) -> None:
         pass
 
 
+def delete_after_failure(runner: CandidateRunner) -> None:
+    """Delete the actions after the end of the run, except the first, which keeps the recovery phase from starting earlier."""
+    actions = runner.schedule.actions
+    reached = sum(action.at <= runner.record.ended for action in actions)
+    runner.attempt(runner.schedule.replace(actions=actions[: reached + 1]))
+
+
 def delete_delays(runner: CandidateRunner) -> None:
     """Delete actions without effect that only delay the recovery phase, and set `calm_at` to keep that delay."""
     schedule = runner.schedule

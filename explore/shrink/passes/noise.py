@@ -2,16 +2,16 @@
 
 from __future__ import annotations
 
-from itertools import chain
+from itertools import chain, pairwise
 
 from msgspec.structs import replace
 
-from ....sim.schedule import Noise
+from ....sim.schedule import Call, Noise
 from ..denoise import faults_for, shift_all_actions, shift_one_action, slow_parts, without_noise
 from ..ordering import SHORT, has_noise
 from ..preemptions import preempt_one_line
 from ..runner import CandidateRunner
-from ..simplify import variant, with_action, without_crash
+from ..simplify import move_action, replace_action, variant, with_action, without_crash
 from .deletion import delete_actions
 from .gil import move_to_gil_switches
 from .injection import strike_of
@@ -23,13 +23,30 @@ RETIMINGS = 60
 """The number of randomly retimed candidates that are tried in place of noise."""
 
 
-def remove_noise(runner: CandidateRunner) -> None:
+def remove_all_noise(runner: CandidateRunner) -> None:
+    """Try the schedule without any noise.  Cost: one run."""
+    runner.attempt(without_noise(runner.schedule))
+
+
+def align_calls(runner: CandidateRunner) -> None:
+    """Try to replace the noise by starting a call together with the previous one.  Noise often only makes two requests overlap."""
+    if not has_noise(runner.schedule):
+        return
+    quiet = without_noise(runner.schedule)
+    candidates = []
+    for index, (earlier, later) in enumerate(pairwise(quiet.actions), 1):
+        if isinstance(earlier, Call) and isinstance(later, Call) and earlier.client != later.client:
+            candidates.append(replace_action(quiet, index, move_action(later, earlier.at)))
+    runner.attempt_each(candidates)
+
+
+def remove_noise(runner: CandidateRunner, seeds: int = VARIANTS) -> None:
     """Try to remove all noise, also under other seeds.  Otherwise remove one kind of noise at a time."""
     if not has_noise(runner.schedule):
         _delete_decisions(runner)  # only split or merged TCP writes can be left
         return
     quiet = without_noise(runner.schedule)
-    variants = (variant(quiet, number, runner.scenario) for number in range(VARIANTS))
+    variants = (variant(quiet, number, runner.scenario) for number in range(seeds))
     if runner.attempt(quiet) or runner.attempt_each(variants):
         return
     for kind in Noise.__struct_fields__:

@@ -1,6 +1,8 @@
 """The order of the passes: by expected gain per run, which depends on the shape of the schedule.
 
 To add a pass, write a function and give it a row in `ROUND`.  `benchmarks/shrinker.py` then measures what it gains.
+
+Most runs of `ROUND` go into random searches.  `SHORT_ROUND` limits those, for scenarios that cannot afford them or gain nothing from them.
 """
 
 from __future__ import annotations
@@ -9,10 +11,12 @@ from collections.abc import Callable, Iterable
 from enum import Flag, auto
 from functools import partial, update_wrapper
 
+from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
-from ..ordering import LONG, READABLE, SHORT, has_noise
+from ...cost import is_expensive
+from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import deletion, details, gil, injection, noise, search
+from . import deletion, details, gil, injection, noise, search, single_fault
 
 
 class Shape(Flag):
@@ -99,3 +103,40 @@ ROUND = (
     *_batches(Shape.READABLE, search.lengthen_outages, range(2)),
 )
 """The steps of one round."""
+
+
+def _limit_search(runs: int, function: Pass) -> Pass:
+    """Return a pass that ends after this many runs.  It is skipped for a schedule without actions, which a search cannot rearrange."""
+
+    def limited(runner: CandidateRunner) -> None:
+        if runner.schedule.actions and load(runner.schedule) > _MINIMAL:
+            runner.run_limited(function, runs)
+
+    return update_wrapper(limited, getattr(function, "func", function))
+
+
+_MINIMAL = 2
+"""The load up to which `SHORT_ROUND` does not search: one call and one fault, or two calls."""
+
+_REMOVE_NOISE_BRIEFLY = update_wrapper(partial(noise.remove_noise, seeds=2), noise.remove_noise)
+
+SHORT_ROUND = (
+    Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
+    Step(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, deletion.delete_actions),
+    Step(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
+    Step(Shape.ANY, _limit_search(5, noise.align_calls), _REMOVE_NOISE_BRIEFLY),
+    Step(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
+    Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE),
+    Step(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),
+    Step(Shape.UNREADABLE, _limit_search(20, partial(search.evolve, batch=0))),
+    Step(Shape.ANY, _limit_search(10, deletion.swap_actions)),
+)
+"""The steps of a round that takes a few dozen runs."""
+
+
+def choose_round(scenario: type[Scenario]) -> tuple[Step, ...]:
+    """Return `SHORT_ROUND` if runs are expensive or if schedules have only noise, as those of a marked test, and otherwise `ROUND`."""
+    has_actions = bool(scenario.faults) or bool(scenario.operations()) or bool(scenario.mutants) or bool(scenario._script_source)
+    if is_expensive(scenario) or not has_actions:
+        return SHORT_ROUND
+    return ROUND

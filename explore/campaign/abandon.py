@@ -1,0 +1,60 @@
+"""Abandon the run in progress when a stop is requested, so that a slow system does not delay Ctrl-C.
+
+An abandoned run has no record.  Its world stops at the next event, and `RunAbandoned` is raised outside the hosts' code.  A host that
+computes without yielding is interrupted by the watchdog.  Only a long call into C delays the stop.
+"""
+
+from __future__ import annotations
+
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+
+from ...sim.control.teardown import open_worlds
+from ...sim.runtime.watchdog import watchdog
+
+__all__ = ["RunAbandoned", "abandon_runs"]
+
+POLL = 0.05
+"""Seconds between two checks for a stop request."""
+
+GRACE = 0.15
+"""Seconds that a run gets to finish after a stop request.  Most runs do, and their results are kept."""
+
+
+class RunAbandoned(BaseException):
+    """A run was ended because a stop was requested.  It is not an `Exception`, so that nothing reports it as an error."""
+
+
+@contextmanager
+def abandon_runs(stop: Callable[[], bool]) -> Iterator[None]:
+    """Inside the block, make every run raise `RunAbandoned` soon after `stop` returns True.  Another thread calls `stop`."""
+    ended = threading.Event()
+
+    def watch() -> None:
+        while not stop():
+            if ended.wait(POLL):
+                return
+        ended.wait(GRACE)
+        while not ended.is_set():
+            _abandon_driven_worlds()
+            ended.wait(POLL)
+
+    thread = threading.Thread(target=watch, name="killpoint stop", daemon=True)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
+
+
+def _abandon_driven_worlds() -> None:
+    try:
+        worlds = list(open_worlds)
+    except RuntimeError:  # a world was created meanwhile; the next call sees it
+        return
+    for world in worlds:
+        if world.drive.is_entered and not world.stopped:  # a stopped world is being torn down, which must finish
+            world.drive.abort(RunAbandoned())
+    watchdog.expire()
