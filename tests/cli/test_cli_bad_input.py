@@ -251,10 +251,10 @@ class Misjudged(Sound):
 
 def test_a_property_that_fails_is_named_with_its_line_and_with_the_schedule(killpoint: Killpoint) -> None:
     Path("broken.py").write_text(MISJUDGING)
-    told = complaint(killpoint, "explore", "broken.py:Misjudged", "--seed", 5, "--start", 2, "--examples", 4)
+    told = complaint(killpoint, "explore", "broken.py:Misjudged", "--seed", 0, "--start", 2, "--examples", 4)
     assert "the property Broken failed to check the run: KeyError: 'nothing'" in told
     assert "broken.py:7 in feed), when it was fed the invocation" in told
-    again = "killpoint explore broken.py:Misjudged --seed 5 --examples 3 --start 2"
+    again = "killpoint explore broken.py:Misjudged --seed 0 --examples 3 --start 2"
     assert f"This was schedule 2 of seed 5; to run it again: {again}" in told
 
 
@@ -340,7 +340,7 @@ class Misjudged(Sound):
 
 def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_was_shrunk(killpoint: Killpoint) -> None:
     Path("broken.py").write_text(SHORT_OF_BREATH)
-    ended = killpoint("explore", "broken.py:Misjudged", "--seed", 4, "--start", 6)
+    ended = killpoint("explore", "broken.py:Misjudged", "--seed", 0)
     saved, _reason, told = ended.err.splitlines()
     assert ended.code == 3
     (file,) = Path(".killpoint").iterdir()
@@ -349,7 +349,7 @@ def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_w
     file.parent.rmdir()
     assert "the property Breath failed to check the run: IndexError" in told
     assert "Raised while shrinking schedule " in told
-    assert "to run it again: killpoint explore broken.py:Misjudged --seed 4 --examples " in told
+    assert "to run it again: killpoint explore broken.py:Misjudged --seed 0 --examples " in told
 
 
 def test_json_does_not_change_how_bad_input_is_answered(killpoint: Killpoint) -> None:

@@ -251,6 +251,7 @@ OUTSIDE = {
     "uuid": "entropy",
 }
 ALLOWED = {
+    ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
     ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
     ("sim/runtime/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
