@@ -233,7 +233,7 @@ _GARBAGE = "the runs before it in the same process, or what their garbage does w
 _SORT_STRINGS = "Sort the set, or set `hash_seed = 0` in the scenario if the set is in a library."
 _MOVE_STATE = "Create that state inside the host's program, or run the program through killpoint.app."
 _DEFINE_REPR = "The event contains a default repr, which shows an address.  Define __repr__ for that class, or send a name instead."
-_REPLACE_ID = "id() may be used as a key here, so it returns addresses in this file.  Number the objects with a counter instead."
+_REPLACE_ID = "id() may be a key here, so it returns addresses in this file.  Number the objects with a counter instead."
 _SEED_GENERATOR = "this generator was seeded or used before the run.  Create it in the host's program, or use the functions of `random`."
 _ORDER_OBJECTS = (
     "A set of objects iterates in the order of their addresses.  Use a list or a dict, or give the class a __hash__ of its name."

@@ -46,11 +46,20 @@ def find_id_sites(tree: ast.Module, *, follow_attributes: bool) -> IdSites:
     calls = [node for node in uses.parents if _is_id_call(node) and isinstance(node, ast.Call)]
     output = [call for call in calls if uses.is_output(call, _DEPTH)]
     unknown = {call.lineno for call in calls if call not in output and not uses.is_contained(call)}
+    unknown |= {node.lineno for node in uses.parents if isinstance(node, ast.Call) and _passes_id(node)}
     return IdSites(frozenset((call.end_lineno, call.end_col_offset) for call in output), tuple(sorted(unknown)))
 
 
 def _is_id_call(node: ast.AST) -> bool:
     return isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "id"
+
+
+def _passes_id(call: ast.Call) -> bool:
+    """Return True for `map(id, ...)` and for a call with `key=id`."""
+    functions = [keyword.value for keyword in call.keywords if keyword.arg == "key"]
+    if _name_callee(call) == "map":
+        functions += call.args[:1]
+    return any(isinstance(function, ast.Name) and function.id == "id" for function in functions)
 
 
 def _is_text(node: ast.AST) -> bool:

@@ -36,8 +36,12 @@ class _Setting(NamedTuple):
 
 
 _TEMPORARY_FOLDER = _Setting(partial(getattr, tempfile, "tempdir"), partial(setattr, tempfile, "tempdir"))
+_GC_CALLBACKS = _Setting(partial(getattr, gc, "callbacks"), partial(setattr, gc, "callbacks"))
+"""Hosts get another list than the one that the interpreter calls, because most collections happen outside hosts or after the run."""
+
 _SHARED = (
     _TEMPORARY_FOLDER,
+    _GC_CALLBACKS,
     _Setting(_get_real_limit, _set_real_limit),
     _Setting(sys.get_int_max_str_digits, sys.set_int_max_str_digits),
     _Setting(sys.getdlopenflags, sys.setdlopenflags),
@@ -51,6 +55,7 @@ class SharedSettings:
 
     def __init__(self) -> None:
         self._changes: dict[_Setting, Any] = {_TEMPORARY_FOLDER: None}  # `tempfile` may have cached a real folder
+        self._changes[_GC_CALLBACKS] = []
         self._outside: list[Any] = []
 
     def apply(self) -> None:

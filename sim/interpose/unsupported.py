@@ -15,6 +15,7 @@ import subprocess
 import sys
 import threading
 import time
+import traceback
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NoReturn
@@ -64,7 +65,25 @@ _SIGNALS = "signals to wait for under trio; use trio.open_signal_receiver, or ma
 _PAIRS = "pairs of sockets under trio; use trio.testing.memory_stream_pair, or call asyncio.run from a plain `def main(host)`"
 
 
-_refuse_process = _make_refusal(_PROCESSES)
+_SINGLE_PROCESS = {
+    "gunicorn.arbiter": "gunicorn always forks, so serve its application with wsgiref.simple_server or uvicorn",
+    "django.utils.autoreload": "pass --noreload to runserver",
+    "uvicorn.supervisors": "run uvicorn without --workers and --reload",
+    "werkzeug._reloader": "pass --no-reload to flask, or use_reloader=False to its run method",
+    "celery.concurrency.prefork": "pass --pool solo to the worker",
+}
+"""How to avoid the processes that a module or package starts."""
+
+
+def _refuse_process(machine: Machine, *_: Any, **__: Any) -> NoReturn:
+    """Refuse to start a process.  If a known server starts it, name that server's form for a single process."""
+    for frame, _line in traceback.walk_stack(sys._getframe()):
+        if is_program(frame.f_code.co_filename) and not is_installed(frame.f_code.co_filename):
+            break  # the server only called the user's code, which starts a process of its own
+        advice = _SINGLE_PROCESS.get(frame.f_globals.get("__name__", "")) or _SINGLE_PROCESS.get(frame.f_globals.get("__package__", ""))
+        if advice is not None:
+            _make_refusal(f"other processes; {advice}")(machine)
+    _make_refusal(_PROCESSES)(machine)
 
 
 def _wait_in_thread(wait: Callable[..., Any]) -> Callable[..., Any]:
