@@ -25,6 +25,7 @@ from ..properties.graph_check import GraphCheck
 from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.formatting import clean, format_count
 from ..report.races import RaceReport, race_report_lines
+from ..report.statements import StatementReport, statement_report_lines
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines, unusual_conditions_text
 from ..report.verdicts import indent_lines
@@ -39,6 +40,7 @@ from .conditions import declared_conditions
 from .determinism.confirm import INTERRUPTED, Confirmation, confirm
 from .explain.crashes import explain_crashes
 from .explain.races import explain_races
+from .explain.statements import explain_statements
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
@@ -76,6 +78,7 @@ class Finding(msgspec.Struct, frozen=True):
     ext4: Ext4Check | None = None
     crash_report: CrashReport | None = None
     race_report: RaceReport | None = None
+    statement_report: StatementReport | None = None
 
     @property
     def record(self) -> Record:
@@ -102,7 +105,7 @@ class Finding(msgspec.Struct, frozen=True):
             f"{self.confirmation.words}{conditions}:"
         )
         lines += run_lines(record) or indent_lines(["(no action is needed)"])
-        lines += race_report_lines(self.race_report)
+        lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report)
         lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
         return lines
 
@@ -265,4 +268,6 @@ def _follow_up(scenario: type[Scenario], shrinker: Shrinker, shrunk: Shrunk, pat
     report = explain_crashes(shrunk.record, scenario, shrinker.interrupted)
     races = None if shrinker.interrupted() else explain_races(shrunk.record, scenario)
     confirmation = confirm(path, shrunk.record, shrinker.interrupted)
-    return Finding(shrunk, path, seconds, confirmation, confirm_on_graph(shrunk.record, scenario), ext4, report, races)
+    statements = None if shrinker.interrupted() else explain_statements(shrunk.record, scenario)
+    graph_check = confirm_on_graph(shrunk.record, scenario)
+    return Finding(shrunk, path, seconds, confirmation, graph_check, ext4, report, races, statements)

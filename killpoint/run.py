@@ -14,6 +14,8 @@ from math import isfinite
 from pathlib import Path
 from typing import TYPE_CHECKING, Literal
 
+import msgspec
+
 from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
 from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
 from .explore.catalog import UnknownScenarioError, find_scenario
@@ -30,7 +32,9 @@ from .properties.verdict import Evidence, Verdict
 from .report.causal_past import fault_events, past_lines
 from .report.races import RaceReport, race_report_lines
 from .report.spacetime import spacetime_fragment, spacetime_html
+from .report.statements import StatementReport, statement_report_lines
 from .report.text import run_lines, timeline_lines, verdict_lines
+from .report.wire import build_statement_report, label_server_traffic
 from .sim import codec
 from .sim.codec import Failure, Filed
 from .sim.record import Record
@@ -87,6 +91,7 @@ class Explanation:
         verdict: The violation.
         graph: The causal past as a networkx graph.
         races: The interleaving of threads and tasks that the failure depends on, or None.
+        statements: The SQL statements and Redis commands that the servers received, or None.
     """
 
     def __init__(
@@ -106,6 +111,7 @@ class Explanation:
         ]
         own = {*ends, *(verdict.evidence.events if verdict.evidence is not None else ())}
         lines = USUAL_LINES if limit == "auto" else limit
+        self.statements = build_statement_report(record, lines)
         self._lines = past_lines(record, past | {*fault_events(record, past)}, own, lines, all_irregular=limit == "auto")
 
     @property
@@ -115,7 +121,8 @@ class Explanation:
 
     def __str__(self) -> str:
         verdict = verdict_lines(self.verdict, self._record.history)
-        return "\n".join([*verdict, *race_report_lines(self.races), "Causal past:", *self._lines])
+        tables = [*statement_report_lines(self.statements), *race_report_lines(self.races)]
+        return "\n".join([*verdict, *tables, "Causal past:", *self._lines])
 
     def __repr__(self) -> str:
         return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
@@ -137,7 +144,8 @@ class Run:
         if record.trace is None:
             with ignoring_breakpoints():
                 record = run(record.schedule, scenario, trace=True)
-        self.record = record
+        assert record.trace is not None
+        self.record = msgspec.structs.replace(record, trace=label_server_traffic(record.trace))
         self.scenario = scenario
         varied = filed is not None and filed.schedule.mutant != record.schedule.mutant
         # The file's notes describe the run with the file's own mutant, so a variant is not compared with them.
@@ -336,10 +344,16 @@ class Run:
         """The interleaving of threads and tasks that the failure depends on, or None.  The first access reruns the schedule."""
         return explain_races(self.record, self.scenario)
 
+    @cached_property
+    def statement_report(self) -> StatementReport | None:
+        """The SQL statements and Redis commands that the servers received, or None.  A long run is reduced to an excerpt."""
+        return build_statement_report(self.record)
+
     def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
         """Compute the causal past of the events and operations in the first violation.
 
-        If the evidence names neither, the causal past of the run's last event is used.  A race is also shown as an interleaving of lines.
+        If the evidence names neither, the causal past of the run's last event is used.  A race is also shown as an interleaving of lines,
+        and the traffic of database servers as a table of statements.
 
         Args:
             limit: The most lines of events to print, or None for all.  The default prints 40, plus every message that was late, duplicated

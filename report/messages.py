@@ -5,7 +5,8 @@ client since.  One integer may differ, unless it is a term.  This finds heartbea
 protocol, so the diagram can dim and fold them.
 
 A TCP segment or UDP datagram is compared by its content (`payloads.py`) with the previous message of the same type on its link.  Timestamps
-may differ too.  A repeat that keeps a steady period is routine even if the sender has heard from a client.
+may differ too.  A repeat that keeps a steady period is routine even if the sender has heard from a client.  The set-up of a
+database connection (`wire/`) is always routine.
 
 A delivery is *irregular* if it is a duplicate, if the receiver was paused during its flight, or if it is late.  Late means that a later
 message on the same link arrived first, or that the flight took far longer than usual for the run.  A routine message can be delivered
@@ -25,7 +26,7 @@ import msgspec
 
 from ..properties.history import Value
 from ..sim.net.network import LATENCY
-from ..sim.recording.trace import TraceEvent
+from ..sim.recording.trace import ServerSegment, TraceEvent
 from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS
 from .payloads import Payload
@@ -103,6 +104,8 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             name = clean(payload.name) or segment.kind
             nameless = not payload.name
         routine = routine and clients.isdisjoint(link)
+        if isinstance(segment, ServerSegment) and segment.setup:
+            routine = True
         if nameless:
             name = f"{asked[to, event.host]} reply" if (to, event.host) in asked else name
         elif segment is None or not is_bare(segment):

@@ -1,4 +1,4 @@
-"""Render a race report as a section of a run's page.  Names and source code are escaped, so they stay text."""
+"""Render a race report as a part of a run's page.  Names and source code are escaped, so they stay text."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ _COLOURS = 6
 
 
 def race_report_html(report: RaceReport | None) -> str:
-    """Return a section with a table for each interleaving, or "" without a report."""
+    """Return a table for each interleaving, or "" without a report."""
     if report is None:
         return ""
     tables = "".join(_interleaving_html(each, report.python) for each in report.interleavings)
     notes = "".join(f'<p class="facts">{escape_html(line)}</p>' for line in closing_lines(report))
-    return f'<section class="races">{tables}{notes}</section>'
+    return tables + notes
 
 
 def _interleaving_html(interleaving: Interleaving, python: str) -> str:

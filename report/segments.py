@@ -6,7 +6,7 @@ from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
 from ..properties.history import Value
-from ..sim.recording.trace import TRACED_BYTES, TracedSegment, TraceEvent
+from ..sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
 from .payloads import Payload, read_payload
 
 __all__ = ["SegmentLabel", "is_bare", "label_segment", "read_messages", "segment_of"]
@@ -45,6 +45,8 @@ def _read(segment: TracedSegment, data: bytes) -> Payload:
         return Payload(segment.kind, segment.kind, (), complete=True)
     if segment.encrypted:
         return Payload("encrypted", "encrypted data", (), complete=True)
+    if isinstance(segment, ServerSegment):  # its bytes may hold a password, so they are never shown
+        return Payload(segment.name, segment.text or f"{segment.protocol} data", (("", segment.text),), complete=True)
     if not data:
         return Payload("", "empty datagram", (), complete=True)
     return read_payload(data)

@@ -30,6 +30,7 @@ from .page import asset, document, escape_html, wrap_in_iframe
 from .race_html import race_report_html
 from .races import RaceReport
 from .spacetime_data import Item, evidence_items, table
+from .statements import statement_report_html
 from .text import (
     RECOVERY_LABEL,
     action_text,
@@ -42,10 +43,12 @@ from .text import (
     strike_text,
     verdict_lines,
 )
+from .wire import build_statement_report, label_server_traffic
 
 __all__ = ["MissingTraceError", "spacetime_fragment", "spacetime_html"]
 
 _SCRIPTS = ("run.js", "text.js", "scenery.js", "drawing.js", "details.js", "page.js")
+_STATEMENT_ROWS = 200
 
 
 class MissingTraceError(ValueError):
@@ -62,15 +65,18 @@ def spacetime_html(record: Record, *, title: str | None = None, until: float | N
         raise MissingTraceError(
             f"the record of {record.schedule.scenario} (seed {record.schedule.seed}) has no trace to draw: replay its schedule"
         )
+    trace = label_server_traffic(record.trace)
     ended = record.ended if until is None else min(record.ended, until)
-    events = sorted((event for event in record.trace if event.time <= ended), key=lambda event: event.index)
+    events = sorted((event for event in trace if event.time <= ended), key=lambda event: event.index)
     layout = arrange(events, record.hosts, ended)
     flights = arrows(events)
     heading = clean(title or _title(record), 200)
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
+    statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS)
+    reports = statement_report_html(statements) + race_report_html(races)
     side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
-    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, races)}'
+    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
 
@@ -244,8 +250,8 @@ _BUTTONS = (
 )
 
 
-def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None, races: RaceReport | None) -> str:
-    """Return the race report, the toolbar, and the containers that the script draws into."""
+def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None, reports: str) -> str:
+    """Return the tables in `reports`, the toolbar, and the containers that the script draws into."""
     bar = "".join(
         f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>' for key, face, title in _BUTTONS
     )
@@ -262,7 +268,8 @@ def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], dec
     picture, card = asset("diagram.svg"), _card(record, items, decisive)
     return "".join(
         (
-            f'<main class="stage">{race_report_html(races)}',
+            '<main class="stage">',
+            f'<section class="races">{reports}</section>' if reports else "",
             f'<nav class="bar scripted" hidden>{bar}<span class="spring"></span>{search}{legend}</nav>',
             f'<div class="scroll" tabindex="0"><div class="heads">{heads}</div>{picture}{card}</div>',
             '<div class="map scripted" hidden><svg preserveAspectRatio="none"><use href="#shapes"/></svg><div></div></div>',

@@ -17,19 +17,19 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
 
 from ...properties.history import Value
+from ..kernel.segment import DATAGRAM, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, UnknownHost
 from ..noise import LEAST_REORDERING, keyed_integer
 from ..recording.digest import Tag
 from ..recording.payload import SEGMENT, encode
-from ..recording.trace import TRACED_BYTES, TracedSegment
+from ..recording.trace import TRACED_BYTES, ServerSegment, TracedSegment
 from . import broadcasts
 from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
 
 if TYPE_CHECKING:
     from ..injecting.targeting import Targeting
-    from ..kernel.segment import Segment
     from ..machine import Machine
     from ..noise import NoiseSource
     from ..recording.event_log import EventLog
@@ -184,7 +184,7 @@ class Network:
         world.note((Tag.SEND, world.now, machine.index, target.index, machine.sends, SEGMENT, segment.recorded()))
         message = Delivery(machine.name, target.name, segment, SEGMENT, 0, index, world.now)
         if log.trace is not None:
-            log.traced(index, "send", machine.name, None, {"to": target.name, **_segment_detail(segment), "boundary": machine.sends})
+            log.traced(index, "send", machine.name, None, {"to": target.name, **self._describe_segment(message), "boundary": machine.sends})
         if machine is target:
             machine.kernel().looped.append(message)
             world.schedule_delivery(world.now + LOOPBACK, machine.index, machine.sends, message, target)
@@ -336,7 +336,7 @@ class Network:
         log.index = index = log.index + 1
         world.note((Tag.DELIVER, world.now, message.index - bisect(log.unhashed, message.index), target.index))
         if log.trace is not None:
-            detail = {"sender": message.sender, **_segment_detail(segment), "sent": message.sent, "boundary": target.deliveries}
+            detail = {"sender": message.sender, **self._describe_segment(message), "sent": message.sent, "boundary": target.deliveries}
             log.traced(index, "deliver", message.to, message.index, detail)
         target.kernel().arrive(segment)
 
@@ -348,10 +348,25 @@ class Network:
         log.index = index = log.index + 1
         world.note((Tag.DROP, world.now, message.index - bisect(log.unhashed, message.index), why))
         if log.trace is not None:
-            content = _segment_detail(message.body) if message.form == SEGMENT else {"body": message.body}
+            content = self._describe_segment(message) if message.form == SEGMENT else {"body": message.body}
             log.traced(index, "drop", message.to, message.index, {"sender": message.sender, **content, "why": why})
         if message.form == SEGMENT:
             message.body.stack.lost(message.body)
+
+    def _describe_segment(self, message: Delivery) -> dict[str, Value]:
+        """Return the details of a trace event that describe a segment.  The data of a database server is kept in full."""
+        segment: Segment = message.body
+        source, target = segment.source[1], segment.target[1]
+        if segment.secret or segment.kind in (DATAGRAM, UNREACHABLE):
+            return _segment_detail(segment)
+        for host, port, to_server in ((message.to, target, True), (message.sender, source, False)):
+            program = self._world.machines[host].program
+            protocol = getattr(program, "wire_protocol", None)
+            if protocol is not None and getattr(program, "port", None) == port:
+                data = bytes(segment.data)
+                traced = ServerSegment(segment.kind, source, target, segment.sequence, len(data), data, False, protocol, to_server)
+                return {"body": repr(traced), "segment": traced}
+        return _segment_detail(segment)
 
 
 def _segment_detail(segment: Segment) -> dict[str, Value]:

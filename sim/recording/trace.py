@@ -15,7 +15,7 @@ import msgspec
 
 from ...properties.history import Value
 
-__all__ = ["TRACED_BYTES", "TraceEvent", "TracedSegment"]
+__all__ = ["TRACED_BYTES", "ServerSegment", "TraceEvent", "TracedSegment"]
 
 TRACED_BYTES = 512
 """The most bytes of a segment's data that a trace keeps."""
@@ -41,6 +41,27 @@ class TracedSegment(msgspec.Struct, frozen=True):
     size: int = 0
     data: bytes = b""
     encrypted: bool = False
+
+
+class ServerSegment(TracedSegment, frozen=True):
+    """A TCP segment to or from a database server.  `data` is complete, so that reports can decode the stream.
+
+    Attributes:
+        protocol: The `wire_protocol` of the server's program.
+        name: The type of the content, such as `UPDATE`.  Reports set this and the following attributes.
+        text: The statements or results in the data, without passwords.
+        setup: Whether the data only sets up a connection or prepares a statement.
+    """
+
+    protocol: str = ""
+    to_server: bool = False
+    name: str = ""
+    text: str = ""
+    setup: bool = False
+
+    def __repr__(self) -> str:
+        """Return the segment without its data, which may hold a password."""
+        return f"{self.protocol} {self.kind} {self.source} > {self.target}, {self.size} bytes from {self.sequence}"
 
 
 class TraceEvent(msgspec.Struct, frozen=True):

@@ -1,0 +1,166 @@
+"""Reassemble a trace's connections to servers, and find when each request and reply was sent and delivered.
+
+TCP sends the bytes of a stream in order, so the decoders read the first send of each segment.  Deliveries may be lost, repeated or out of
+order.  A request has arrived once all bytes up to its end are delivered.
+"""
+
+from __future__ import annotations
+
+from bisect import bisect_left
+from collections import Counter
+from collections.abc import Callable, Iterable, Sequence
+
+from ...sim.recording.trace import ServerSegment, TraceEvent
+from .exchanges import Decoder, Exchange, Span
+from .postgres import PostgresDecoder
+from .redis import RedisDecoder
+
+__all__ = ["Connection", "read_connections"]
+
+_DECODERS: dict[str, Callable[[], Decoder]] = {"postgres": PostgresDecoder, "redis": RedisDecoder}
+
+
+class _Progress:
+    """The events at which a prefix of a stream grew."""
+
+    def __init__(self) -> None:
+        self.end = 0
+        self._ends: list[int] = []
+        self._events: list[TraceEvent] = []
+        self._ahead: dict[int, int] = {}
+
+    def add(self, segment: ServerSegment, event: TraceEvent) -> bool:
+        """Add a segment, and return True if the prefix has grown.  A FIN counts as one byte."""
+        if segment.sequence >= self.end:
+            self._ahead[segment.sequence] = segment.size or 1
+        if self.end not in self._ahead:
+            return False
+        while self.end in self._ahead:
+            self.end += self._ahead.pop(self.end)
+        self._ends.append(self.end)
+        self._events.append(event)
+        return True
+
+    def find(self, end: int) -> TraceEvent | None:
+        """Return the event at which the prefix reached `end` bytes, or None if it never did."""
+        place = bisect_left(self._ends, end)
+        return self._events[place] if place < len(self._events) else None
+
+
+class Connection:
+    """One TCP connection from `host` to `server`.
+
+    Attributes:
+        sends: Every send of data, including retransmissions.
+        failure: The send at which decoding failed, or None.
+    """
+
+    def __init__(self, host: str, server: str, protocol: str) -> None:
+        self.host = host
+        self.server = server
+        self.protocol = protocol
+        self.decoder = _DECODERS[protocol]()
+        self.sends: list[tuple[TraceEvent, ServerSegment]] = []
+        self.failure: TraceEvent | None = None
+        self._sent = {True: _Progress(), False: _Progress()}  # by `to_server`
+        self._delivered = {True: _Progress(), False: _Progress()}
+        self._fin: int | None = None
+
+    @property
+    def exchanges(self) -> list[Exchange]:
+        """The exchanges, in the order of their first messages."""
+        return self.decoder.exchanges
+
+    def send(self, event: TraceEvent, segment: ServerSegment) -> None:
+        """Decode a data segment, unless it is a retransmission."""
+        self.sends.append((event, segment))
+        if self._sent[segment.to_server].add(segment, event):
+            self.decoder.feed(segment.data, to_server=segment.to_server)
+        if self.decoder.failed and self.failure is None:
+            self.failure = event
+
+    def deliver(self, event: TraceEvent, segment: ServerSegment) -> None:
+        """Record the delivery of a segment."""
+        progress = self._delivered[segment.to_server]
+        if segment.kind in ("data", "fin"):
+            progress.add(segment, event)
+        if not segment.to_server:
+            return
+        if segment.kind == "fin":
+            self._fin = segment.sequence
+        if segment.kind == "rst" or (self._fin is not None and progress.end > self._fin):
+            closing = self.decoder.close()
+            if closing is not None:
+                closing.sent = closing.arrived = event
+
+    def assign_times(self) -> None:
+        """Set the events of each exchange.  Call this after the last segment."""
+        for span in self.decoder.requests.spans:
+            span.exchange.sent = self._sent[True].find(span.end)
+            span.exchange.arrived = self._delivered[True].find(span.end)
+        for span in self.decoder.replies.spans:
+            if not span.aside:
+                self._time_reply(span)
+        previous: TraceEvent | None = None
+        for exchange in self.exchanges:
+            if exchange.kind == "push":
+                exchange.started = exchange.replies[0]
+            elif exchange.arrived is not None:
+                exchange.started = _find_later(exchange.arrived, previous)
+                previous = exchange.replies[0] if exchange.replies else previous
+
+    def _time_reply(self, span: Span) -> None:
+        exchange = span.exchange
+        first, last = self._sent[False].find(span.start + 1), self._sent[False].find(span.end)
+        assert first is not None
+        assert last is not None
+        exchange.replies = exchange.replies[0] if exchange.replies else first, last
+        exchange.received = self._delivered[False].end >= span.end
+
+
+def _find_later(event: TraceEvent, other: TraceEvent | None) -> TraceEvent:
+    return other if other is not None and other.time > event.time else event
+
+
+def read_connections(events: Iterable[TraceEvent]) -> list[Connection]:
+    """Decode the connections to servers, in the order in which they were opened.  Cost: one pass over the events and their data."""
+    connections: list[Connection] = []
+    current: dict[tuple[str, int, str], Connection] = {}
+    by_send: dict[int | None, Connection] = {}
+    for event in events:
+        segment = event.detail.get("segment")
+        if not isinstance(segment, ServerSegment) or segment.protocol not in _DECODERS:
+            continue
+        if event.kind == "deliver" and event.cause in by_send:
+            by_send[event.cause].deliver(event, segment)
+        if event.kind != "send":
+            continue
+        sender, receiver = str(event.host), str(event.detail["to"])
+        key = (sender, segment.source, receiver) if segment.to_server else (receiver, segment.target, sender)
+        # A host may use a port again, above all after a restart.
+        if key not in current or (segment.kind == "syn" and current[key].sends):
+            current[key] = Connection(key[0], key[2], segment.protocol)
+            connections.append(current[key])
+        by_send[event.index] = current[key]
+        if segment.kind == "data":
+            current[key].send(event, segment)
+    for connection in connections:
+        connection.assign_times()
+    _name_clients(connections)
+    return connections
+
+
+def _name_clients(connections: Sequence[Connection]) -> None:
+    """Name each connection after its host, with a number if the host has several connections with statements to that server."""
+    used = [each for each in connections if not all(exchange.setup for exchange in each.exchanges)]
+    totals = Counter((each.host, each.server) for each in used)
+    numbers: Counter[tuple[str, str]] = Counter()
+    names = {}
+    for connection in used:
+        link = connection.host, connection.server
+        numbers[link] += 1
+        if totals[link] > 1:
+            names[connection] = f"{connection.host}#{numbers[link]}"
+    for connection in connections:
+        for exchange in connection.exchanges:
+            exchange.client = names.get(connection, connection.host)

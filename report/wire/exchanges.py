@@ -1,0 +1,163 @@
+"""The model that the decoders share: a request with its reply, and the byte ranges that they occupy."""
+
+from __future__ import annotations
+
+import struct
+from abc import ABC, abstractmethod
+from dataclasses import dataclass
+from typing import Literal, NamedTuple
+
+from ...sim.recording.trace import TraceEvent
+
+__all__ = ["HIDDEN", "LONGEST_TEXT", "Decoder", "Exchange", "Span", "Stream", "Wait", "abbreviate", "format_bytes"]
+
+HIDDEN = "***"
+"""The text that replaces a password."""
+LONGEST_TEXT = 2000
+"""The most characters of a statement or result that are kept."""
+
+_LONGEST_MESSAGE = 1 << 24
+_LONGEST_VALUE = 80
+_SHOWN_BYTES = 12
+
+
+class Wait(NamedTuple):
+    """The time between the start of a statement and its reply.
+
+    Attributes:
+        reason: `lock`; `sleep` if the statement asks to wait; `pause` if the server was paused; or `unknown`.
+        ended: The send of the reply.
+        releaser: The statement or disconnection that released the lock, if that is known.
+    """
+
+    seconds: float
+    reason: Literal["lock", "sleep", "pause", "unknown"]
+    ended: TraceEvent
+    releaser: Exchange | None = None
+
+
+@dataclass(eq=False)
+class Exchange:
+    """A request with its reply, a message that the server sent unasked (`push`), or the end of a connection (`close`).
+
+    A decoder sets the attributes up to `holds_locks`.  The others come from the trace.  Texts may hold any character.
+
+    Attributes:
+        name: The first word, such as `UPDATE`.
+        brief: A shorter form of `text` for tables, or "".
+        result: The reply, or None if the server did not send one.
+        setup: Whether it is part of a driver's connection set-up or housekeeping.
+        sleeps: Whether the statement asks to wait, as `pg_sleep` and `BLPOP` do.
+        error: The code of the error in the reply, or "".
+        releases: Whether it releases the locks that its connection may hold.
+        in_transaction: Whether a transaction is open afterwards.
+        holds_locks: Whether the connection may hold locks beforehand.
+        client: The name of the connection, such as `web1` or `web1#2`.
+        sent: The send of the request's last byte.
+        arrived: The delivery that completed the request.
+        started: The event after which the server could execute it: `arrived`, or the reply to the previous statement.
+        replies: The sends of the reply's first and last byte.
+        received: Whether the whole reply was delivered.
+    """
+
+    name: str
+    text: str
+    kind: Literal["request", "push", "close"] = "request"
+    brief: str = ""
+    result: str | None = None
+    setup: bool = False
+    sleeps: bool = False
+    error: str = ""
+    releases: bool = False
+    in_transaction: bool = False
+    holds_locks: bool = False
+    client: str = ""
+    sent: TraceEvent | None = None
+    arrived: TraceEvent | None = None
+    started: TraceEvent | None = None
+    replies: tuple[TraceEvent, ...] = ()
+    received: bool = False
+    wait: Wait | None = None
+
+
+class Span(NamedTuple):
+    """The offsets of one message in its stream.  A message that is an `aside`, such as a notice, does not answer the request."""
+
+    start: int
+    end: int
+    exchange: Exchange
+    aside: bool = False
+
+
+class Stream:
+    """One direction of a connection: the messages that are decoded, and the bytes after them."""
+
+    def __init__(self) -> None:
+        self.buffer = bytearray()
+        self.offset = 0
+        self.spans: list[Span] = []
+
+    def consume(self, size: int, exchange: Exchange, *, aside: bool = False) -> None:
+        """Assign the first `size` bytes of the buffer to `exchange`."""
+        self.spans.append(Span(self.offset, self.offset + size, exchange, aside))
+        self.offset += size
+        del self.buffer[:size]
+
+
+class Decoder(ABC):
+    """A decoder of one connection.  At the first malformed message it sets `failed`, and ignores the rest of the connection."""
+
+    def __init__(self) -> None:
+        self.requests = Stream()
+        self.replies = Stream()
+        self.exchanges: list[Exchange] = []
+        self.failed = False
+
+    def feed(self, data: bytes, *, to_server: bool) -> None:
+        """Decode the next bytes of one direction.  Call this in the order in which the bytes were sent."""
+        if self.failed:
+            return
+        stream = self.requests if to_server else self.replies
+        read = self._read_request if to_server else self._read_reply
+        stream.buffer += data
+        try:
+            while stream.buffer and read():
+                pass
+        except (ValueError, IndexError, struct.error):
+            self.failed = True
+        if len(stream.buffer) > _LONGEST_MESSAGE:
+            self.failed = True
+
+    def add(self, exchange: Exchange) -> Exchange:
+        """Append an exchange, and return it."""
+        self.exchanges.append(exchange)
+        return exchange
+
+    def close(self) -> Exchange | None:
+        """Return an exchange for the client's disconnection, or None if that has no effect on other clients."""
+        return None
+
+    @abstractmethod
+    def _read_request(self) -> bool:
+        """Consume one message of `requests`.  Return False if it is incomplete, and raise `ValueError` if it is malformed."""
+
+    @abstractmethod
+    def _read_reply(self) -> bool:
+        """Consume one message of `replies`, like `_read_request`."""
+
+
+def abbreviate(text: str, limit: int = LONGEST_TEXT) -> str:
+    """Return at most `limit` characters of `text`.  The middle is cut, because statements end with their conditions."""
+    if len(text) <= limit:
+        return text
+    tail = limit // 3
+    return f"{text[: limit - tail - 3]} \u2026 {text[-tail:]}"
+
+
+def format_bytes(data: bytes) -> str:
+    """Return a value as short text, or in hexadecimal if it is not UTF-8."""
+    try:
+        return abbreviate(data.decode(), _LONGEST_VALUE)
+    except UnicodeDecodeError:
+        more = f"\u2026 ({len(data):,} bytes)" if len(data) > _SHOWN_BYTES else ""
+        return f"\\x{data[:_SHOWN_BYTES].hex()}{more}"

@@ -1,0 +1,82 @@
+"""Parse and format the values of RESP2 and RESP3, the protocols of Redis."""
+
+from __future__ import annotations
+
+import re
+from typing import NamedTuple
+
+from .exchanges import format_bytes
+
+__all__ = ["RespValue", "format_reply", "format_word", "parse_value"]
+
+_DEEPEST = 32
+_SHOWN_ITEMS, _SHOWN_DEPTH = 8, 4
+_BARE_WORD = re.compile(r"""[^\s'"]+""")
+
+
+class RespValue(NamedTuple):
+    """A value with its type character, such as `$` or `*`.  Every kind of null has the type `_`."""
+
+    type: str
+    data: bytes = b""
+    items: tuple[RespValue, ...] = ()
+
+
+def parse_value(buffer: bytearray, start: int = 0, depth: int = 0) -> tuple[RespValue, int] | None:
+    """Return the value at `start` and the offset after it, or None if it is incomplete.
+
+    Raises:
+        ValueError: The data is not RESP, or is nested too deeply.
+    """
+    if start >= len(buffer):
+        return None
+    kind = chr(buffer[start])
+    if kind not in "+-:_,#($!=*~>%|" or depth > _DEEPEST:
+        raise ValueError("not a RESP value")
+    end = buffer.find(b"\r\n", start)
+    if end < 0:
+        return None
+    line, end = bytes(buffer[start + 1 : end]), end + 2
+    if kind in "+-:_,#(":
+        return RespValue(kind, line), end
+    size = int(line)
+    if size < 0:
+        return RespValue("_"), end
+    if kind in "$!=":
+        if len(buffer) < end + size + 2:
+            return None
+        return RespValue(kind, bytes(buffer[end : end + size])), end + size + 2
+    items = []
+    for _ in range(2 * size if kind in "%|" else size):
+        parsed = parse_value(buffer, end, depth + 1)
+        if parsed is None:
+            return None
+        item, end = parsed
+        items.append(item)
+    if kind == "|":  # attributes precede the value that they describe
+        return parse_value(buffer, end, depth + 1)
+    return RespValue(kind, items=tuple(items)), end
+
+
+def format_word(data: bytes) -> str:
+    """Format an argument of a command, in quotes only if it needs them."""
+    text = format_bytes(data)
+    return text if _BARE_WORD.fullmatch(text) else f"'{text}'"
+
+
+def format_reply(value: RespValue, depth: int = 0) -> str:
+    """Format a reply: `OK`, `3`, `'text'`, `nil` or `['a', 'b']`."""
+    if value.type == "_":
+        return "nil"
+    if value.type == "#":
+        return "true" if value.data == b"t" else "false"
+    if value.type in "$=":
+        return f"'{format_bytes(value.data[4:] if value.type == '=' else value.data)}'"
+    if value.type not in "*~>%":
+        return value.data[:200].decode(errors="replace")
+    shown = [format_reply(item, depth + 1) for item in value.items[:_SHOWN_ITEMS] if depth < _SHOWN_DEPTH]
+    more = [f"\u2026 {len(value.items) - len(shown):,} more"] if len(value.items) > len(shown) else []
+    if value.type == "%":
+        pairs = [f"{key}: {item}" for key, item in zip(shown[::2], shown[1::2], strict=True)]
+        return f"{{{', '.join(pairs + more)}}}"
+    return f"[{', '.join(shown + more)}]"

@@ -1,0 +1,90 @@
+"""Format and classify SQL text.  It is split into tokens, and never parsed."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from .exchanges import HIDDEN, abbreviate
+
+__all__ = ["BRIEF_WIDTH", "controls_transaction", "find_verb", "format_sql", "hide_passwords", "is_setup", "shorten_sql", "sleeps"]
+
+BRIEF_WIDTH = 76
+"""The most characters of a statement in a table."""
+
+_STRING = r"""(?<!\w)[Ee]'(?:[^'\\]|\\.|'')*+'?|'(?:[^']|'')*+'?|\$(?P<tag>(?:[A-Za-z_]\w{0,62})?)\$.*?(?:\$(?P=tag)\$|\Z)"""
+_TOKEN = re.compile(
+    rf"""{_STRING}|"(?P<name>[^"]*+)"|\$(?P<parameter>\d{{1,5}})|(?P<space>(?:\s|--[^\n]*+|/\*.*?(?:\*/|\Z))++)""", re.DOTALL
+)
+_PASSWORD = re.compile(rf"""(password"?\s*+(?:=\s*+)?)(?:{_STRING}|(?<==)[^\s'",;)]+)""", re.IGNORECASE | re.DOTALL)
+_URL_PASSWORD = re.compile(r"(://[^\s:/@']{0,64}:)[^\s@']{1,256}@")
+_PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
+_VERB = re.compile(r"[\s(]*([A-Za-z]{1,20})")
+_ONLY_TABLE = re.compile(r"\b(?:FROM|UPDATE|INTO) (\w+)", re.IGNORECASE)
+_COLUMNS = re.compile(r"(SELECT )[^()']*?,[^()']*?( FROM .*)", re.IGNORECASE)
+_SLEEP = re.compile(r"\bpg_sleep(?:_for|_until)?\s*\(", re.IGNORECASE)
+_CONTROL = frozenset({"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT"})
+_SETUP = re.compile(
+    r"""
+    | (?:SHOW|DEALLOCATE|DISCARD|RESET)\ .*
+    | (?:CLOSE\ ALL|UNLISTEN\ \*)
+    | SET\ (?:SESSION\ )?(?:TIME\ ?ZONE|NAMES|client_\w+|datestyle|intervalstyle|application_name|extra_float_digits|jit)\b.*
+    | SELECT\ (?:1|(?:pg_catalog\.)?(?:version|current_schema|pg_advisory_unlock_all)\(\))
+    | SELECT\ (?:current_setting\('jit'\).*|set_config\('(?:TimeZone|jit)',.*)
+    | (?:SELECT|WITH)\ .*\b(?:FROM|JOIN)\ \(?(?:pg_catalog\.)?pg_type\b.*
+    """,
+    re.IGNORECASE | re.VERBOSE,
+)
+"""The statements that drivers and pools send on their own.  The first alternative is the empty statement."""
+
+
+def format_sql(sql: str, parameters: Sequence[str] = ()) -> str:
+    """Return `sql` on one line, with the parameters in place, and without comments, needless quotes and passwords."""
+
+    def replace(token: re.Match[str]) -> str:
+        if token["space"]:
+            return " "
+        if token["name"] and _PLAIN_NAME.fullmatch(token["name"]):
+            return token["name"]
+        if token["parameter"] and 1 <= int(token["parameter"]) <= len(parameters):
+            return parameters[int(token["parameter"]) - 1]
+        return token[0]
+
+    return abbreviate(hide_passwords(_TOKEN.sub(replace, sql)).strip("; "))
+
+
+def hide_passwords(text: str) -> str:
+    """Hide the value in `PASSWORD '...'` and `password=...`, and the password of a URL."""
+    return _URL_PASSWORD.sub(rf"\1{HIDDEN}@", _PASSWORD.sub(rf"\1{HIDDEN}", text))
+
+
+def shorten_sql(sql: str) -> str:
+    """Fit formatted SQL into `BRIEF_WIDTH`.  An ORM's qualified names and list of columns are left out first."""
+    tables = set(_ONLY_TABLE.findall(sql))
+    if len(sql) > BRIEF_WIDTH and len(tables) == 1 and " JOIN " not in sql.upper():
+        qualifier = re.compile(rf"{_STRING}|(?P<qualifier>\b{tables.pop()}\.)")
+        sql = qualifier.sub(lambda token: "" if token["qualifier"] else token[0], sql)
+    if len(sql) > BRIEF_WIDTH and (select := _COLUMNS.fullmatch(sql)):
+        sql = f"{select[1]}\u2026{select[2]}"
+    return abbreviate(sql, BRIEF_WIDTH)
+
+
+def find_verb(sql: str) -> str:
+    """Return the first word in capitals, or `query` if there is none."""
+    verb = _VERB.match(sql)
+    return verb[1].upper() if verb else "query"
+
+
+def controls_transaction(sql: str) -> bool:
+    """Return True if formatted SQL only begins or ends a transaction."""
+    return find_verb(sql) in _CONTROL and ";" not in sql
+
+
+def is_setup(sql: str) -> bool:
+    """Return True if formatted SQL has only statements that drivers send to set up, test or reset a connection."""
+    return all(_SETUP.fullmatch(part.strip()) for part in sql.split(";"))
+
+
+def sleeps(sql: str) -> bool:
+    """Return True if `sql` calls `pg_sleep`."""
+    return _SLEEP.search(sql) is not None

@@ -1,0 +1,129 @@
+"""Infer lock waits from the times of replies.
+
+A server computes in no virtual time, so a late reply means that the statement waited.  It waited for a lock if its error says so, or if it
+is answered at the instant at which another connection releases its locks.  Any other wait is reported without a cause: it may be a function
+that sleeps, a timeout, or a reply that TCP held back.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+
+from ...sim.recording.trace import TraceEvent
+from ..formatting import duration
+from .connections import Connection
+from .exchanges import Exchange, Wait
+from .sql import controls_transaction
+
+__all__ = ["describe_wait", "infer_waits"]
+
+_LOCK_ERRORS = ("55P03", "40P01")
+"""lock_not_available and deadlock_detected."""
+_CANCELLED = "57014"
+_INSTANT = 1e-5
+"""Seconds within which two events count as simultaneous."""
+_NOTABLE = 0.05
+"""The shortest wait without a known cause that is reported, in seconds.  TCP noise causes shorter ones."""
+
+_Release = tuple[Connection, Exchange, TraceEvent]
+
+
+def infer_waits(connections: Sequence[Connection], events: Iterable[TraceEvent]) -> None:
+    """Set `wait` for each statement that was answered late."""
+    resumes = {(event.host, event.time) for event in events if event.kind == "resume"}
+    releases: defaultdict[tuple[str, int], list[_Release]] = defaultdict(list)
+    for connection in connections:
+        for exchange in connection.exchanges:
+            event = _find_release(exchange)
+            if event is not None:
+                releases[connection.server, round(event.time / _INSTANT)].append((connection, exchange, event))
+    for connection in connections:
+        for exchange in connection.exchanges:
+            if exchange.kind != "request" or exchange.started is None or not exchange.replies:
+                continue
+            if (connection.server, exchange.replies[0].time) in resumes:
+                exchange.wait = _make_wait(exchange, Wait(0.0, "pause", exchange.replies[0]))
+            else:
+                exchange.wait = _explain_reply(connection, exchange, releases)
+        _move_pipelined_waits(connection.exchanges)
+
+
+def _find_release(exchange: Exchange) -> TraceEvent | None:
+    """Return the event at which an exchange released locks that another statement may have waited for."""
+    if not exchange.releases or not (exchange.holds_locks or exchange.sleeps or exchange.error):
+        return None
+    if exchange.replies and (exchange.sleeps or exchange.error):
+        return exchange.replies[0]
+    return exchange.started
+
+
+def _explain_reply(connection: Connection, exchange: Exchange, releases: dict[tuple[str, int], list[_Release]]) -> Wait | None:
+    first = exchange.replies[0]
+    if exchange.error in _LOCK_ERRORS:
+        return _make_wait(exchange, Wait(0.0, "lock", first))
+    if exchange.sleeps:
+        return _make_wait(exchange, Wait(0.0, "sleep", first))
+    if exchange.error != _CANCELLED:
+        for reply in exchange.replies:
+            candidates = [each for each in releases.get((connection.server, round(reply.time / _INSTANT)), ()) if each[0] is not connection]
+            if candidates:
+                _, releaser, _ = max(candidates, key=lambda each: _rank_release(each, reply))
+                return _make_wait(exchange, Wait(0.0, "lock", reply, releaser))
+    return _make_wait(exchange, Wait(0.0, "unknown", first))
+
+
+def _rank_release(release: _Release, reply: TraceEvent) -> tuple[bool, bool, int]:
+    """Rank the releases of one instant.  The best is the last delivery before the reply, because the server handles one at a time."""
+    event = release[2]
+    return event.index < reply.index, event.kind == "deliver", event.index
+
+
+def _make_wait(exchange: Exchange, wait: Wait) -> Wait | None:
+    """Return `wait` with its length, or None if it is too short to report."""
+    assert exchange.started is not None
+    seconds = wait.ended.time - exchange.started.time
+    if seconds < (_INSTANT if wait.reason in ("lock", "pause") else _NOTABLE):
+        return None
+    return wait._replace(seconds=seconds)
+
+
+def _move_pipelined_waits(exchanges: Sequence[Exchange]) -> None:
+    """Move the wait of a pipeline from its first statement to the first one that can have caused it.
+
+    The server sends the replies of a pipeline together, so they do not show which statement waited.
+    """
+    for place, exchange in enumerate(exchanges):
+        wait = exchange.wait
+        if wait is None or wait.reason in ("pause", "sleep"):
+            continue
+        pipeline = _find_pipeline(exchanges, place)
+        sleepers = [each for each in pipeline if each.sleeps]
+        workers = [each for each in pipeline if not each.setup and not controls_transaction(each.text)]
+        cause = (sleepers or workers or pipeline)[0]
+        for each in pipeline[: pipeline.index(cause) + 1]:
+            each.started, each.wait = exchange.started, None
+        cause.wait = Wait(wait.seconds, "sleep", wait.ended) if sleepers else wait
+        cause.setup = cause.setup and wait.reason != "lock"
+
+
+def _find_pipeline(exchanges: Sequence[Exchange], first: int) -> list[Exchange]:
+    """Return the exchange at `first`, and the following ones that are answered in the same segment."""
+    end = first + 1
+    while end < len(exchanges) and exchanges[end].kind == "request" and exchanges[end].replies[:1] == exchanges[first].replies[:1]:
+        end += 1
+    return list(exchanges[first:end])
+
+
+def describe_wait(wait: Wait) -> str:
+    """Describe a wait: `waits 0.5 s for a lock, until web1's COMMIT`."""
+    length = duration(round(wait.seconds, 3) or wait.seconds)
+    if wait.releaser is not None:
+        failed = " fails" if wait.releaser.error and wait.releaser.kind == "request" else ""
+        return f"waits {length} for a lock, until {wait.releaser.client}'s {wait.releaser.name}{failed}"
+    return {
+        "lock": f"waits {length} for a lock",
+        "sleep": f"blocks for {length}",
+        "pause": f"waits {length}, until the server resumes",
+        "unknown": f"is answered after {length}",
+    }[wait.reason]
