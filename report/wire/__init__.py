@@ -3,6 +3,7 @@
 | module | job |
 | --- | --- |
 | `exchanges.py` | the model of a request with its reply, and the base class of the decoders |
+| `text.py` | shorten text, and hide passwords |
 | `postgres.py`, `postgres_values.py`, `sql.py` | decode PostgreSQL's protocol and values, and format SQL |
 | `redis.py`, `resp.py` | decode Redis commands and replies |
 | `connections.py` | reassemble the TCP streams, and find when each request and reply was sent and delivered |

@@ -103,7 +103,7 @@ class Connection:
                 self._time_reply(span)
         previous: TraceEvent | None = None
         for exchange in self.exchanges:
-            if exchange.kind == "push":
+            if exchange.kind == "push" and exchange.replies:
                 exchange.started = exchange.replies[0]
             elif exchange.arrived is not None:
                 exchange.started = _find_later(exchange.arrived, previous)

@@ -9,16 +9,11 @@ from typing import Literal, NamedTuple
 
 from ...sim.recording.trace import TraceEvent
 
-__all__ = ["HIDDEN", "LONGEST_TEXT", "Decoder", "Exchange", "Span", "Stream", "Wait", "abbreviate", "format_bytes"]
+__all__ = ["Decoder", "Exchange", "Span", "Stream", "Wait", "WaitReason"]
 
-HIDDEN = "***"
-"""The text that replaces a password."""
-LONGEST_TEXT = 2000
-"""The most characters of a statement or result that are kept."""
+WaitReason = Literal["lock", "sleep", "pause", "unknown"]
 
 _LONGEST_MESSAGE = 1 << 24
-_LONGEST_VALUE = 80
-_SHOWN_BYTES = 12
 
 
 class Wait(NamedTuple):
@@ -31,7 +26,7 @@ class Wait(NamedTuple):
     """
 
     seconds: float
-    reason: Literal["lock", "sleep", "pause", "unknown"]
+    reason: WaitReason
     ended: TraceEvent
     releaser: Exchange | None = None
 
@@ -144,20 +139,3 @@ class Decoder(ABC):
     @abstractmethod
     def _read_reply(self) -> bool:
         """Consume one message of `replies`, like `_read_request`."""
-
-
-def abbreviate(text: str, limit: int = LONGEST_TEXT) -> str:
-    """Return at most `limit` characters of `text`.  The middle is cut, because statements end with their conditions."""
-    if len(text) <= limit:
-        return text
-    tail = limit // 3
-    return f"{text[: limit - tail - 3]} \u2026 {text[-tail:]}"
-
-
-def format_bytes(data: bytes) -> str:
-    """Return a value as short text, or in hexadecimal if it is not UTF-8."""
-    try:
-        return abbreviate(data.decode(), _LONGEST_VALUE)
-    except UnicodeDecodeError:
-        more = f"\u2026 ({len(data):,} bytes)" if len(data) > _SHOWN_BYTES else ""
-        return f"\\x{data[:_SHOWN_BYTES].hex()}{more}"

@@ -9,7 +9,8 @@ from msgspec.structs import replace
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .connections import Connection, read_connections
-from .exchanges import Exchange, abbreviate
+from .exchanges import Exchange
+from .text import abbreviate
 from .waits import describe_wait, infer_waits
 
 __all__ = ["label_server_traffic"]

@@ -13,9 +13,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from .exchanges import HIDDEN, Decoder, Exchange, abbreviate, format_bytes
+from .exchanges import Decoder, Exchange
 from .postgres_values import format_value
-from .sql import controls_transaction, find_verb, format_sql, hide_passwords, is_setup, shorten_sql, sleeps
+from .sql import controls_transaction, find_verb, format_sql, is_setup, name_query, shorten_sql, sleeps
+from .text import HIDDEN, abbreviate, format_bytes, hide_passwords
 
 __all__ = ["PostgresDecoder"]
 
@@ -294,7 +295,7 @@ class PostgresDecoder(Decoder):
 
     def _complete(self, exchange: Exchange, tag: str) -> None:
         """Record the end of one command.  A simple query may have several."""
-        verb = find_verb(tag)
+        verb, tag = find_verb(tag), tag.replace("INSERT 0 ", "INSERT ")  # the 0 is an obsolete OID
         result = _format_result(tag, self._rows, self._row_count)
         self._rows, self._row_count = [], 0
         if result == tag and not tag[-1:].isdigit() and not (verb == "ROLLBACK" and exchange.name in ("COMMIT", "END")):
@@ -371,7 +372,7 @@ def _read_column(fields: _Fields) -> _Column:
 
 def _describe_statement(exchange: Exchange, portal: _Portal) -> Exchange:
     sql = portal.format()
-    exchange.name, exchange.text, exchange.brief = find_verb(sql), sql or ";", shorten_sql(sql)
+    exchange.name, exchange.text, exchange.brief = name_query(sql), sql or ";", shorten_sql(sql)
     exchange.sleeps = sleeps(portal.prepared.sql)
     if not exchange.error:
         exchange.setup, exchange.result = is_setup(sql), None
@@ -389,7 +390,7 @@ def _format_result(tag: str, rows: Sequence[Sequence[tuple[str, str]]], count: i
     if not rows:
         if tag in ("SELECT 0", "FETCH 0"):
             return "no rows"
-        return tag.replace("INSERT 0 ", "INSERT ")
+        return tag
     if count == 1:
         text = ", ".join(value if name == "?column?" else f"{name}={value}" for name, value in rows[0])
     else:
@@ -397,4 +398,4 @@ def _format_result(tag: str, rows: Sequence[Sequence[tuple[str, str]]], count: i
         if count > len(rows):
             shown.append("\u2026")
         text = f"{count:,} rows: {', '.join(shown)}"
-    return text if only_reads else f"{tag.replace('INSERT 0 ', 'INSERT ')}: {text}"
+    return text if only_reads else f"{tag}: {text}"

@@ -10,7 +10,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from uuid import UUID
 
-from .exchanges import abbreviate, format_bytes
+from .text import abbreviate, format_bytes
 
 __all__ = ["format_value"]
 

@@ -7,9 +7,9 @@ from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from .exchanges import HIDDEN, Decoder, Exchange, abbreviate
+from .exchanges import Decoder, Exchange
 from .resp import RespValue, format_reply, format_word, parse_value
-from .sql import BRIEF_WIDTH, hide_passwords
+from .text import BRIEF_WIDTH, HIDDEN, abbreviate
 
 __all__ = ["RedisDecoder"]
 
@@ -76,7 +76,7 @@ class RedisDecoder(Decoder):
         exchange.brief = abbreviate(" ".join(abbreviate(word, _BRIEF_WORD) for word in [format_word(name), *shown]), BRIEF_WIDTH)
         exchange.setup = name in _SETUP or command in _OPTIONAL_SETUP
         exchange.sleeps = name in _BLOCKING or command == b"DEBUG SLEEP"
-        secret = HIDDEN in shown or command in (b"CONFIG GET", b"ACL GENPASS")
+        secret = command in (b"CONFIG GET", b"ACL GENPASS")
         if name == b"EXEC":
             secret = self._queued_secret
         self._queued_secret = name != b"MULTI" and (secret or self._queued_secret)
@@ -115,13 +115,14 @@ class RedisDecoder(Decoder):
             return self.add(Exchange("message", "", "push", result=_format_push(word, value), setup=word in _SUBSCRIPTIONS))
         pending = self._pending[0]
         exchange = pending.exchange
-        exchange.result = "OK" if confirms else abbreviate(hide_passwords(format_reply(value)))
+        exchange.result = "OK" if confirms else abbreviate(format_reply(value))
         pending.replies -= 1
         if value.type in "-!":
             exchange.error = format_word(value.data.partition(b" ")[0])
             # A driver loads the script and tries again.
             exchange.setup = pending.optional or exchange.error == "NOSCRIPT"
-        if pending.secret and value.type != "+":
+        # An error may quote the arguments.
+        if (pending.secret and value.type != "+") or (exchange.error and HIDDEN in exchange.text):
             exchange.result = f"{exchange.error} {HIDDEN}".lstrip()
         if not pending.replies or not confirms:
             self._pending.popleft()
@@ -129,7 +130,7 @@ class RedisDecoder(Decoder):
 
 
 def _format_arguments(name: bytes, arguments: Sequence[bytes]) -> list[str]:
-    shown = [hide_passwords(format_word(argument)) for argument in arguments]
+    shown = [format_word(argument) for argument in arguments]
     for place in range(len(arguments)):
         if _is_password(name, [argument[:40].upper() for argument in arguments[:place]]):
             shown[place] = HIDDEN
@@ -140,7 +141,7 @@ def _format_arguments(name: bytes, arguments: Sequence[bytes]) -> list[str]:
 
 def _is_password(name: bytes, before: Sequence[bytes]) -> bool:
     """Return True if the argument that follows the arguments `before`, which are in capitals, may be a password."""
-    if name == b"AUTH":
+    if name == b"AUTH" or (name in (b"HSET", b"HMSET") and b"PASSWORD" in before[-1:]):
         return True
     if name in (b"HELLO", b"MIGRATE"):
         return b"AUTH" in before[-2:] or b"AUTH2" in before[-2:]
@@ -154,4 +155,4 @@ def _format_push(word: bytes, value: RespValue) -> str:
         text = f"message on {format_word(value.items[-2].data)}: {format_reply(value.items[-1])}"
     else:
         text = format_reply(value)
-    return abbreviate(hide_passwords(text))
+    return abbreviate(text)

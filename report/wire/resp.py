@@ -5,13 +5,13 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from .exchanges import format_bytes
+from .text import format_bytes, hide_passwords
 
 __all__ = ["RespValue", "format_reply", "format_word", "parse_value"]
 
 _DEEPEST = 32
 _SHOWN_ITEMS, _SHOWN_DEPTH = 8, 4
-_BARE_WORD = re.compile(r"""[^\s'"]+""")
+_BARE_WORD = re.compile(rb"""[^\s'"]+""")
 
 
 class RespValue(NamedTuple):
@@ -61,7 +61,7 @@ def parse_value(buffer: bytearray, start: int = 0, depth: int = 0) -> tuple[Resp
 def format_word(data: bytes) -> str:
     """Format an argument of a command, in quotes only if it needs them."""
     text = format_bytes(data)
-    return text if _BARE_WORD.fullmatch(text) else f"'{text}'"
+    return text if _BARE_WORD.fullmatch(data) else f"'{text}'"
 
 
 def format_reply(value: RespValue, depth: int = 0) -> str:
@@ -73,7 +73,7 @@ def format_reply(value: RespValue, depth: int = 0) -> str:
     if value.type in "$=":
         return f"'{format_bytes(value.data[4:] if value.type == '=' else value.data)}'"
     if value.type not in "*~>%":
-        return value.data[:200].decode(errors="replace")
+        return hide_passwords(value.data[:200].decode(errors="replace"))
     shown = [format_reply(item, depth + 1) for item in value.items[:_SHOWN_ITEMS] if depth < _SHOWN_DEPTH]
     more = [f"\u2026 {len(value.items) - len(shown):,} more"] if len(value.items) > len(shown) else []
     if value.type == "%":

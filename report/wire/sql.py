@@ -5,19 +5,15 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from .exchanges import HIDDEN, abbreviate
+from .text import BRIEF_WIDTH, abbreviate, hide_passwords
 
-__all__ = ["BRIEF_WIDTH", "controls_transaction", "find_verb", "format_sql", "hide_passwords", "is_setup", "shorten_sql", "sleeps"]
-
-BRIEF_WIDTH = 76
-"""The most characters of a statement in a table."""
+__all__ = ["controls_transaction", "find_verb", "format_sql", "is_setup", "name_query", "shorten_sql", "sleeps"]
 
 _STRING = r"""(?<!\w)[Ee]'(?:[^'\\]|\\.|'')*+'?|'(?:[^']|'')*+'?|\$(?P<tag>(?:[A-Za-z_]\w{0,62})?)\$.*?(?:\$(?P=tag)\$|\Z)"""
+_STRINGS = re.compile(_STRING, re.DOTALL)
 _TOKEN = re.compile(
     rf"""{_STRING}|"(?P<name>[^"]*+)"|\$(?P<parameter>\d{{1,5}})|(?P<space>(?:\s|--[^\n]*+|/\*.*?(?:\*/|\Z))++)""", re.DOTALL
 )
-_PASSWORD = re.compile(rf"""(password"?\s*+(?:=\s*+)?)(?:{_STRING}|(?<==)[^\s'",;)]+)""", re.IGNORECASE | re.DOTALL)
-_URL_PASSWORD = re.compile(r"(://[^\s:/@']{0,64}:)[^\s@']{1,256}@")
 _PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
 _VERB = re.compile(r"[\s(]*([A-Za-z]{1,20})")
 _ONLY_TABLE = re.compile(r"\b(?:FROM|UPDATE|INTO) (\w+)", re.IGNORECASE)
@@ -28,9 +24,10 @@ _SETUP = re.compile(
     r"""
     | (?:SHOW|DEALLOCATE|DISCARD|RESET)\ .*
     | (?:CLOSE\ ALL|UNLISTEN\ \*)
-    | SET\ (?:SESSION\ )?(?:TIME\ ?ZONE|NAMES|client_\w+|datestyle|intervalstyle|application_name|extra_float_digits|jit)\b.*
+    | SET\ (?:SESSION\ )?(?:TIME\ ?ZONE|CHARACTERISTICS|NAMES|client_\w+|datestyle|intervalstyle|application_name|extra_float_digits|jit)\b.*
     | SELECT\ (?:1|(?:pg_catalog\.)?(?:version|current_schema|pg_advisory_unlock_all)\(\))
     | SELECT\ (?:current_setting\('jit'\).*|set_config\('(?:TimeZone|jit)',.*)
+    | WITH\ RECURSIVE\ typeinfo_tree\b.*
     | (?:SELECT|WITH)\ .*\b(?:FROM|JOIN)\ \(?(?:pg_catalog\.)?pg_type\b.*
     """,
     re.IGNORECASE | re.VERBOSE,
@@ -53,11 +50,6 @@ def format_sql(sql: str, parameters: Sequence[str] = ()) -> str:
     return abbreviate(hide_passwords(_TOKEN.sub(replace, sql)).strip("; "))
 
 
-def hide_passwords(text: str) -> str:
-    """Hide the value in `PASSWORD '...'` and `password=...`, and the password of a URL."""
-    return _URL_PASSWORD.sub(rf"\1{HIDDEN}@", _PASSWORD.sub(rf"\1{HIDDEN}", text))
-
-
 def shorten_sql(sql: str) -> str:
     """Fit formatted SQL into `BRIEF_WIDTH`.  An ORM's qualified names and list of columns are left out first."""
     tables = set(_ONLY_TABLE.findall(sql))
@@ -75,6 +67,15 @@ def find_verb(sql: str) -> str:
     return verb[1].upper() if verb else "query"
 
 
+def name_query(sql: str) -> str:
+    """Return the verb of the last statement in formatted SQL."""
+    return find_verb(_split_statements(sql)[-1])
+
+
+def _split_statements(sql: str) -> list[str]:
+    return _STRINGS.sub(lambda string: string[0].replace(";", ","), sql).split(";")
+
+
 def controls_transaction(sql: str) -> bool:
     """Return True if formatted SQL only begins or ends a transaction."""
     return find_verb(sql) in _CONTROL and ";" not in sql
@@ -82,7 +83,7 @@ def controls_transaction(sql: str) -> bool:
 
 def is_setup(sql: str) -> bool:
     """Return True if formatted SQL has only statements that drivers send to set up, test or reset a connection."""
-    return all(_SETUP.fullmatch(part.strip()) for part in sql.split(";"))
+    return all(_SETUP.fullmatch(part.strip()) for part in _split_statements(sql))
 
 
 def sleeps(sql: str) -> bool:

@@ -13,7 +13,7 @@ from collections.abc import Iterable, Sequence
 from ...sim.recording.trace import TraceEvent
 from ..formatting import duration
 from .connections import Connection
-from .exchanges import Exchange, Wait
+from .exchanges import Exchange, Wait, WaitReason
 from .sql import controls_transaction
 
 __all__ = ["describe_wait", "infer_waits"]
@@ -43,7 +43,7 @@ def infer_waits(connections: Sequence[Connection], events: Iterable[TraceEvent])
             if exchange.kind != "request" or exchange.started is None or not exchange.replies:
                 continue
             if (connection.server, exchange.replies[0].time) in resumes:
-                exchange.wait = _make_wait(exchange, Wait(0.0, "pause", exchange.replies[0]))
+                exchange.wait = _make_wait(exchange, "pause", exchange.replies[0])
             else:
                 exchange.wait = _explain_reply(connection, exchange, releases)
         _move_pipelined_waits(connection.exchanges)
@@ -51,41 +51,44 @@ def infer_waits(connections: Sequence[Connection], events: Iterable[TraceEvent])
 
 def _find_release(exchange: Exchange) -> TraceEvent | None:
     """Return the event at which an exchange released locks that another statement may have waited for."""
-    if not exchange.releases or not (exchange.holds_locks or exchange.sleeps or exchange.error):
+    if not exchange.releases or exchange.started is None or (exchange.setup and controls_transaction(exchange.text)):
         return None
-    if exchange.replies and (exchange.sleeps or exchange.error):
+    late = bool(exchange.replies) and exchange.replies[0].time > exchange.started.time
+    if late and (exchange.sleeps or exchange.error):
         return exchange.replies[0]
-    return exchange.started
+    return exchange.started if exchange.holds_locks else None
 
 
 def _explain_reply(connection: Connection, exchange: Exchange, releases: dict[tuple[str, int], list[_Release]]) -> Wait | None:
     first = exchange.replies[0]
     if exchange.error in _LOCK_ERRORS:
-        return _make_wait(exchange, Wait(0.0, "lock", first))
+        return _make_wait(exchange, "lock", first)
     if exchange.sleeps:
-        return _make_wait(exchange, Wait(0.0, "sleep", first))
+        return _make_wait(exchange, "sleep", first)
     if exchange.error != _CANCELLED:
         for reply in exchange.replies:
-            candidates = [each for each in releases.get((connection.server, round(reply.time / _INSTANT)), ()) if each[0] is not connection]
-            if candidates:
-                _, releaser, _ = max(candidates, key=lambda each: _rank_release(each, reply))
-                return _make_wait(exchange, Wait(0.0, "lock", reply, releaser))
-    return _make_wait(exchange, Wait(0.0, "unknown", first))
+            releaser = _find_releaser(connection, reply, releases.get((connection.server, round(reply.time / _INSTANT)), ()))
+            if releaser is not None:
+                return _make_wait(exchange, "lock", reply, releaser)
+    return _make_wait(exchange, "unknown", first)
 
 
-def _rank_release(release: _Release, reply: TraceEvent) -> tuple[bool, bool, int]:
-    """Rank the releases of one instant.  The best is the last delivery before the reply, because the server handles one at a time."""
-    event = release[2]
-    return event.index < reply.index, event.kind == "deliver", event.index
+def _find_releaser(connection: Connection, reply: TraceEvent, releases: Iterable[_Release]) -> Exchange | None:
+    """Choose among the releases of one instant.  The last one before the reply is best, because the server handles one at a time."""
+    others = sorted((each for each in releases if each[0] is not connection), key=lambda each: each[2].index)
+    before = [exchange for _, exchange, event in others if event.index < reply.index]
+    # The replies of one step of the server are sent in any order.
+    after = [exchange for _, exchange, event in others if event.kind == "send"]
+    return next(iter(before[-1:] or after), None)
 
 
-def _make_wait(exchange: Exchange, wait: Wait) -> Wait | None:
-    """Return `wait` with its length, or None if it is too short to report."""
+def _make_wait(exchange: Exchange, reason: WaitReason, ended: TraceEvent, releaser: Exchange | None = None) -> Wait | None:
+    """Return the wait from the start of a statement until `ended`, or None if it is too short to report."""
     assert exchange.started is not None
-    seconds = wait.ended.time - exchange.started.time
-    if seconds < (_INSTANT if wait.reason in ("lock", "pause") else _NOTABLE):
+    seconds = ended.time - exchange.started.time
+    if seconds < (_INSTANT if reason in ("lock", "pause") else _NOTABLE):
         return None
-    return wait._replace(seconds=seconds)
+    return Wait(seconds, reason, ended, releaser)
 
 
 def _move_pipelined_waits(exchanges: Sequence[Exchange]) -> None:

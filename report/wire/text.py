@@ -1,0 +1,51 @@
+"""Shorten decoded text, and hide the passwords in it."""
+
+from __future__ import annotations
+
+import re
+
+__all__ = ["BRIEF_WIDTH", "HIDDEN", "abbreviate", "format_bytes", "hide_passwords"]
+
+HIDDEN = "***"
+"""The text that replaces a password."""
+BRIEF_WIDTH = 76
+"""The most characters of a statement in a table."""
+
+_LONGEST_TEXT, _LONGEST_VALUE = 2000, 80
+_SHOWN_BYTES = 12
+_PASSWORD = re.compile(
+    r"""
+    (password (?: "?\s*+[=:]\s*+ | \s++ ))
+    (?: ''[^']++''                    # in a connection string inside an SQL string
+      | E'(?:[^'\\]|\\.|'')*+'?
+      | '(?:[^']|'')*+'?
+      | (?<=[:\s])"(?:[^"\\]|\\.)*+"?
+      | \$(?P<tag>\w{0,63})\$ .*? (?:\$(?P=tag)\$|\Z)
+      | (?<==)[^\s'",;)&]++
+    )
+    """,
+    re.IGNORECASE | re.DOTALL | re.VERBOSE,
+)
+_URL_PASSWORD = re.compile(r"(://[^\s:/@']{0,64}:)[^\s@']{1,256}@")
+
+
+def hide_passwords(text: str) -> str:
+    """Hide the value in `PASSWORD '...'`, `password=...` and `"password": "..."`, and the password of a URL."""
+    return _URL_PASSWORD.sub(rf"\1{HIDDEN}@", _PASSWORD.sub(rf"\1{HIDDEN}", text))
+
+
+def abbreviate(text: str, limit: int = _LONGEST_TEXT) -> str:
+    """Return at most `limit` characters of `text`.  The middle is cut, because statements end with their conditions."""
+    if len(text) <= limit:
+        return text
+    tail = limit // 3
+    return f"{text[: limit - tail - 3]} \u2026 {text[-tail:]}"
+
+
+def format_bytes(data: bytes) -> str:
+    """Return a value as short text without passwords, or in hexadecimal if it is not UTF-8."""
+    try:
+        return abbreviate(hide_passwords(data.decode()), _LONGEST_VALUE)
+    except UnicodeDecodeError:
+        more = f"\u2026 ({len(data):,} bytes)" if len(data) > _SHOWN_BYTES else ""
+        return f"\\x{data[:_SHOWN_BYTES].hex()}{more}"

@@ -1,0 +1,352 @@
+"""The traffic of PostgreSQL and Redis hosts is shown as statements.  These tests need no server."""
+
+import random
+import socket
+import struct
+import time
+from types import SimpleNamespace
+from typing import ClassVar
+
+import pytest
+from browser import asked, needs_browser
+
+from killpoint import Scenario, operation
+from killpoint.explore.explain.statements import explain_statements
+from killpoint.properties import NoDuplicates
+from killpoint.report.statements import statement_report_lines
+from killpoint.report.wire import build_statement_report, label_server_traffic
+from killpoint.report.wire.postgres_values import format_value
+from killpoint.report.wire.sql import format_sql, shorten_sql
+from killpoint.run import Run
+from killpoint.sim.recording.trace import ServerSegment, TraceEvent
+from killpoint.sim.schedule import Call, Schedule
+from killpoint.sim.session import run
+
+
+def pack(kind, *fields):
+    body = b"".join(field.encode() + b"\0" if isinstance(field, str) else field for field in fields)
+    return kind.encode() + struct.pack("!i", len(body) + 4) + body
+
+
+def done(tag, status=b"T"):
+    return pack("C", tag) + pack("Z", status)
+
+
+def error(code, message, status=b"E"):
+    return pack("E", "VERROR", f"C{code}", f"M{message}", "") + pack("Z", status)
+
+
+def command(*words):
+    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word.encode()) for word in words)
+
+
+STARTUP = struct.pack("!II", 18, 196608) + b"user\0app\0\0"
+SYNC, ONE, NONE = pack("S"), b"\0\1", b"\0\0"
+COLUMN_N = pack("T", ONE, "n", struct.pack("!IHIHiH", 0, 0, 23, 4, -1, 0))
+
+
+class Wire:
+    """A trace that is written by hand.  Each write is cut into segments of `piece` bytes, which arrive at once."""
+
+    def __init__(self, protocol, piece=1 << 20):
+        self.protocol, self.piece, self.now = protocol, piece, 0.0
+        self.events, self.offsets = [], {}
+
+    def emit(self, kind, host, cause=None, **detail):
+        self.events.append(TraceEvent(len(self.events), self.now, kind, host, cause, detail))
+
+    def send(self, client, segment, *, arrives=True):
+        sender, to = (client, "db") if segment.to_server else ("db", client)
+        self.emit("send", sender, to=to, segment=segment)
+        self.emit("deliver" if arrives else "drop", to, len(self.events) - 1, sender=sender, segment=segment)
+
+    def write(self, client, data, *, to_server=True, arrives=True, kind="data"):
+        for start in range(0, len(data) or 1, self.piece):
+            piece, offset = data[start : start + self.piece], self.offsets.get((client, to_server), 0)
+            self.offsets[client, to_server] = offset + len(piece)
+            segment = ServerSegment(kind, 1, 1, offset, len(piece), piece, protocol=self.protocol, to_server=to_server)
+            self.send(client, segment, arrives=arrives)
+
+    def reply(self, client, data, **options):
+        self.write(client, data, to_server=False, **options)
+
+    def ask(self, client, request, reply=b""):
+        self.write(client, pack("Q", request) if isinstance(request, str) else request)
+        if reply:
+            self.reply(client, reply)
+
+    def connect(self, *clients):
+        for client in clients:
+            self.ask(client, struct.pack("!II", 8, 80877104), b"N")
+            self.ask(client, struct.pack("!II", 8, 80877103), b"N")
+            self.ask(client, STARTUP, pack("R", b"\0\0\0\3"))
+            self.ask(client, pack("p", "hunter2"), pack("R", bytes(4)) + pack("Z", b"I"))
+        return self
+
+    def report(self, limit=None):
+        return build_statement_report(SimpleNamespace(trace=self.events, failure=None), limit)
+
+    def rows(self, limit=None):
+        return [(row.client, row.text, row.result) for row in self.report(limit).rows]
+
+    def labels(self):
+        return [event.detail["body"] for event in label_server_traffic(self.events) if "body" in event.detail]
+
+
+def hold_lock(piece=1 << 20):
+    wire = Wire("postgres", piece).connect("a", "b")
+    wire.ask("a", "BEGIN; UPDATE t SET n = 1", pack("C", "BEGIN") + done("UPDATE 1"))
+    return wire
+
+
+@pytest.mark.parametrize("piece", [1, 7, 1 << 20])
+def test_a_lock_wait_names_the_commit_that_ends_it(piece):
+    wire = hold_lock(piece)
+    wire.ask("b", "UPDATE t SET n = 2")
+    wire.now = 0.5
+    wire.ask("a", "COMMIT")
+    wire.reply("b", done("UPDATE 1", b"I"))
+    wire.reply("a", done("COMMIT", b"I"))
+    assert wire.rows() == [
+        ("a", "BEGIN; UPDATE t SET n = 1", "UPDATE 1"),
+        ("b", "UPDATE t SET n = 2", "waits 0.5 s for a lock, until a's COMMIT"),
+        ("a", "COMMIT", ""),
+        ("b", "(UPDATE ends)", "UPDATE 1"),
+    ]
+    assert "hunter2" not in str(wire.labels())
+
+
+@pytest.mark.parametrize(
+    ("sql", "end", "reply", "expected"),
+    [
+        ("SELECT pg_sleep(1)", "commit", done("SELECT 0"), "blocks for 1.0 s"),
+        ("SELECT slow()", "", done("SELECT 0"), "is answered after 1.0 s"),
+        ("DELETE FROM t", "resume", done("DELETE 0"), "waits 1.0 s, until the server resumes"),
+        ("DELETE FROM t", "commit", error("57014", "timeout"), "is answered after 1.0 s"),
+        ("DELETE FROM t", "", error("55P03", "lock timeout"), "waits 1.0 s for a lock"),
+        ("DELETE FROM t", "fin", done("DELETE 1"), "waits 1.0 s for a lock, until a's disconnection"),
+        ("DELETE FROM t", "", b"", "gets no reply; a's transaction is open"),
+    ],
+)
+def test_a_late_reply_is_a_lock_wait_only_with_evidence(sql, end, reply, expected):
+    wire = hold_lock()
+    wire.ask("b", sql)
+    wire.now = 1.0
+    if end == "commit":
+        wire.ask("a", "COMMIT", done("COMMIT", b"I"))
+    elif end == "fin":
+        wire.write("a", b"", kind="fin")
+    elif end == "resume":
+        wire.emit("resume", "db")
+    if reply:
+        wire.reply("b", reply)
+    assert wire.rows()[1] == ("b", sql, expected)
+
+
+def execute(name, number):
+    return pack("B", "", name, ONE + ONE, ONE, struct.pack("!ii", 4, number), ONE + ONE) + pack("E", "", bytes(4))
+
+
+@pytest.mark.parametrize("piece", [3, 1 << 20])
+def test_prepared_statements_show_their_binary_parameters_and_rows(piece):
+    wire = Wire("postgres", piece).connect("a")
+    prepare = pack("P", "s", "SELECT \"n\" /* $1 */\n FROM t WHERE id = $1 AND x = '$1'", NONE) + pack("D", b"S", "s") + pack("H")
+    wire.ask("a", prepare, pack("1") + pack("t", ONE, struct.pack("!I", 23)) + COLUMN_N)
+    wire.ask("a", execute("s", -7) + SYNC, pack("2") + pack("D", ONE, struct.pack("!ii", 4, 42)) + done("SELECT 1", b"I"))
+    wire.ask("a", execute("s", 1) + execute("s", 2) + SYNC, pack("2") + error("22012", "division by zero", b"I"))
+    wire.reply("a", pack("A", bytes(4), "news", "hello"))
+    wire.ask("a", "COMMIT", done("ROLLBACK", b"E"))
+    assert [row[1:] for row in wire.rows()] == [
+        ("SELECT n FROM t WHERE id = -7 AND x = '$1'", "n=42"),
+        ("SELECT n FROM t WHERE id = 1 AND x = '$1'", "ERROR 22012 division by zero"),
+        ("SELECT n FROM t WHERE id = 2 AND x = '$1'", "skipped after the error"),
+        ("(from the server)", "notification on news: 'hello'"),
+        ("COMMIT", "ROLLBACK"),
+    ]
+
+
+def test_set_up_is_left_out_unless_it_fails():
+    wire = Wire("postgres").connect("a")
+    wire.ask("a", "BEGIN", done("BEGIN"))
+    wire.ask("a", "select pg_catalog.version()", done("SELECT 0"))
+    wire.ask("a", "ROLLBACK", done("ROLLBACK", b"I"))
+    assert wire.report() is None
+    wire.ask("a", "SET TIME ZONE 'Mars'", error("22023", "invalid value", b"I"))
+    assert wire.rows() == [("a", "SET TIME ZONE 'Mars'", "ERROR 22023 invalid value")]
+
+
+@pytest.mark.parametrize(
+    ("oid", "data", "text"),
+    [
+        (16, b"\1", "true"),
+        (701, struct.pack("!d", 1.5), "1.5"),
+        (1700, struct.pack("!HhHHHH", 2, 0, 0x4000, 2, 12, 5000), "-12.50"),
+        (1184, struct.pack("!q", 86_400_000_000), "'2000-01-02 00:00:00+00'"),
+        (1184, struct.pack("!q", 2**63 - 1), None),
+        (2950, bytes(16), "'00000000-0000-0000-0000-000000000000'"),
+        (3802, b'\1{"a": 1}', "'{\"a\": 1}'"),
+        (1007, struct.pack("!8i", 1, 1, 23, 2, 1, 4, 5, -1), "ARRAY[5, NULL]"),
+        (25, b"it's", "'it''s'"),
+    ],
+)
+def test_binary_values_become_literals(oid, data, text):
+    assert format_value(data, oid, binary=True) == (text or f"'\\x{data.hex()}'")
+
+
+def test_a_long_query_of_an_orm_keeps_its_conditions():
+    columns = ", ".join(f'"shop_item"."column_{number}"' for number in range(9))
+    sql = format_sql(f'SELECT {columns} FROM "shop_item" WHERE "shop_item"."id" = 1 LIMIT 21 FOR UPDATE')
+    assert shorten_sql(sql) == "SELECT \u2026 FROM shop_item WHERE id = 1 LIMIT 21 FOR UPDATE"
+
+
+@pytest.mark.parametrize("piece", [1, 1 << 20])
+def test_redis_replies_are_matched_despite_pipelines_and_pushes(piece):
+    wire = Wire("redis", piece)
+    wire.ask("a", command("HELLO", "3") + command("CLIENT", "SETINFO", "x"), b"%1\r\n+proto\r\n:3\r\n-ERR unknown\r\n")
+    wire.ask("a", command("MULTI") + command("SET", "k", "a b") + command("EXEC"), b"+OK\r\n+QUEUED\r\n*1\r\n+OK\r\n")
+    wire.ask("a", b"GET k\r\n", b">3\r\n+message\r\n+news\r\n$2\r\nhi\r\n|1\r\n+ttl\r\n:1\r\n_\r\n")
+    wire.ask("b", command("SUBSCRIBE", "x", "y"), b"*3\r\n+subscribe\r\n+x\r\n:1\r\n*3\r\n+subscribe\r\n+y\r\n:2\r\n")
+    wire.ask("b", command("UNSUBSCRIBE"), command("message", "x", "1") + b"*3\r\n+unsubscribe\r\n+x\r\n:1\r\n")
+    wire.ask("b", command("BLPOP", "q", "1"), b"*3\r\n+unsubscribe\r\n+y\r\n:0\r\n")
+    wire.now = 1.0
+    wire.reply("b", b"*-1\r\n")
+    assert [row[1:] for row in wire.rows()] == [
+        *[("MULTI", "OK"), ("SET k 'a b'", "QUEUED"), ("EXEC", "[OK]"), ("GET k", "nil"), ("(from the server)", "message on news: 'hi'")],
+        *[("SUBSCRIBE x y", "OK"), ("UNSUBSCRIBE", "OK"), ("(from the server)", "message on x: '1'")],
+        *[("BLPOP q 1", "blocks for 1.0 s"), ("(BLPOP ends)", "nil")],
+    ]
+
+
+def test_lost_segments_are_decoded_once_and_placed_where_they_arrive():
+    wire = Wire("redis")
+    wire.write("a", command("INCR", "a"), arrives=False)
+    lost = wire.events[-1].detail["segment"]
+    wire.write("b", command("INCR", "b"))
+    wire.reply("b", b":1\r\n", arrives=False)
+    wire.send("a", lost)
+    wire.emit("kill", "db")
+    wire.write("c", command("INCR", "c") + command("INCR", "d")[:9], arrives=False)
+    assert wire.rows() == [
+        ("b", "INCR b", "1 (the reply does not arrive)"),
+        ("a", "INCR a", "gets no reply"),
+        ("db", "is killed", ""),
+        ("c", "INCR c", "does not reach the server"),
+    ]
+    assert wire.labels().count("INCR a") == 4
+
+
+@pytest.mark.parametrize(
+    "request_",
+    [
+        "ALTER ROLE a PASSWORD 'hunter2'",
+        "ALTER ROLE a PASSWORD $$hunter2$$",
+        "SELECT dblink('host=a password=hunter2', 'password=''hunter2''', 'postgres://a:hunter2@b')",
+        command("AUTH", "a", "hunter2"),
+        command("hello", "3", "auth", "a", "hunter2"),
+        command("CONFIG", "SET", "requirepass", "hunter2"),
+        command("ACL", "SETUSER", "a", ">hunter2"),
+        command("SET", "k", '{"password": "hunter2"}'),
+    ],
+)
+def test_passwords_are_hidden_even_if_an_error_quotes_them(request_):
+    if isinstance(request_, str):
+        wire = Wire("postgres", 9).connect("a")
+        wire.ask("a", request_, error("42601", "syntax error at hunter2"))
+    else:
+        wire = Wire("redis", 9)
+        wire.ask("a", request_, b"-ERR unknown command, with args hunter2\r\n")
+    assert "***" in wire.rows()[0][1]
+    assert "hunter2" not in str([wire.rows(), wire.labels()])
+
+
+def test_damaged_streams_give_bounded_printable_text():
+    source = random.Random(0)
+    prepare = pack("P", "s", "SELECT $1", ONE, struct.pack("!I", 1700))
+    samples = {
+        "postgres": (prepare + execute("s", 1) + SYNC, pack("1") + pack("2") + COLUMN_N + pack("D", ONE, bytes(4)) + error("1", "x")),
+        "redis": (command("SUBSCRIBE", "x") + command("GET", "k"), b"*3\r\n+subscribe\r\n+x\r\n:1\r\n%1\r\n+a\r\n" + b"*1\r\n" * 50),
+    }
+    for _ in range(300):
+        for protocol, streams in samples.items():
+            wire = Wire(protocol, 40)
+            if protocol == "postgres":
+                wire.connect("a")
+            damaged = [bytearray(stream) for stream in streams]
+            for stream in damaged:
+                stream[source.randrange(len(stream))] = source.randrange(256)
+            wire.ask("a", *map(bytes, damaged))
+            assert all(line.isprintable() and len(line) < 300 for line in statement_report_lines(wire.report()))
+            assert all(0 < len(label) < 2100 for label in wire.labels())
+
+
+def test_a_long_table_keeps_the_rows_around_a_fault_and_drops_polling():
+    wire = Wire("redis")
+    for number in range(100):
+        wire.ask("a", command("INCR", "n"), b":%d\r\n" % number)
+        if number == 20:
+            wire.emit("pause", "a")
+            for _ in range(50):
+                wire.ask("b", command("GET", "flag"), b"_\r\n")
+    rows = wire.rows(12)
+    assert ("a", "INCR n", "20") in rows
+    assert ("a", "INCR n", "21") in rows
+    assert ("", "... 48 repeated rows not shown", "") in rows
+    assert rows[-1] == ("a", "INCR n", "99")
+    assert sum(bool(client) for client, _, _ in rows) == 12
+
+
+class Constant:
+    """A server that gives the same reply to every command."""
+
+    wire_protocol, port = "redis", 6379
+
+    def __call__(self, _host):
+        with socket.create_server(("", self.port)) as listener:
+            while True:
+                with listener.accept()[0] as peer:
+                    while peer.recv(1 << 16):
+                        peer.sendall(b"$9\r\n<b>\x1b[31m1\r\n")
+
+
+class Tickets(Scenario):
+    outsiders: ClassVar = {"db": Constant()}
+    hosts: ClassVar = {"idle": lambda _host: time.sleep(100)}
+    properties: ClassVar = [NoDuplicates("ticket", across=True)]
+
+    @operation()
+    def ticket(self, _client):
+        with socket.create_connection(("db", 6379)) as peer:
+            for request in command("AUTH", "hunter2"), command("SET", "<script>", "x" * 1000, "GET"):
+                peer.sendall(request)
+                peer.recv(100)
+        return (1,)
+
+
+@pytest.fixture(scope="module")
+def record():
+    return run(Schedule(scenario="tickets", seed=1, actions=(Call(0.1, "c1", "ticket"), Call(0.2, "c2", "ticket"))), Tickets)
+
+
+def test_every_view_of_a_run_shows_commands_as_text(record):
+    replayed = Run(record, Tickets)
+    assert replayed.digest == record.digest
+    table = "\n".join(statement_report_lines(explain_statements(record, Tickets)))
+    assert "c2  SET <script> xxx" in table
+    assert "x GET  -> '<b>\\x1b[31m1'" in table
+    assert table in str(replayed.explain())
+    assert "to db  SET <script> xxx" in str(replayed.timeline())
+    page = replayed.timeline().html()
+    assert "SET &lt;script&gt;" in page
+    for view in page, str(replayed.timeline()), str(replayed.explain()), str(replayed.explain().words), repr(list(replayed.trace)):
+        assert "hunter2" not in view
+        assert "\x1b" not in view
+
+
+@needs_browser
+@pytest.mark.slow
+def test_the_page_shows_the_table_and_labels_the_arrows(record, tmp_path):
+    script = "return { table: text('.statements'), chart: text('.diagram'), bold: text('.statements b') }"
+    found = asked(Run(record, Tickets).timeline().html(), script, tmp_path)
+    assert "SET <script>" in found["table"]
+    assert "SET" in found["chart"]
+    assert found["bold"] is None
