@@ -47,6 +47,8 @@ def _label_segment(connection: Connection, segment: ServerSegment) -> ServerSegm
     shown = [each for each in exchanges if not each.setup] or exchanges
     if segment.to_server:
         name, texts = shown[0].name, [each.text for each in shown]
+    elif all(span.aside for span in spans[first:last]):
+        name, texts = _name_reply(shown[0]), ["no result yet"]
     else:
         name, texts = _name_reply(shown[0]), [_describe_reply(each) for each in shown]
     if len(texts) > _SHOWN_EXCHANGES:

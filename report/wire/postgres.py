@@ -28,6 +28,8 @@ _SHOWN_ROWS, _SHOWN_COLUMNS, _SHOWN_RESULTS = 3, 12, 8
 _ENDED_BY = {"P": "1", "B": "2", "C": "3", "D": "Tn", "E": "CIs", "S": "Z", "Q": "Z", "F": "Z", "startup": "Z"}
 """For each type of request, the types of reply that end it."""
 _ENDED_BY_READY = ("S", "Q", "F", "startup")
+_PRELIMINARY_REPLIES = "123GHNTWnt"
+"""The replies that the server may send before a statement waits."""
 _REPLY_TYPES = "123ACDEGHIKNRSTVWZcdnstv"
 
 
@@ -187,6 +189,8 @@ class PostgresDecoder(Decoder):
         raise ValueError(f"unknown request type {kind!r}")
 
     def _decode_extended(self, kind: str, fields: _Fields) -> Exchange:
+        if not self._pending and not self._skipping:  # the client has waited for the preparation
+            self._preparing = None
         exchange = self._preparing = self._preparing or self.add(Exchange("prepare", "close a prepared statement", setup=True))
         if kind == "P":
             name = fields.string()
@@ -205,7 +209,7 @@ class PostgresDecoder(Decoder):
             _describe_statement(exchange, portal)
         elif kind != "C":
             sql = portal.format()
-            exchange.text, exchange.brief = f"prepare {sql}", shorten_sql(sql)
+            exchange.text, exchange.brief = f"prepare {sql}", f"prepare {shorten_sql(sql)}"
         return self._expect(kind, exchange, portal)
 
     def _expect(self, kind: str, exchange: Exchange, portal: _Portal) -> Exchange:
@@ -237,7 +241,8 @@ class PostgresDecoder(Decoder):
         else:
             exchange = self._pending[0].exchange
             self._decode_reply(kind, _Fields(body), self._pending[0])
-        self.replies.consume(5 + len(body), exchange, aside=kind in "NGHW" and exchange.kind == "request")
+        preliminary = kind in _PRELIMINARY_REPLIES and exchange.kind == "request" and exchange.name != "prepare"
+        self.replies.consume(5 + len(body), exchange, aside=preliminary)
         return True
 
     def _decode_push(self, kind: str, fields: _Fields) -> Exchange:

@@ -19,7 +19,7 @@ _VERB = re.compile(r"[\s(]*([A-Za-z]{1,20})")
 _ONLY_TABLE = re.compile(r"\b(?:FROM|UPDATE|INTO) (\w+)", re.IGNORECASE)
 _COLUMNS = re.compile(r"(SELECT )[^()']*?,[^()']*?( FROM .*)", re.IGNORECASE)
 _SLEEP = re.compile(r"\bpg_sleep(?:_for|_until)?\s*\(", re.IGNORECASE)
-_CONTROL = frozenset({"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT"})
+_CONTROL = frozenset({"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE"})
 _SETUP = re.compile(
     r"""
     | (?:SHOW|DEALLOCATE|DISCARD|RESET)\ .*
@@ -77,7 +77,7 @@ def _split_statements(sql: str) -> list[str]:
 
 
 def controls_transaction(sql: str) -> bool:
-    """Return True if formatted SQL only begins or ends a transaction."""
+    """Return True if formatted SQL only begins or ends a transaction or a savepoint."""
     return find_verb(sql) in _CONTROL and ";" not in sql
 
 

@@ -1,0 +1,94 @@
+"""A failure's report shows the statements that real drivers sent to real servers."""
+
+import asyncio
+import time
+from typing import ClassVar
+
+import pytest
+
+from killpoint import Scenario, operation, servers
+from killpoint.explore.finding import shrink_and_save
+from killpoint.explore.shrink.shrinker import Shrinker
+from killpoint.properties import NoDuplicates
+from killpoint.run import Run
+from killpoint.sim.schedule import Call, Schedule
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.slow
+
+TWO_CALLS = Schedule(scenario="tickets", seed=1, actions=(Call(0.1, "c1", "ticket"), Call(0.15, "c2", "ticket")))
+
+
+class Tickets(Scenario):
+    hosts: ClassVar = {"db": servers.postgres("CREATE TABLE counter (n int); INSERT INTO counter VALUES (0);")}
+    properties: ClassVar = [NoDuplicates("ticket", across=True)]
+    loop = "asyncio"
+    preemption = False
+
+
+class AsyncpgTickets(Tickets):
+    @operation()
+    async def ticket(self, _client):
+        import asyncpg
+
+        connection = await asyncpg.connect(host="db", user="app", password="hunter2")
+        async with connection.transaction():
+            number = await connection.fetchval("SELECT n FROM counter") + 1
+            await connection.execute("UPDATE counter SET n = $1", number)
+            await asyncio.sleep(0.25)
+        await connection.close()
+        return (number,)
+
+
+class Pg8000Tickets(Tickets):
+    @operation()
+    def ticket(self, _client):
+        import pg8000.native
+
+        with pg8000.native.Connection(host="db", user="app", password="hunter2", ssl_context=False) as connection:
+            connection.run("BEGIN")
+            number = connection.run("SELECT n FROM counter")[0][0] + 1
+            connection.run("UPDATE counter SET n = :n", n=number)
+            time.sleep(0.25)
+            connection.run("COMMIT")
+        return (number,)
+
+
+class RedisTickets(Tickets):
+    hosts: ClassVar = {"db": servers.redis()}
+
+    @operation()
+    def ticket(self, _client):
+        import redis
+
+        with redis.Redis(host="db", protocol=3) as store:
+            number = int(store.get("n") or 0) + 1
+            store.blpop("nothing", 0.2)
+            store.set("n", number)
+        return (number,)
+
+
+@pytest.mark.usefixtures("needs_postgres")
+@pytest.mark.parametrize(("driver", "scenario"), [("asyncpg", AsyncpgTickets), ("pg8000.native", Pg8000Tickets)])
+def test_a_lost_update_reads_as_two_interleaved_transactions(driver, scenario):
+    pytest.importorskip(driver)
+    rows = Run(run(TWO_CALLS, scenario, trace=True), scenario).statement_report.rows
+    assert [f"{row.client} {row.text}" for row in rows] == [
+        *["c1 BEGIN", "c1 SELECT n FROM counter", "c1 UPDATE counter SET n = 1"],
+        *["c2 BEGIN", "c2 SELECT n FROM counter", "c2 UPDATE counter SET n = 1"],
+        *["c1 COMMIT", "c2 (UPDATE ends)", "c2 COMMIT"],
+    ]
+    assert rows[1].result == rows[4].result == "n=0"
+    assert rows[5].result == "waits 0.202 s for a lock, until c1's COMMIT"
+
+
+@pytest.mark.usefixtures("needs_redis")
+def test_the_report_of_a_saved_failure_shows_redis_commands(tmp_path, monkeypatch):
+    pytest.importorskip("redis")
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
+    shrinker = Shrinker(RedisTickets, run(TWO_CALLS, RedisTickets))
+    text = "\n".join(shrink_and_save(RedisTickets, shrinker, folder=tmp_path, name="tickets").lines())
+    assert text.count("-> nil") == 4
+    assert text.count("SET n 1") == text.count("blocks for") == 2
+    assert "for a lock" not in text
+    assert "HELLO" not in text
