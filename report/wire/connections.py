@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .exchanges import Decoder, Exchange, Span
@@ -18,6 +18,8 @@ from .redis import RedisDecoder
 __all__ = ["Connection", "read_connections"]
 
 _DECODERS: dict[str, Callable[[], Decoder]] = {"postgres": PostgresDecoder, "redis": RedisDecoder}
+_IN_FLIGHT = 0.05
+"""The seconds for which a reply may travel before it counts as overdue."""
 
 
 class _Progress:
@@ -65,6 +67,7 @@ class Connection:
         self._sent = {True: _Progress(), False: _Progress()}  # by `to_server`
         self._delivered = {True: _Progress(), False: _Progress()}
         self._fin: int | None = None
+        self._drops_replies = False
 
     @property
     def exchanges(self) -> list[Exchange]:
@@ -93,14 +96,19 @@ class Connection:
             if closing is not None:
                 closing.sent = closing.arrived = event
 
-    def assign_times(self) -> None:
-        """Set the events of each exchange.  Call this after the last segment."""
+    def drop(self, segment: ServerSegment) -> None:
+        """Record the loss of a segment."""
+        if not segment.to_server:
+            self._drops_replies = True
+
+    def assign_times(self, ended: float) -> None:
+        """Set the events of each exchange.  Call this after the last segment, with the time of the last event."""
         for span in self.decoder.requests.spans:
             span.exchange.sent = self._sent[True].find(span.end)
             span.exchange.arrived = self._delivered[True].find(span.end)
         for span in self.decoder.replies.spans:
             if not span.aside:
-                self._time_reply(span)
+                self._time_reply(span, ended)
         previous: TraceEvent | None = None
         for exchange in self.exchanges:
             if exchange.kind == "push" and exchange.replies:
@@ -109,20 +117,21 @@ class Connection:
                 exchange.started = _find_later(exchange.arrived, previous)
                 previous = exchange.replies[0] if exchange.replies else previous
 
-    def _time_reply(self, span: Span) -> None:
+    def _time_reply(self, span: Span, ended: float) -> None:
         exchange = span.exchange
         first, last = self._sent[False].find(span.start + 1), self._sent[False].find(span.end)
         assert first is not None
         assert last is not None
         exchange.replies = exchange.replies[0] if exchange.replies else first, last
-        exchange.received = self._delivered[False].end >= span.end
+        overdue = self._drops_replies or ended - last.time > _IN_FLIGHT
+        exchange.reply_lost = overdue and self._delivered[False].end < span.end
 
 
 def _find_later(event: TraceEvent, other: TraceEvent | None) -> TraceEvent:
     return other if other is not None and other.time > event.time else event
 
 
-def read_connections(events: Iterable[TraceEvent]) -> list[Connection]:
+def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
     """Decode the connections to servers, in the order in which they were opened.  Cost: one pass over the events and their data."""
     connections: list[Connection] = []
     current: dict[tuple[str, int, str], Connection] = {}
@@ -133,6 +142,8 @@ def read_connections(events: Iterable[TraceEvent]) -> list[Connection]:
             continue
         if event.kind == "deliver" and event.cause in by_send:
             by_send[event.cause].deliver(event, segment)
+        if event.kind == "drop" and event.cause in by_send:
+            by_send[event.cause].drop(segment)
         if event.kind != "send":
             continue
         sender, receiver = str(event.host), str(event.detail["to"])
@@ -145,7 +156,7 @@ def read_connections(events: Iterable[TraceEvent]) -> list[Connection]:
         if segment.kind == "data":
             current[key].send(event, segment)
     for connection in connections:
-        connection.assign_times()
+        connection.assign_times(events[-1].time)
     _name_clients(connections)
     return connections
 

@@ -52,7 +52,7 @@ class Exchange:
         arrived: The delivery that completed the request.
         started: The event after which the server could execute it: `arrived`, or the reply to the previous statement.
         replies: The sends of the reply's first and last byte.
-        received: Whether the whole reply was delivered.
+        reply_lost: Whether the reply did not arrive, unless it was only just sent when the run ended.
     """
 
     name: str
@@ -71,7 +71,7 @@ class Exchange:
     arrived: TraceEvent | None = None
     started: TraceEvent | None = None
     replies: tuple[TraceEvent, ...] = ()
-    received: bool = False
+    reply_lost: bool = False
     wait: Wait | None = None
 
 

@@ -79,7 +79,7 @@ class _Prepared:
 
 @dataclass
 class _Portal:
-    """A statement with its parameters.  `formats` are those of the results, or None if the row description has them."""
+    """A statement with its parameters.  `formats` are the formats of the results, or None in a simple query."""
 
     prepared: _Prepared = field(default_factory=_Prepared)
     values: Sequence[bytes | None] = ()

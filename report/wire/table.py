@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
+from dataclasses import replace
 from math import inf
 
 from ...sim.record import Record
@@ -12,6 +13,7 @@ from ..statements import RowKind, StatementReport, StatementRow
 from .connections import Connection, read_connections
 from .excerpt import Entry, choose_rows
 from .exchanges import Exchange
+from .text import BRIEF_WIDTH
 from .waits import describe_wait, infer_waits
 
 __all__ = ["USUAL_ROWS", "build_statement_report"]
@@ -59,7 +61,7 @@ def _list_undecoded(connections: Sequence[Connection]) -> Iterator[str]:
 def _list_statements(connection: Connection, connections: Sequence[Connection]) -> Iterator[Entry]:
     """Yield an entry for each statement, and a second one for the end of its wait."""
     earliest = 0.0
-    for exchange in connection.exchanges:
+    for exchange in _merge_transactions(connection.exchanges):
         event = exchange.started or exchange.sent
         if exchange.setup or event is None:
             continue
@@ -82,20 +84,37 @@ def _list_statements(connection: Connection, connections: Sequence[Connection]) 
         yield entry
 
 
+def _merge_transactions(exchanges: Sequence[Exchange]) -> list[Exchange]:
+    """Merge each Redis transaction that arrived at once into its EXEC, if it fits into one row."""
+    merged: list[Exchange] = []
+    start = 0
+    for exchange in exchanges:
+        if exchange.name == "MULTI":
+            start = len(merged)
+        merged.append(exchange)
+        if exchange.name != "EXEC" or merged[start].name != "MULTI":
+            continue
+        commands = merged[start:]
+        brief = "; ".join(each.brief for each in commands)
+        if len(brief) <= BRIEF_WIDTH and all(each.started is exchange.started and not (each.error or each.wait) for each in commands):
+            merged[start:] = [replace(exchange, text="; ".join(each.text for each in commands), brief=brief)]
+    return merged
+
+
 def _make_entry(
     connection: Connection, exchange: Exchange, event: TraceEvent, text: str, result: str, *, kind: RowKind = "statement"
 ) -> Entry:
     client, server = short(exchange.client, _NAME_WIDTH), short(connection.server, _NAME_WIDTH)
     row = StatementRow(kind, event.time, client, server, short(text, _TEXT_WIDTH), short(result, _RESULT_WIDTH))
     waits_for_lock = exchange.wait is not None and exchange.wait.reason == "lock"
-    if waits_for_lock or exchange.error or not exchange.received:
+    if waits_for_lock or exchange.error or exchange.reply_lost or exchange.result is None:
         return Entry(event.index, connection.host, row, weight=_TROUBLE)
     return Entry(event.index, connection.host, row, (exchange.text, exchange.result))
 
 
 def _describe_result(exchange: Exchange) -> str:
     result = exchange.result or ""
-    if exchange.replies and not exchange.received:
+    if exchange.reply_lost:
         return f"{short(result, _RESULT_WIDTH - 30) or 'ok'} (the reply does not arrive)"
     return result
 

@@ -1,8 +1,8 @@
 """Infer lock waits from the times of replies.
 
-A server computes in no virtual time, so a late reply means that the statement waited.  It waited for a lock if its error says so, or if it
-is answered at the instant at which another connection releases its locks.  Any other wait is reported without a cause: it may be a function
-that sleeps, a timeout, or a reply that TCP held back.
+A server computes in no virtual time, so a late reply means that the statement waited.  It waited for a lock if it fails with a lock error,
+or if it is answered at the instant at which another connection releases its locks.  Any other wait is reported without a cause: it may be a
+function that sleeps, a timeout, or a reply that TCP held back.
 """
 
 from __future__ import annotations

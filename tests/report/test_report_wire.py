@@ -210,8 +210,12 @@ def test_redis_replies_are_matched_despite_pipelines_and_pushes(piece):
     wire.ask("b", command("BLPOP", "q", "1"), b"*3\r\n+unsubscribe\r\n+y\r\n:0\r\n")
     wire.now = 1.0
     wire.reply("b", b"*-1\r\n")
+    transaction = [("MULTI; SET k 'a b'; EXEC", "[OK]")]
+    if piece == 1:  # other clients' commands could arrive in between
+        transaction = [("MULTI", "OK"), ("SET k 'a b'", "QUEUED"), ("EXEC", "[OK]")]
     assert [row[1:] for row in wire.rows()] == [
-        *[("MULTI", "OK"), ("SET k 'a b'", "QUEUED"), ("EXEC", "[OK]"), ("GET k", "nil"), ("(from the server)", "message on news: 'hi'")],
+        *transaction,
+        *[("GET k", "nil"), ("(from the server)", "message on news: 'hi'")],
         *[("SUBSCRIBE x y", "OK"), ("UNSUBSCRIBE", "OK"), ("(from the server)", "message on x: '1'")],
         *[("BLPOP q 1", "blocks for 1.0 s"), ("(BLPOP ends)", "nil")],
     ]
