@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .exchanges import Decoder, Exchange, Span
@@ -55,6 +55,7 @@ class Connection:
     Attributes:
         sends: Every send of data, including retransmissions.
         failure: The send at which decoding failed, or None.
+        server_death: The event at which the server died after the connection was used, or None.
     """
 
     def __init__(self, host: str, server: str, protocol: str) -> None:
@@ -64,6 +65,7 @@ class Connection:
         self.decoder = _DECODERS[protocol]()
         self.sends: list[tuple[TraceEvent, ServerSegment]] = []
         self.failure: TraceEvent | None = None
+        self.server_death: TraceEvent | None = None
         self._sent = {True: _Progress(), False: _Progress()}  # by `to_server`
         self._delivered = {True: _Progress(), False: _Progress()}
         self._fin: int | None = None
@@ -111,11 +113,16 @@ class Connection:
                 self._time_reply(span, ended)
         previous: TraceEvent | None = None
         for exchange in self.exchanges:
-            if exchange.kind == "push" and exchange.replies:
+            if exchange.kind == "close" and not self._reaches_server(exchange):
+                exchange.setup = True
+            elif exchange.kind == "push" and exchange.replies:
                 exchange.started = exchange.replies[0]
             elif exchange.arrived is not None:
                 exchange.started = _find_later(exchange.arrived, previous)
                 previous = exchange.replies[0] if exchange.replies else previous
+
+    def _reaches_server(self, exchange: Exchange) -> bool:
+        return exchange.arrived is not None and (self.server_death is None or exchange.arrived.index < self.server_death.index)
 
     def _time_reply(self, span: Span, ended: float) -> None:
         exchange = span.exchange
@@ -137,6 +144,8 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
     current: dict[tuple[str, int, str], Connection] = {}
     by_send: dict[int | None, Connection] = {}
     for event in events:
+        if event.kind in ("kill", "power-loss", "crash", "exit"):
+            _record_death(current.values(), event)
         segment = event.detail.get("segment")
         if not isinstance(segment, ServerSegment) or segment.protocol not in _DECODERS:
             continue
@@ -159,6 +168,12 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
         connection.assign_times(events[-1].time)
     _name_clients(connections)
     return connections
+
+
+def _record_death(connections: Iterable[Connection], event: TraceEvent) -> None:
+    for connection in connections:
+        if connection.server == event.host and connection.sends and connection.server_death is None:
+            connection.server_death = event
 
 
 def _name_clients(connections: Sequence[Connection]) -> None:

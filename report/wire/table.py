@@ -126,7 +126,7 @@ def _describe_silence(connection: Connection, exchange: Exchange, connections: S
     if exchange.sleeps:
         return "blocks, and gets no reply"
     for other in connections:
-        if other is connection or other.server != connection.server:
+        if other is connection or other.server != connection.server or other.server_death is not connection.server_death:
             continue
         last = next((each for each in reversed(other.exchanges) if each.replies or each.kind == "close"), None)
         if last is not None and last.in_transaction and last.started is not None and last.started.index < exchange.started.index:

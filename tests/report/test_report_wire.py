@@ -143,6 +143,14 @@ def test_a_late_reply_is_a_lock_wait_only_with_evidence(sql, end, reply, expecte
     assert wire.rows()[1] == ("b", sql, expected)
 
 
+def test_a_transaction_ends_with_its_server():
+    wire = hold_lock()
+    wire.emit("kill", "db")
+    wire.connect("c").ask("c", "DELETE FROM t")
+    wire.write("a", b"", kind="rst")
+    assert wire.rows()[1:] == [("db", "is killed", ""), ("c", "DELETE FROM t", "gets no reply")]
+
+
 def execute(name, number):
     return pack("B", "", name, ONE + ONE, ONE, struct.pack("!ii", 4, number), ONE + ONE) + pack("E", "", bytes(4))
 
