@@ -14,6 +14,7 @@ import msgspec
 from ...report.crash_report import CrashReport, crash_report_lines
 from ...report.formatting import format_count
 from ...report.races import RaceReport, race_report_lines
+from ...report.statements import StatementReport, statement_report_lines
 from ...report.text import conditions_text, failing_lines, run_lines
 from ...sim import codec
 from ...sim.fs.models import EXT4
@@ -25,6 +26,7 @@ from ..annotated_run import add_contacted_hosts
 from ..catalog import refers_to
 from ..explain.crashes import explain_crashes
 from ..explain.races import explain_races
+from ..explain.statements import explain_statements
 from ..ext4_check import Ext4Check, ext4_lines
 from ..finding import UNSHRUNK, compare_with_ext4
 from ..stale import stale_warning
@@ -41,6 +43,7 @@ class SavedFailure(msgspec.Struct, frozen=True):
     ext4: Ext4Check | None = None
     crash_report: CrashReport | None = None
     race_report: RaceReport | None = None
+    statement_report: StatementReport | None = None
 
     @property
     def shrunk(self) -> bool:
@@ -55,6 +58,7 @@ class SavedFailure(msgspec.Struct, frozen=True):
             *failing_lines(self.record),
             f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}:",
             *run_lines(self.record),
+            *statement_report_lines(self.statement_report),
             *race_report_lines(self.race_report),
             *crash_report_lines(self.crash_report),
             *ext4_lines(self.ext4),
@@ -99,7 +103,7 @@ def saved_failures(
             record = run(schedule, scenario)
             stale, ext4 = stale_warning(filed, record, scenario), compare_with_ext4(record, scenario, stop)
             report = explain_crashes(record, scenario, stop)
-            races = explain_races(record, scenario)
+            races, statements = explain_races(record, scenario), explain_statements(record, scenario)
             yield SavedFailure(
-                path, record if record.failure is None else add_contacted_hosts(record, scenario), stale, ext4, report, races
+                path, record if record.failure is None else add_contacted_hosts(record, scenario), stale, ext4, report, races, statements
             )

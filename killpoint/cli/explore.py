@@ -342,6 +342,7 @@ def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict
     common["ext4"] = finding.ext4
     common["crash_report"] = finding.crash_report
     common["race_report"] = finding.race_report
+    common["statement_report"] = finding.statement_report
     if isinstance(finding, SavedFailure):
         return {**common, "found_at": None}
     return {

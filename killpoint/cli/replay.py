@@ -12,6 +12,7 @@ from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.formatting import instant
 from ..report.races import race_report_lines
+from ..report.statements import statement_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
@@ -131,6 +132,7 @@ def _format_report(replayed: Run, asked: float | None, *, everything: bool, vari
         lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
     lines += [
         *failing_lines(record),
+        *statement_report_lines(replayed.statement_report),
         *race_report_lines(replayed.race_report),
         *crash_report_lines(explain_crashes(record, replayed.scenario)),
     ]
@@ -162,6 +164,7 @@ def _document(replayed: Run) -> dict[str, object]:
         "ended": replayed.record.ended,
         "failure": None if failure is None else verdict_to_dict(failure),
         "crash_report": explain_crashes(replayed.record, replayed.scenario),
+        "statement_report": replayed.statement_report,
         "race_report": replayed.race_report,
         "verdicts": [verdict_to_dict(verdict) for verdict in replayed.verdicts],
         "strikes": replayed.record.strikes,

@@ -18,11 +18,13 @@ from typing import Any, Self
 from ..explore.catalog import reference_to
 from ..explore.explain.crashes import explain_crashes
 from ..explore.explain.races import explain_races
+from ..explore.explain.statements import explain_statements
 from ..explore.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.races import race_report_lines
+from ..report.statements import statement_report_lines
 from ..report.text import failing_lines, output_lines, run_lines, strike_text
 from ..run import Run
 from ..sim.execution.schedule_validation import find_unknown_names, find_unknown_names_in
@@ -632,12 +634,13 @@ class Cluster:
         if record.failure is not None:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
-            report, races = None, None
+            report, races, statements = None, None, None
             if self._saves and is_final_attempt():
                 self.save(path)
                 report, races = explain_crashes(record, self.scenario), explain_races(record, self.scenario)
-            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *race_report_lines(races), *crash_report_lines(report)]
-            lines += [*output_lines(record), *_commands(path)]
+                statements = explain_statements(record, self.scenario)
+            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *statement_report_lines(statements)]
+            lines += [*race_report_lines(races), *crash_report_lines(report), *output_lines(record), *_commands(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 

@@ -16,6 +16,7 @@ import pytest
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.explain.races import explain_races
+from ..explore.explain.statements import explain_statements
 from ..explore.finding import format_saved_notice, sanitize_name, save, shrink_and_save
 from ..explore.generate import generate
 from ..explore.marked.scenario import CONCURRENT, TIMED_OUT, MarkedTest
@@ -26,6 +27,7 @@ from ..properties._support.gc_control import gc_frozen
 from ..properties.verdict import Status
 from ..report.formatting import clean, format_count
 from ..report.races import race_report_lines
+from ..report.statements import statement_report_lines
 from ..report.stats import Tally
 from ..report.text import failing_lines, output_lines, run_lines, unusual_conditions_text
 from ..sim import codec
@@ -267,6 +269,7 @@ class MarkedSearch:
     def _describe(self, record: Record, path: Path, heading: str) -> PropertyFailedError:
         lines = [f"{heading}: {path}{unusual_conditions_text(record)}", *run_lines(record)]
         with ignoring_breakpoints():
+            lines += statement_report_lines(explain_statements(record, self._scenario))
             lines += [*race_report_lines(explain_races(record, self._scenario)), *output_lines(record)]
         return self._make_report(record, path, lines)
 
