@@ -1,4 +1,4 @@
-"""Test the three modules that use trio's internals.  Every private name has a canary, and every patch is undone."""
+"""Test the modules that use trio's internals.  Every private name has a canary, and every patch is undone."""
 
 import ast
 import inspect
@@ -11,14 +11,16 @@ import attrs
 import pytest
 import sniffio
 import trio
-from trio import _file_io, _path, _socket, _threads, _timeouts
+from trio import _file_io, _highlevel_serve_listeners, _path, _socket, _threads, _timeouts
 from trio._core import _asyncgens, _entry_queue, _instrumentation, _ki, _parking_lot, _run, _thread_cache, _traps
 
 import killpoint.sim.runtime.trio_driver as driver
 from killpoint.sim.interpose import trio_sockets as sockets
+from killpoint.sim.runtime import trio_delays as delays
+from killpoint.sim.runtime import trio_handlers as handlers
 from killpoint.sim.runtime import trio_parts as parts
 
-SOURCES = [Path(module.__file__) for module in (driver, parts, sockets)]
+SOURCES = [Path(module.__file__) for module in (driver, parts, sockets, delays, handlers)]
 PROJECT = Path(__file__).resolve().parents[3]
 
 
@@ -102,6 +104,13 @@ CANARIES = {
         or takes(_run.CancelScope._cancel, "cancel_reason")
         or has(_run.CancelReason(source="deadline"), "source")
     ),
+    "the means to put a running handler into a new CancelScope": lambda: (
+        has(_highlevel_serve_listeners, "_run_handler")
+        or fields(_run.CancelScope, "_has_been_entered")
+        or takes(_run.CancelScope._close, "exc")
+        or takes(_run.CancelStatus, "scope", "parent")
+        or has(_run.Task, "_activate_cancel_status")
+    ),
     "Nursery._children, a set": lambda: has(a_run()[2], "_children") or has(a_run()[2]._children, "clear"),
     "_run.Deadlines, a heap of (deadline, tie-breaker, scope) and a count, of which OrderedDeadlines does the same with timers": lambda: (
         fields(_run.Deadlines, "_heap", "_active")
@@ -164,6 +173,7 @@ CANARIES = {
 CHECKED = {
     *("_threads", "_path", "_file_io", "_send_message_to_trio"),
     *("_socket", "_resolver", "_socket_factory", "_SocketType", "_nonblocking_helper", "_sock", "_did_shutdown_SHUT_WR"),
+    *("_highlevel_serve_listeners", "_run_handler", "_has_been_entered", "_close", "CancelStatus", "_activate_cancel_status"),
     *("_locals", "Abort", "RunVar", "_timeouts"),
     *("_thread_cache", "_run", "_asyncgens", "_entry_queue", "_instrumentation", "_ki", "_core"),
     *("_parking_lot", "GLOBAL_PARKING_LOT_BREAKER"),
@@ -207,7 +217,7 @@ def test_no_other_module_reaches_into_trio():
     assert len(sources) > 20
     reaches = re.compile(r"\btrio\._core|\b(from|import) trio\._")
     reaching = [path.name for path in sorted(sources) if reaches.search(path.read_text())]
-    assert sorted(reaching) == ["trio_delays.py", "trio_driver.py", "trio_parts.py", "trio_sockets.py"]
+    assert sorted(reaching) == ["trio_delays.py", "trio_driver.py", "trio_handlers.py", "trio_parts.py", "trio_sockets.py"]
 
 
 def test_a_batch_is_shown_as_the_live_list_that_trio_pops_from_the_end():
