@@ -4,7 +4,7 @@
 escapes.  A thread that waits for the server is parked inside the hook of `poll`, with libpq's frames on its stack.
 
 - `sockets.py` serves sockets and names from the simulated kernel.
-- `system.py` serves the clocks, entropy, the environment, the user and configuration files.
+- `system.py` serves the clocks, entropy, the user and configuration files, and `environment.py` the variables.
 - `connections.py` keeps a connection in the process that opened it, and lets that process's threads share it.
 - `state.py` records what each incarnation has opened.
 - `hooks.py` and `trampoline.c` turn their Python functions into C functions.
@@ -15,13 +15,14 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from . import connections, sockets, system
+from . import connections, environment, sockets, system
+from .environment import REPLACED
 from .hooks import Simulated, find_build_error, make_hook
 
-__all__ = ["find_build_error", "find_functions", "make_hook"]
+__all__ = ["REPLACED", "find_build_error", "find_functions", "make_hook"]
 
 _LIBRARIES: dict[str, Mapping[str, Simulated]] = {
-    r"/libpq[.-][^/]*$": sockets.FUNCTIONS | system.CLOCKS | system.FUNCTIONS,
+    r"/libpq[.-][^/]*$": sockets.FUNCTIONS | system.CLOCKS | system.FUNCTIONS | environment.FUNCTIONS,
     r"/psycopg2/_psycopg\.[^/]*$": connections.FUNCTIONS | connections.PSYCOPG2 | system.CLOCKS,
     r"/psycopg_(binary|c)/(_psycopg|pq)\.[^/]*$": connections.FUNCTIONS | sockets.PSYCOPG | system.CLOCKS,
 }

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ctypes import Array, c_char
+from ctypes import Array, addressof, c_char, create_string_buffer
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
 
@@ -11,7 +11,7 @@ from ...runtime.process_state import state_of
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["Resources", "resources_of"]
+__all__ = ["Resources", "keep_string", "resources_of"]
 
 
 @dataclass
@@ -38,3 +38,8 @@ def resources_of(machine: Machine) -> Resources:
         state.libpq = Resources()
     resources: Resources = state.libpq
     return resources
+
+
+def keep_string(machine: Machine, value: bytes) -> int:
+    """Return the address of a C string that lives as long as the incarnation."""
+    return addressof(resources_of(machine).strings.setdefault(value, create_string_buffer(value)))

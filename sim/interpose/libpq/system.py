@@ -1,4 +1,4 @@
-"""The clocks, entropy, environment, user and configuration files that libpq sees: the host's, and never the real machine's."""
+"""The clocks, entropy, user and configuration files that libpq sees: the host's, and never the real machine's."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from ...runtime.process_state import state_of
 from ...threaded.context import as_real_thread
 from .. import current as running
 from .hooks import Call, Simulated, write_memory
-from .state import resources_of
+from .state import keep_string
 
 __all__ = ["CLOCKS", "FUNCTIONS"]
 
@@ -47,23 +47,10 @@ def _fill_with_entropy(call: Call, buffer: int, size: int) -> int:
     return 1
 
 
-def _keep_string(call: Call, value: bytes) -> int:
-    """Return the address of a C string that lives as long as the incarnation."""
-    return ctypes.addressof(resources_of(call.machine).strings.setdefault(value, ctypes.create_string_buffer(value)))
-
-
-def _getenv(call: Call, name: int) -> int:
-    files = call.machine.files
-    if files is None or files.sources is None:  # only an app has an environment of its own
-        return 0
-    value = os.environb.get(ctypes.string_at(name))
-    return 0 if value is None else _keep_string(call, value)
-
-
 def _getpwuid_r(call: Call, user: int, entry: int, _buffer: int, _size: int, output: int) -> int:
     """Describe a user.  libpq takes the default user name and the home folder from here."""
     name = f"user{user}".encode() if user else b"root"
-    strings = [_keep_string(call, value) for value in (name, b"x", name, b"/", b"/bin/sh")]
+    strings = [keep_string(call.machine, value) for value in (name, b"x", name, b"/", b"/bin/sh")]
     write_memory(entry, _USER.pack(*strings[:2], user % 2**32, user % 2**32, *strings[2:]))
     write_memory(output, _POINTER.pack(entry))
     return 0
@@ -115,7 +102,6 @@ FUNCTIONS = {
     "getpid": Simulated(lambda _call: os.getpid(), "", always=True),
     "geteuid": Simulated(lambda call: state_of(call.machine).user.effective, "", always=True),
     "getpwuid_r": Simulated(_getpwuid_r, "ipppp", failure=errno.EIO),
-    "getenv": Simulated(_getenv, "p", failure=0),
     "stat": Simulated(_stat, "pp"),
     "stat64": Simulated(_stat, "pp"),
     "__xstat": Simulated(_versioned_stat, "ipp"),

@@ -1,7 +1,9 @@
 """psycopg2 and psycopg 3 use the simulated network, clock and environment.  A small fake server stands in for PostgreSQL."""
 
 import asyncio
+import io
 import os
+import pdb
 import signal
 import socket
 import struct
@@ -17,7 +19,7 @@ import trio
 
 import killpoint
 from killpoint.properties.history import Incident
-from killpoint.sim.interpose import c_calls, libpq
+from killpoint.sim.interpose import c_calls, current, libpq
 from killpoint.sim.interpose.escapes import VARIABLE
 from killpoint.sim.world import World
 
@@ -170,6 +172,15 @@ def test_the_next_host_of_a_list_is_tried(driver, database):
     assert call(database, lambda: ask(connect(driver, "host=localhost,db"), "one"))[0] == "one"
 
 
+def test_a_random_choice_of_hosts_repeats(driver, database):
+    if getattr(driver, "__libpq_version__", 160000) < 160000 or (driver.__name__ == "psycopg" and driver.pq.version() < 160000):
+        pytest.skip("load_balance_hosts needs libpq 16")
+    address = f"host={','.join(['db'] * 9)} port=1,2,3,4,5,6,7,8,9 load_balance_hosts=random"
+    first, second = (str(call(database, lambda: connect(driver, address))[0]) for _ in range(2))
+    assert "Connection refused" in first
+    assert first == second
+
+
 def test_connect_timeout_follows_virtual_time(driver, database):
     def act():
         with socket.create_server(("127.0.0.1", 5432)):
@@ -181,7 +192,8 @@ def test_connect_timeout_follows_virtual_time(driver, database):
 
 
 @pytest.mark.parametrize("address", ["dbname=orders", "host={}"])
-def test_a_unix_socket_is_refused_with_advice(driver, database, tmp_path, address):
+def test_a_unix_socket_is_refused_with_advice(driver, database, monkeypatch, tmp_path, address):
+    monkeypatch.setenv("PGHOST", "db")
     error, _ = call(database, lambda: connect(driver, address.format(tmp_path)))
     assert "name the database's host in the connection string" in str(error)
 
@@ -373,6 +385,27 @@ def test_code_outside_hosts_gets_the_real_functions_during_a_run(driver, databas
     assert call(database, lambda: ask(connect(driver), "sleep 2"), meanwhile=connect_outside)[0] == "sleep 2"
 
 
+def test_a_debugger_steps_over_a_query(driver, database):
+    output = io.StringIO()
+
+    def act():
+        connection = connect(driver)
+        with current.outside():
+            debugger = pdb.Pdb(stdin=io.StringIO("next\nnext\np 'got ' + answer\ncontinue\n"), stdout=output, nosigint=True, readrc=False)
+        debugger.set_trace()
+        answer = ask(connection, "sleep 2")
+        answer += ""
+        return ask(connection, answer)
+
+    tracer = sys.gettrace()
+    try:
+        result, seconds = call(database, act)
+    finally:
+        sys.settrace(tracer)
+    assert (result, round(seconds)) == ("sleep 2", 4)
+    assert "got sleep 2" in output.getvalue()
+
+
 FIRST_IMPORT = """
 import runpy, sys, killpoint
 tests = runpy.run_path(sys.argv[1])
@@ -382,13 +415,27 @@ print(tests["play"](database, killpoint.app(sys.argv[2]), seconds=1.5), database
 """
 
 
-@pytest.mark.slow
-def test_an_app_can_be_the_first_to_import_the_driver(driver, tmp_path):
+def run_new_process(driver, tmp_path, **variables):
     script = tmp_path / "main.py"
     lines = [f"import time, {driver.__name__} as d", "time.sleep(1)", "c = d.connect('host=db')", "c.autocommit = True"]
     script.write_text("\n".join([*lines, "c.cursor().execute('hello')", "time.sleep(9)"]))
-    result = subprocess.run([sys.executable, "-c", FIRST_IMPORT, __file__, script], capture_output=True, text=True, check=False)
-    assert result.stdout == "[] ['hello']\n", result.stderr
+    command = [sys.executable, "-c", FIRST_IMPORT, __file__, script]
+    result = subprocess.run(command, env=os.environ | variables, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
+
+
+@pytest.mark.slow
+def test_an_app_can_be_the_first_to_import_the_driver(driver, tmp_path):
+    assert run_new_process(driver, tmp_path) == "[] ['hello']\n"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("driver", ["psycopg2"], indirect=True)
+def test_without_a_compiler_a_connection_is_an_escape_that_says_what_to_install(driver, tmp_path):
+    output = run_new_process(driver, tmp_path, PATH=str(tmp_path), CC="", XDG_CACHE_HOME=str(tmp_path))
+    assert "EscapeError" in output
+    assert "psycopg inside a host needs a C compiler" in output
 
 
 @pytest.mark.slow
