@@ -17,22 +17,36 @@ from ..sim.scenario import Scenario
 from ..sim.schedule import Inject, MessageNoise, TcpNoise
 from ..sim.session import run
 
-__all__ = ["stale_warning", "strike_notes", "variant_warning"]
+__all__ = ["list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
 
 STRUCK = "actions that struck"
 """The note in `made_by` that lists the positions of the injected faults, separated by spaces."""
+
+SERVER = "server of {}"
+"""The note in `made_by` that has the version of a host's real server."""
 
 _LISTED = 3
 """The number of missed faults that a warning names."""
 
 
 def strike_notes(record: Record) -> dict[str, str]:
-    """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults were injected."""
-    return {STRUCK: " ".join(map(str, sorted(_find_injected(record))))}
+    """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults and servers it had."""
+    versions = {SERVER.format(host): version for host, version in record.statistics.servers.items()}
+    return {STRUCK: " ".join(map(str, sorted(_find_injected(record)))), **versions}
+
+
+def list_server_changes(filed: Filed, record: Record) -> list[str]:
+    """Return a phrase for each real server whose version differs from the one with which the schedule was saved."""
+    changes = []
+    for host, now in record.statistics.servers.items():
+        then = filed.made_by.get(SERVER.format(host), now)
+        if then != now:
+            changes.append(f"{host} ran {clean(then, 40)} then, {now} now")
+    return changes
 
 
 def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str | None:
-    """Return a warning if a saved schedule passes while faults that it relied on are no longer injected.
+    """Return a warning if a saved schedule passes while faults that it relied on are no longer injected, or a server has changed.
 
     Cost: one more run, if the schedule passes and overrides the noise of single messages.
 
@@ -61,7 +75,7 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
         else:
             missed.append("the messages that it drops, delays or duplicates are not sent at those times")
     if not missed:
-        return None
+        return _describe_other_server(filed, record)
     listed = _list_misses(missed)
     if not still_strikes:
         finding = f"This schedule no longer tests anything: it passes, but none of its faults is injected ({listed})."
@@ -73,6 +87,14 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
     else:
         finding = f"This schedule no longer tests what it was saved for: it passes, but some faults are no longer injected ({listed})."
     return f"{finding} {_describe_cause(filed, scenario)} Edit the schedule, or delete it and explore again."
+
+
+def _describe_other_server(filed: Filed, record: Record) -> str | None:
+    changes = list_server_changes(filed, record)
+    if not changes:
+        return None
+    finding = f"This schedule passes, but with another server ({'; '.join(changes)}), so the run may have taken another course."
+    return f"{finding} Replay it with the same version, or explore again."
 
 
 def variant_warning(filed: Filed, record: Record) -> str | None:

@@ -21,7 +21,7 @@ from .debugging.moment import FileState, HostState, Moment, UnknownHostError, ca
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.explain.races import explain_races
 from .explore.graph_confirm import confirm_on_graph
-from .explore.stale import stale_warning, variant_warning
+from .explore.stale import list_server_changes, stale_warning, variant_warning
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
@@ -221,12 +221,13 @@ class Run:
 
     @property
     def changes(self) -> tuple[str, ...]:
-        """One phrase for each change since the schedule was saved: the scenario's code, or the version of Killpoint, Python or trio."""
+        """One phrase for each change since the schedule was saved: the scenario's code, or a version, such as Python's or a server's."""
         if self._filed is None:
             return ()
         now = codec.versions()
         then = self._filed.made_by
         words = [f"{name} {then[name]} then, {now[name]} now" for name in sorted(now) if name in then and then[name] != now[name]]
+        words += list_server_changes(self._filed, self.record)
         code = self.scenario.mutant(self.schedule.mutant).code_digest()
         return (*(["the scenario's code has changed"] if self._filed.code not in ("", code) else []), *words)
 

@@ -34,6 +34,7 @@ from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.recording.monitoring import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule
+from ..sim.servers import find_servers
 from ..sim.session import LINGER
 from .bridge import ThreadedClient, TrioBridge
 from .client_threads import needs_threads
@@ -97,6 +98,9 @@ def run_for_real(
     problem = first_scenario_problem(kind)
     if problem is not None:
         raise ScenarioError(problem)
+    if servers := find_servers(kind):
+        name, program = servers[0]
+        raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")
     try:
         folder.mkdir(parents=True, exist_ok=True)
         if any(folder.iterdir()):

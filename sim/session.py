@@ -49,7 +49,7 @@ from .recording.trace import TraceEvent
 from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
-from .servers import find_servers
+from .servers import prepare_servers
 from .world import World
 
 __all__ = ["LINGER", "Session", "run"]
@@ -131,8 +131,7 @@ class Session:
         if persistence not in (*MODELS, LEGACY):
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         self.scenario = kind()
-        for name, server in find_servers(self.scenario):
-            server.prepare(name)
+        prepare_servers(self.scenario)
         self.operations = kind.operations()
         self._blocking = {name for name, spec in self.operations.items() if not inspect.iscoroutinefunction(spec.function)}
         noise = noise or Noise()

@@ -5,6 +5,7 @@ from __future__ import annotations
 from ...properties.invariants.recovery import Progress
 from ...sim.execution.validation import list_spelling_warnings
 from ...sim.scenario import Scenario
+from ...sim.servers import find_servers, list_refused_kinds
 
 __all__ = ["preflight_warnings"]
 
@@ -16,11 +17,16 @@ ALONE = {
 
 
 def preflight_warnings(scenario: type[Scenario]) -> list[str]:
-    """Return a warning for a likely misspelling, a fault kind that needs a second host, and `Progress` without a final operation."""
+    """Return a warning for a likely misspelling, a fault kind that cannot be injected, and `Progress` without a final operation."""
     lines = list_spelling_warnings(scenario)
     if len(scenario.hosts) == 1:
         kinds = dict.fromkeys(scenario.faults.names())
         lines += [f"{kind} cannot be injected, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
+    servers = [name for name, _ in find_servers(scenario) if name in scenario.hosts]
+    refused = list_refused_kinds(scenario.faults)
+    if servers and refused:
+        why = "the disk and the memory of a real server are not simulated; use kill to test its recovery"
+        lines.append(f"{', '.join(refused)} cannot be injected into {', '.join(dict.fromkeys(servers))}: {why}")
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     if checks_progress and not any(operation.final for operation in scenario.operations().values()):
         what = "it checks the calls made after all faults have ended, and there are none"

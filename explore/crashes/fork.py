@@ -55,7 +55,12 @@ def _fork() -> int:
 
 
 def fork_is_safe() -> bool:
-    """Return True if the process can be forked now: on Linux, with one thread, and outside SQLite, whose locks a child would never release."""
+    """Return True if the process can be forked now.
+
+    That needs Linux and one thread.  A child would never release SQLite's locks, and would share a running real server with its parent.
+    """
+    if any(machine.server is not None for world in open_worlds for machine in world.machines.values()):
+        return False
     return sys.platform == "linux" and len(sys._current_frames()) == 1 and not within_sqlite()
 
 

@@ -84,6 +84,9 @@ class CrashChooser:
         """Return the crashes at this point that lead to a new post-crash state, and the number skipped as duplicates."""
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
+        if machine.server is not None:
+            # A real server's files are not simulated, so no two kills are known to be equivalent, and a power loss cannot apply.
+            return [Crash(point, kind, self._together) for kind in self._wanted if kind == KILL], 0
         disk = self._remains.disk(machine)
         every = [KILL] if KILL in self._wanted else []
         if POWER_LOSS in self._wanted:

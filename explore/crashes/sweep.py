@@ -27,6 +27,7 @@ from ...sim.record import Record
 from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
+from ...sim.servers import prepare_servers
 from ..campaign.sources import LoadedSources
 from ..workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
@@ -165,6 +166,7 @@ class CrashSweep:
         """
         watchdog.limit = 0.0
         plan = self.plan()
+        prepare_servers(self._scenario)  # or each child would apply the schema
         order = _ReorderBuffer(plan, numbers, tell)
         gc.collect()
         with gc_frozen():

@@ -400,7 +400,8 @@ class Cluster:
         """Inject a fault, and raise `ClusterError` if it has no effect.  Otherwise the test could pass without the fault."""
         strike = self.inject(fault, boundary)
         if strike is not None and not strike.struck:
-            why = strike_text(strike, at_length=True) if strike.effect == "over-budget" else f"did nothing in {self!r}"
+            has_reason = strike.effect == "over-budget" or strike.detail
+            why = strike_text(strike, at_length=True) if has_reason else f"did nothing in {self!r}"
             raise ClusterError(f"{fault.describe()} {why}")
         if boundary is not None:
             self._awaited.append(self._session.applied - 1)

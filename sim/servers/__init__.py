@@ -10,6 +10,6 @@ The rest of the simulator uses only the names below, and `Machine.server`.
 
 from .errors import ServerError
 from .faults import find_refusal, list_refused_kinds
-from .program import ServerProgram, find_servers
+from .program import ServerProgram, find_servers, prepare_servers
 
-__all__ = ["ServerError", "ServerProgram", "find_refusal", "find_servers", "list_refused_kinds"]
+__all__ = ["ServerError", "ServerProgram", "find_refusal", "find_servers", "list_refused_kinds", "prepare_servers"]

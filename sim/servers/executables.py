@@ -84,8 +84,8 @@ class ProcessGroup:
         try:
             # The library is passed as a descriptor, because the server's user may be unable to reach our cache.
             with build_preload().open("rb") as library, log.open("wb") as output:
-                passed = {**descriptors, "KILLPOINT_LIFELINE": lifeline, "KILLPOINT_LIBRARY": library.fileno()}
-                numbers = {**variables, **passed, "KILLPOINT_USER": find_server_user() or 0}
+                passed = {**descriptors, "LOCKSTEP_LIFELINE": lifeline, "LOCKSTEP_LIBRARY": library.fileno()}
+                numbers = {**variables, **passed, "LOCKSTEP_USER": find_server_user() or 0}
                 environment = {name: str(number) for name, number in numbers.items()}
                 environment |= {"LD_PRELOAD": f"/proc/self/fd/{library.fileno()}", "TZ": "UTC"}
                 if "LD_LIBRARY_PATH" in os.environ:

@@ -172,10 +172,10 @@ def _remove_root(pid: int, root: Path, cleaner: subprocess.Popen[bytes]) -> None
 
 def _choose_parent() -> Path:
     """Return `TMPDIR` if it is set, or else tmpfs if it has room, or else the usual temporary directory."""
-    candidates = [Path(tempfile.gettempdir()), Path("/tmp")]  # noqa: S108  # only the parent of a private folder
+    candidates = [Path(tempfile.gettempdir()), _MEMORY]
     if "TMPDIR" not in os.environ and os.access(_MEMORY, os.W_OK) and shutil.disk_usage(_MEMORY).free >= _MIN_FREE_MEMORY:
         candidates.insert(0, _MEMORY)
-    for candidate in candidates:
+    for candidate in filter(Path.is_dir, candidates):
         if find_server_user() is None or _is_open_to_all(candidate.resolve()):
             return candidate
     raise ServerError("as root, servers run as the user nobody, who cannot enter the temporary directory: set TMPDIR to another one")

@@ -13,7 +13,6 @@
 #include <grp.h>
 #include <poll.h>
 #include <pthread.h>
-#include <sched.h>
 #include <semaphore.h>
 #include <signal.h>
 #include <stdarg.h>
@@ -30,6 +29,7 @@
 #include <sys/syscall.h>
 #include <sys/time.h>
 #include <sys/wait.h>
+#include <threads.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -57,6 +57,7 @@ static struct {
 
 static int channel = -1;
 static int self; /* the number of this process; the first is 0 */
+static int has_parked;
 static int64_t alarm_time = NEVER;
 
 static int fail(int error) {
@@ -130,6 +131,7 @@ static void block_signals(sigset_t *previous) {
 /* Let other processes run.  Return whether a signal was delivered afterwards. */
 static int park(int64_t deadline) {
     sigset_t mask, pending;
+    has_parked = 1;
     block_signals(&mask);
     report(PARKED, deadline < alarm_time ? deadline : alarm_time, 0, -1);
     await_turn();
@@ -167,20 +169,20 @@ static void abort_start(const char *what) {
 }
 
 __attribute__((constructor)) static void start(void) {
-    if (!getenv("KILLPOINT_SEED")) return;
-    int64_t user = read_variable("KILLPOINT_USER");
+    if (!getenv("LOCKSTEP_SEED")) return;
+    int64_t user = read_variable("LOCKSTEP_USER");
     if (user > 0 && geteuid() == 0 && (setgroups(0, NULL) || setgid(user) || setuid(user))) abort_start("cannot become the user nobody");
     void *memory = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (memory == MAP_FAILED) abort_start("cannot map shared memory");
     shared = memory;
-    shared->entropy = read_variable("KILLPOINT_SEED");
-    shared->wall = read_variable("KILLPOINT_WALL");
+    shared->entropy = read_variable("LOCKSTEP_SEED");
+    shared->wall = read_variable("LOCKSTEP_WALL");
     shared->real_pids[shared->count++] = syscall(SYS_getpid);
-    if (!getenv("KILLPOINT_CHANNEL")) return;
+    if (!getenv("LOCKSTEP_CHANNEL")) return;
 
-    close(read_variable("KILLPOINT_LIBRARY"));
-    move_away(read_variable("KILLPOINT_LIFELINE"));
-    channel = move_away(read_variable("KILLPOINT_CHANNEL"));
+    close(read_variable("LOCKSTEP_LIBRARY"));
+    move_away(read_variable("LOCKSTEP_LIFELINE"));
+    channel = move_away(read_variable("LOCKSTEP_CHANNEL"));
     unsetenv("LD_PRELOAD");
     sigset_t none;
     sigemptyset(&none);
@@ -215,17 +217,37 @@ static int is_thread_busy(int folder, const char *name) {
 
 /* Wait until all other threads sleep, so that their results never depend on the kernel's scheduler. */
 static void await_threads(void) {
-    while (has_woken_threads) {
+    static int is_awaiting; /* opendir allocates, and so may unlock a mutex */
+    if (!has_woken_threads || is_awaiting || !is_scheduled()) return;
+    is_awaiting = 1;
+    int error = errno;
+    DIR *threads = opendir("/proc/self/task");
+    while (threads && has_woken_threads) {
         has_woken_threads = 0;
-        DIR *threads = opendir("/proc/self/task");
-        if (!threads) return;
+        rewinddir(threads);
         for (struct dirent *entry; (entry = readdir(threads));) {
             int id = atoi(entry->d_name);
             if (id && id != shared->real_pids[self] && is_thread_busy(dirfd(threads), entry->d_name)) has_woken_threads = 1;
         }
-        closedir(threads);
-        if (has_woken_threads) sched_yield();
+        if (has_woken_threads) syscall(SYS_nanosleep, &(struct timespec){0, 20 * MICROSECOND}, NULL);
     }
+    if (threads) closedir(threads);
+    errno = error;
+    is_awaiting = 0;
+}
+
+int pthread_create(pthread_t *thread, const pthread_attr_t *attributes, void *(*function)(void *), void *argument) {
+    int result = REAL(pthread_create)(thread, attributes, function, argument);
+    has_woken_threads = 1;
+    await_threads();
+    return result;
+}
+
+/* A woken thread starts when its mutex is unlocked.  mtx_unlock reaches the real function without dlsym, which jemalloc cannot allow. */
+int pthread_mutex_unlock(pthread_mutex_t *mutex) {
+    if (mtx_unlock((mtx_t *)mutex) != thrd_success) return EPERM;
+    await_threads();
+    return 0;
 }
 
 /* -- waiting ------------------------------------------------------------------------------------- */
@@ -268,7 +290,11 @@ int select(int count, fd_set *readable, fd_set *writable, fd_set *failed, struct
     RETURN_WHEN_READY(timeout ? timeout->tv_sec * SECOND + timeout->tv_usec * MICROSECOND : -1, try_select(count, sets, wanted))
 }
 
-static int sleep_for(int64_t nanoseconds) { RETURN_WHEN_READY(nanoseconds, 0) }
+/* A start takes no virtual time, although Valkey sleeps to measure the processor's speed. */
+static int sleep_for(int64_t nanoseconds) {
+    if (self == 0 && !has_parked) return 0;
+    RETURN_WHEN_READY(nanoseconds, 0)
+}
 
 int nanosleep(const struct timespec *duration, struct timespec *remaining) {
     if (!is_scheduled()) return REAL(nanosleep)(duration, remaining);
@@ -454,7 +480,7 @@ static int open_entropy(void) {
 /* Hide the facts of the real process, which INFO would show.  With /proc/cpuinfo, Valkey would use the processor's counter as its clock. */
 static int is_hidden(const char *path) {
     if (!shared || strncmp(path, "/proc/", 6) != 0) return 0;
-    return strncmp(path, "/proc/self/cwd", 14) != 0 && strncmp(path, "/proc/sys/", 10) != 0;
+    return strncmp(path, "/proc/self/cwd", 14) != 0;
 }
 
 static int is_entropy(const char *path) { return shared && strcmp(path, "/dev/urandom") == 0; }

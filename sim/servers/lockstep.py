@@ -66,7 +66,7 @@ class _Process:
     signal: int = 0
 
     def __post_init__(self) -> None:
-        self.channel.setblocking(True)  # noqa: FBT003  # whatever the default timeout is
+        self.channel.setblocking(True)  # whatever the default timeout is
         self.channel.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _RECEIVE_TIMEOUT)
 
 
@@ -107,7 +107,7 @@ class Lockstep:
         ours, theirs = _socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         try:
             self._group = ProcessGroup(
-                command, folder.path, folder.log, {"KILLPOINT_SEED": seed >> 1}, {"KILLPOINT_CHANNEL": theirs.fileno()}
+                command, folder.path, folder.log, {"LOCKSTEP_SEED": seed >> 1}, {"LOCKSTEP_CHANNEL": theirs.fileno()}
             )
         finally:
             theirs.close()
@@ -153,7 +153,7 @@ class Lockstep:
         """Open a connection.  It is closed at once if the server does not listen."""
         self.settle()  # the next fork must be the one for this connection
         link = Link(_socket.socket(socket.AF_UNIX), _MAIN)
-        link.socket.setblocking(False)  # noqa: FBT003
+        link.socket.setblocking(False)
         if self.status is not None or link.socket.connect_ex(self._address):
             link.socket.close()
             link.closed = True

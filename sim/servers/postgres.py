@@ -32,10 +32,22 @@ _OLDEST = 15
 
 _FIXED = {"listen_addresses": "", "unix_socket_directories": ".", "dynamic_shared_memory_type": "mmap"}
 _DEFAULTS = {
-    **{"shared_buffers": "4MB", "min_wal_size": "2MB", "max_files_per_process": "64", "huge_pages": "off", "fsync": "off"},
-    **{"autovacuum": "off", "max_worker_processes": "0", "max_parallel_workers": "0", "max_logical_replication_workers": "0"},
-    **{"wal_level": "minimal", "max_wal_senders": "0", "jit": "off", "update_process_title": "off"},
-    **{"timezone": "UTC", "log_timezone": "UTC", "default_text_search_config": "pg_catalog.english"},
+    "shared_buffers": "4MB",
+    "min_wal_size": "2MB",
+    "max_files_per_process": "64",
+    "huge_pages": "off",
+    "fsync": "off",
+    "autovacuum": "off",
+    "max_worker_processes": "0",
+    "max_parallel_workers": "0",
+    "max_logical_replication_workers": "0",
+    "wal_level": "minimal",
+    "max_wal_senders": "0",
+    "jit": "off",
+    "update_process_title": "off",
+    "timezone": "UTC",
+    "log_timezone": "UTC",
+    "default_text_search_config": "pg_catalog.english",
 }
 """Settings for a quick start and few processes."""
 
@@ -66,6 +78,14 @@ class Postgres(ServerProgram):
             if not self.settings.get(name, "0").isdecimal():
                 raise ValueError(f"{name} is a whole number without a unit here, and not {self.settings[name]!r}")
         self._schema = schema
+
+    def source_files(self) -> set[Path]:
+        """Return the files of the schema, for `Scenario.code_digest`."""
+        if isinstance(self._schema, App):
+            return self._schema.source_files()
+        if isinstance(self._schema, os.PathLike) and Path(self._schema).is_file():
+            return {Path(self._schema)}
+        return set()
 
     def find_executable(self) -> Path:
         """Return `postgres` from `KILLPOINT_POSTGRES`, the path, or the newest version in Debian's folders."""

@@ -41,7 +41,7 @@ def _run_initdb(initdb: Path, cluster: Path) -> None:
     folder = acquire_folder("postgres")
     try:
         folder.restore(Snapshot())
-        variables = {"KILLPOINT_SEED": 0, "KILLPOINT_WALL": int(BUILD_TIME) * 10**9}
+        variables = {"LOCKSTEP_SEED": 0, "LOCKSTEP_WALL": int(BUILD_TIME) * 10**9}
         if ProcessGroup([str(initdb), "--pgdata", str(folder.path), *_OPTIONS], folder.path, folder.log, variables, {}).wait():
             user = " as the user nobody, who must be able to read the installation" if find_server_user() else ""
             raise ServerError(f"{initdb} failed{user}:\n{folder.log.read_text(encoding='utf-8', errors='replace')[-1000:]}")

@@ -59,10 +59,7 @@ class Login(Handshake):
     def translate(self, data: bytes) -> tuple[bytes, bytes]:
         """Decline encryption, adapt the startup message, and pass on all later bytes."""
         if self._has_started:
-            text = self._buffer + data.lower()
-            if _CHANGES_ACCOUNTS.search(text):
-                self._note_change()
-            self._buffer = text[-_OVERLAP:]
+            self._watch_statements(data)
             return data, b""
         self._buffer += data
         answer = b""
@@ -88,7 +85,14 @@ class Login(Handshake):
         """End the handshake.  Return the buffered bytes, with the first `size` of them replaced."""
         rest, self._buffer = self._buffer[size:], b""
         self._has_started = True
+        self._watch_statements(rest)
         return replacement + rest
+
+    def _watch_statements(self, data: bytes) -> None:
+        text = self._buffer + data.lower()
+        if _CHANGES_ACCOUNTS.search(text):
+            self._note_change()
+        self._buffer = text[-_OVERLAP:]
 
     def _adapt(self, version: int, body: bytes) -> bytes:
         words = body[:-1].split(b"\0")

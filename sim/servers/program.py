@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
+import select
 import signal
-import threading
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Mapping
 from pathlib import Path
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..scenario import Scenario
 
-__all__ = ["ServerProgram", "Setting", "find_servers", "format_setting"]
+__all__ = ["ServerProgram", "Setting", "find_servers", "format_setting", "prepare_servers"]
 
 Setting = str | int | float | bool
 """The value of a server's setting."""
@@ -146,6 +146,8 @@ class ServerProgram(ABC):
         if server.status:
             with outside_host():
                 lines = instance.read_log().splitlines()
+            for line in lines:
+                machine.world.event_log.log("stderr", line)
             machine.world.crash_now(machine, "Exit", f"{version} ended with the status {server.status}", "", lines)
 
 
@@ -154,7 +156,13 @@ def _give_up(machine: Machine, version: str, activity: str) -> None:
     advice = "time stands still while a statement or script runs, so it must not wait for the clock; KILLPOINT_WATCHDOG sets the limit"
     reason = f"{version} on {machine.name} did not yield: {activity}; {advice}"
     machine.world.event_log.give_up(Verdict("ServerYields", Status.UNKNOWN, reason))
-    threading.Event().wait()
+    select.poll().poll()
+
+
+def prepare_servers(scenario: Scenario | type[Scenario]) -> None:
+    """Prepare the real servers of a scenario, if it has any.  See `ServerProgram.prepare`."""
+    for name, program in find_servers(scenario):
+        program.prepare(name)
 
 
 def find_servers(scenario: Scenario | type[Scenario]) -> list[tuple[str, ServerProgram]]:

@@ -39,6 +39,9 @@ class Redis(ServerProgram):
     def __init__(self, port: int, settings: Mapping[str, Setting]) -> None:
         texts = {name.lower().replace("_", "-"): format_setting(name, value, ("no", "yes")) for name, value in settings.items()}
         super().__init__(port, texts)
+        for name, text in texts.items():
+            if any(word.startswith("--") for word in text.split()):
+                raise ValueError(f"the value of {name} is {text!r}, but for Redis a word that starts with -- is another setting")
 
     def find_executable(self) -> Path:
         """Return the server from `KILLPOINT_REDIS` or the path.  Links are not resolved, because Redis acts on its own name."""

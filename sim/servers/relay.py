@@ -120,7 +120,7 @@ class Relay:
             peer, _ = listener.accept()
         except ConnectionError:
             return
-        peer.setblocking(False)  # noqa: FBT003
+        peer.setblocking(False)
         for (level, option), value in self._options.items():
             peer.setsockopt(level, option, value)
         self._connections[peer.fileno()] = _Connection(peer, self._create_handshake())

@@ -84,9 +84,8 @@ def _await_end(world: World, machine: Machine, failures: list[str], purpose: str
     has_ended = world.run_until(lambda: not machine.alive, within=_TIME_LIMIT)
     if world.event_log.inconclusive is not None:
         failures.append(world.event_log.inconclusive.reason)
-    for event in world.event_log.history:
-        if isinstance(event, Incident) and event.kind == "crash":
-            failures.append(f"{event.detail['error']}: {event.detail['message']}")
+    crashes = [event.detail for event in world.event_log.history if isinstance(event, Incident) and event.kind == "crash"]
+    failures += [f"{crash['error']}: {crash['message']}" for crash in crashes]
     if failures:
         output = [line.text for line in world.event_log.logs[-5:]]
         raise ServerError("\n".join([f"{purpose} failed: {failures[0]}", *output]))

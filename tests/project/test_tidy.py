@@ -271,6 +271,8 @@ ALLOWED = {
         for name in ("carriers", "context", "locks", "thread", "thread_state")
     },
     **{("sim/control/patching.py", module): "replaces its functions inside hosts only" for module in ("random", "threading", "uuid")},
+    ("sim/servers/lockstep.py", "time"): "a server that does not yield is unknown, and the verdict names the limit of real time",
+    **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
     ("sim/base/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
     ("sim/interpose/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",

@@ -1,0 +1,29 @@
+"""Scenarios around one server, whose single operation runs a function of the test in a client."""
+
+from killpoint import Cluster, Scenario, operation
+
+
+def open_cluster(hosts, **options):
+    """Return a cluster, and a function that calls `work()` in its first client and returns the result."""
+    box = {}
+
+    class Served(Scenario):
+        clients = 1
+        calm = 0.1
+        preemption = False
+        check_hangs = False
+
+        @operation(timeout=1000.0)
+        def work(self, client):
+            box["result"] = box["work"]()
+
+    Served.hosts = hosts
+    Served.tolerates = len(hosts)
+    cluster = Cluster(Served, **options)
+
+    def call(work):
+        box["work"] = work
+        cluster.call("work")
+        return box.pop("result")
+
+    return cluster, call
