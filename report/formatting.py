@@ -132,7 +132,8 @@ def kept_text(detail: Mapping[str, Value]) -> str:
 
 def idle_text(effect: str, detail: str = "", *, at_length: bool = False) -> str:
     """Describe why a fault had no effect: `did nothing: over budget`.  `at_length` adds an explanation."""
-    words = (_EFFECTS_AT_LENGTH if at_length else _EFFECTS).get(effect, effect)
+    has_own_reason = effect == "nothing" and bool(detail)
+    words = (_EFFECTS_AT_LENGTH if at_length and not has_own_reason else _EFFECTS).get(effect, effect)
     return clean(f"{words} ({detail})" if detail else words, 100)
 
 
