@@ -78,7 +78,7 @@ class Schedule(msgspec.Struct, frozen=True):
         persistence: The disk model: `posix`, `ext4`, or `legacy` for files without this field.
         until_return: Whether the run lasts until the programs of the system hosts return.  A program that is stuck then fails it.
         servers: The hosts that such a run does not wait for, because their programs kept running in a run without faults.
-        repeatable: Whether hosts have `/proc`, repeatable results of `id` and of generators that were created at import, and a digest that
+        repeatable: Whether hosts have `/proc`, repeatable ids, default hashes and generators from import, and a digest that
             ignores log lines.  It is False for files without this field.
     """
 

@@ -236,7 +236,8 @@ _DEFINE_REPR = "The event contains a default repr, which shows an address.  Defi
 _REPLACE_ID = "id() may be a key here, so it returns addresses in this file.  Number the objects with a counter instead."
 _SEED_GENERATOR = "this generator was seeded or used before the run.  Create it in the host's program, or use the functions of `random`."
 _ORDER_OBJECTS = (
-    "A set of objects iterates in the order of their addresses.  Use a list or a dict, or give the class a __hash__ of its name."
+    "A set of objects follows their addresses if their class was defined outside the host.  Use a list, define __hash__, or run the "
+    "program through killpoint.app, with the class's package in `reload`."
 )
 
 

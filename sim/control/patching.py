@@ -36,6 +36,7 @@ from ..interpose import (
     logs,
     memory_maps,
     mutexes,
+    object_hashes,
     object_ids,
     polling,
     posix,
@@ -256,6 +257,7 @@ class Interposition:
 
     def __enter__(self) -> None:
         escapes.watch()
+        object_hashes.watch_classes()
         rebind_imported_names()
         self._zone = times.Zone()
         self._zone.__enter__()

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import gc
+from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from random import Random
@@ -39,6 +40,7 @@ class ProcessState:
         generator: The generator of the module `random`, once the program has seeded it.
         own_generators: The replacement for each generator that was created at import.
         object_numbers: The repeatable results of `id`, as an `ObjectNumbers`, which only `interpose/` uses.
+        hashed: For each class's name, how many of its instances have received a repeatable hash.
         exit_hooks: The functions that were given to `atexit`, each with its call.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
@@ -60,6 +62,7 @@ class ProcessState:
     generator: Random | None = None
     own_generators: dict[Random, Random] = field(default_factory=dict)
     object_numbers: Any = None
+    hashed: Counter[str] = field(default_factory=Counter)
     exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)
     libpq: Any = None
     previous: ProcessState | None = None

@@ -5,6 +5,8 @@ import importlib
 import random
 import sys
 import textwrap
+import weakref
+from dataclasses import dataclass
 from itertools import count
 
 import pytest
@@ -188,3 +190,43 @@ def test_a_log_line_changes_only_the_digests_of_earlier_releases(repeatable):
         return run({"a": main, "b": main}, repeatable=repeatable).event_log.digest.hexdigest()
 
     assert (find_digest([]) == find_digest(["first use"])) is repeatable
+
+
+def order_peers():
+    class Peer:
+        def __init__(self, number):
+            self.number = number
+
+    return [peer.number for peer in {Peer(number) for number in range(30)}]
+
+
+@pytest.mark.parametrize("runtime", ["thread", "trio", "asyncio"])
+def test_a_set_of_a_hosts_own_objects_has_an_order_that_depends_on_the_seed(runtime):
+    first, second = call_in_hosts(order_peers, runtime)
+    assert first != second
+    assert call_in_hosts(order_peers, runtime, seed=1) != [first, second]
+    assert call_in_hosts(order_peers, runtime) == [first, second]
+
+
+def test_the_repeatable_hash_hides_no_other_and_lasts_after_the_run():
+    def define():
+        class Mixin: ...
+
+        class Number(Mixin, int): ...
+
+        class Items(Mixin, list): ...
+
+        @dataclass(frozen=True)
+        class Point:
+            x: int
+
+        assert (hash(Number(7)), hash(Point(1)), Items.__hash__) == (7, hash(Point(1)), None)
+        assert len({Point(1), Point(1)}) == 1
+        with pytest.raises(TypeError, match="takes no keyword arguments"):
+            type("Bad", (), {}, option=1)
+        return {Mixin() for _ in range(10)}
+
+    members = call_in_hosts(define)[0]
+    assert all(member in members for member in list(members))
+    reference = weakref.ref(members.pop())
+    assert reference() is None
