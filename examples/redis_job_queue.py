@@ -1,4 +1,4 @@
-"""A job queue on Redis: unmodified redis-py talks to the TCP server of fakeredis, which runs as a host.
+"""A job queue on Redis: unmodified redis-py talks to a real Redis server, which runs as a host. Redis must be installed.
 
 A worker moves a job from the list `pending` to its own list, stores the result, and only then drops the job. After a restart it first
 finishes the jobs in its own list. `EagerJobQueue` pops the job before the work is done, so a kill loses it.
@@ -10,17 +10,11 @@ finishes the jobs in its own list. `EagerJobQueue` pops the job before the work 
 import time
 
 import redis
-from fakeredis import TcpFakeServer
 
-from killpoint import Client, Host, Scenario, Unknown, faults, operation, unique
+from killpoint import Client, Host, Scenario, Unknown, faults, operation, servers, unique
 from killpoint.properties import Durable, Progress
 
 NETWORK_ERRORS = (redis.ConnectionError, redis.TimeoutError)
-
-
-def serve_redis(_host: Host) -> None:
-    with TcpFakeServer(("", 6379)) as server:
-        server.serve_forever()
 
 
 def connect() -> redis.Redis:
@@ -72,7 +66,7 @@ class JobQueue(Scenario):
     """Every accepted job gets a result, although workers are killed and connections break."""
 
     hosts = {"w1": work, "w2": work}
-    outsiders = {"redis": serve_redis}  # fakeredis has no persistence, so it is not killed
+    outsiders = {"redis": servers.redis()}  # an outsider is not killed
     clients = 2
     tolerates = 2
     killpoints = ("taken", "stored")

@@ -64,20 +64,15 @@ def old_packages():
     return str(Path(folder).resolve())
 
 
-@pytest.mark.parametrize("scenario", ["redis_job_queue.py:JobQueue", "pysyncobj_cluster.py:Cluster"])
-def test_the_correct_service_passes(scenario, tmp_path):
-    code, output = run_killpoint("explore", f"examples/{scenario}", "--examples=2", f"--out={tmp_path}")
+def test_the_correct_cluster_passes(tmp_path):
+    code, output = run_killpoint("explore", "examples/pysyncobj_cluster.py:Cluster", "--examples=2", f"--out={tmp_path}")
     assert code == 0, output
 
 
-@pytest.mark.parametrize(
-    ("scenario", "failure"),
-    [("redis_job_queue.py:EagerJobQueue", "Durable(submit) fails"), ("pysyncobj_cluster.py:LocalReads", "Linearizable(Register) fails")],
-)
-def test_the_faulty_variant_fails(scenario, failure, tmp_path):
-    code, output = run_killpoint("explore", f"examples/{scenario}", "--examples=20", f"--out={tmp_path}")
+def test_the_cluster_with_local_reads_fails(tmp_path):
+    code, output = run_killpoint("explore", "examples/pysyncobj_cluster.py:LocalReads", "--examples=20", f"--out={tmp_path}")
     assert code == 1, output
-    assert failure in output
+    assert "Linearizable(Register) fails" in output
 
 
 @pytest.mark.parametrize("schedule", SCHEDULES)
