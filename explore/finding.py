@@ -26,6 +26,7 @@ from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.formatting import clean, format_count
 from ..report.races import RaceReport, race_report_lines
 from ..report.statements import StatementReport, statement_report_lines
+from ..report.shared_state import SharedStateCause, shared_cause_lines
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines, unusual_conditions_text
 from ..report.verdicts import indent_lines
@@ -41,6 +42,7 @@ from .determinism.confirm import INTERRUPTED, Confirmation, confirm
 from .explain.crashes import explain_crashes
 from .explain.races import explain_races
 from .explain.statements import explain_statements
+from .explain.shared_state import explain_shared_state
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike
@@ -79,6 +81,7 @@ class Finding(msgspec.Struct, frozen=True):
     crash_report: CrashReport | None = None
     race_report: RaceReport | None = None
     statement_report: StatementReport | None = None
+    shared_cause: SharedStateCause | None = None
 
     @property
     def record(self) -> Record:
@@ -107,6 +110,7 @@ class Finding(msgspec.Struct, frozen=True):
         lines += run_lines(record) or indent_lines(["(no action is needed)"])
         lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report)
         lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
+        lines += shared_cause_lines(self.shared_cause)
         return lines
 
 
@@ -270,4 +274,5 @@ def _follow_up(scenario: type[Scenario], shrinker: Shrinker, shrunk: Shrunk, pat
     confirmation = confirm(path, shrunk.record, shrinker.interrupted)
     statements = None if shrinker.interrupted() else explain_statements(shrunk.record, scenario)
     graph_check = confirm_on_graph(shrunk.record, scenario)
-    return Finding(shrunk, path, seconds, confirmation, graph_check, ext4, report, races, statements)
+    cause = explain_shared_state(shrunk.record, scenario, shrinker.interrupted)
+    return Finding(shrunk, path, seconds, confirmation, graph_check, ext4, report, races, statements, cause)

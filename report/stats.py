@@ -58,6 +58,7 @@ class Tally(msgspec.Struct):
         observed: The names of the hosts' observations, sorted.
         errors: The number of exceptions that did not end a program, by their handling and then by type and line.
         threaded_code: The number of runs that showed a fact about the code of threads, by `CodeUse` and then by package or host.
+        shared_state: The attributes of shared modules that runs have changed.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
@@ -92,6 +93,7 @@ class Tally(msgspec.Struct):
     errors: dict[str, dict[str, int]] = {}
     threaded_code: dict[str, dict[str, int]] = {}
     last_output: dict[str, str] = {}
+    shared_state: list[str] = []
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -174,6 +176,7 @@ class Tally(msgspec.Struct):
             _count(self.boundaries, boundary, crossed)
         for use, name in record.statistics.threaded_code:
             _count(self.threaded_code.setdefault(use.value, {}), name)
+        self.shared_state = list(dict.fromkeys([*self.shared_state, *record.statistics.shared_state]))
         for name in record.nemeses:
             _count(self.nemeses, name)
         for name, held in record.statistics.conditions.items():
@@ -213,6 +216,7 @@ class Tally(msgspec.Struct):
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
+        self.shared_state = list(dict.fromkeys([*self.shared_state, *other.shared_state]))
         self.observed = sorted({*self.observed, *other.observed})
 
     @property

@@ -14,6 +14,7 @@ from ..properties.verdict import Status
 from .checked import describe_judged
 from .formatting import clean, format_count
 from .handled import describe_errors
+from .shared_state import describe_shared_state
 from .stats import NO_PHASE, Tally
 
 __all__ = ["short_summary", "summary_table"]
@@ -142,7 +143,8 @@ def _kill_points(tally: Tally) -> Text | None:
 def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
     colour = "red" if tally.status is Status.INVALID else "yellow"
-    lines: list[RenderableType] = [Text(line) for line in (*describe_errors(tally.errors), *tally.unpreempted)]
+    notes = (*describe_errors(tally.errors), *tally.unpreempted, *describe_shared_state(tally.shared_state))
+    lines: list[RenderableType] = [Text(line) for line in notes]
     lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
     # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
     # The short summary has no table, so it still names a property that was also unknown in an earlier run.

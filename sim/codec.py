@@ -79,7 +79,7 @@ BEHAVIOUR = 3
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("repeatable", "until_return", "servers", "overrides", "actions", *_NOTES)
+_FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
 MAX_DEPTH = 50
@@ -132,6 +132,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"until_return": True} if schedule.until_return else {}),
         **({"servers": list(schedule.servers)} if schedule.servers else {}),
         **({"repeatable": True} if schedule.repeatable else {}),
+        **({"reload": list(schedule.reload)} if schedule.reload else {}),
         "settings": dict(schedule.settings),
         "noise": msgspec.to_builtins(schedule.noise),
         **({"persistence": schedule.persistence} if schedule.persistence != LEGACY else {}),
@@ -306,6 +307,7 @@ class _Decoder:
             repeatable=self._field(document, "repeatable", bool, False),
             until_return=self._field(document, "until_return", bool, False),
             servers=self._field(document, "servers", tuple[str, ...], ()),
+            reload=self._field(document, "reload", tuple[str, ...], ()),
         )
         if schedule.persistence not in (*MODELS, LEGACY):
             raise self.fail(f"persistence {schedule.persistence[:40]!r} is neither {' nor '.join(MODELS)}", "persistence")

@@ -77,6 +77,7 @@ class MachineWorld(KernelWorld, Protocol):
     seed: int
     uptime: int
     persistence: str
+    reloaded: frozenset[str]
     settings: dict[str, Value]
     event_log: EventLog
     membership: Roster[Machine]

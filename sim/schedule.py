@@ -80,6 +80,7 @@ class Schedule(msgspec.Struct, frozen=True):
         servers: The hosts that such a run does not wait for, because their programs kept running in a run without faults.
         repeatable: Whether hosts have `/proc`, repeatable ids, default hashes and generators from import, and a digest that
             ignores log lines.  It is False for files without this field.
+        reload: The installed packages that each start of an app executes again, because hosts change their state.
     """
 
     scenario: str
@@ -96,6 +97,7 @@ class Schedule(msgspec.Struct, frozen=True):
     until_return: bool = False
     servers: tuple[str, ...] = ()
     repeatable: bool = True
+    reload: tuple[str, ...] = ()
 
     def replace(self, **changes: object) -> Schedule:
         """Return a copy with the given fields changed."""

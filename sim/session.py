@@ -33,6 +33,8 @@ from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.operations import execute_in_thread, execute_operation
+from .execution.reloading import choose_reload
+from .execution.shared_state import shared_state_of
 from .execution.validation import first_scenario_problem
 from .execution.warm_up import warm_up
 from .fault import ANY, FaultOutcome
@@ -95,6 +97,7 @@ class Session:
         repeatable: See `Schedule`.
         until_return: See `Schedule`.
         servers: See `Schedule`.
+        reload: See `Schedule`.  By default, a run without client calls finds the packages.
 
     Raises:
         ScenarioError: The scenario is malformed or has no such mutant.
@@ -121,6 +124,7 @@ class Session:
         repeatable: bool = True,
         until_return: bool = False,
         servers: tuple[str, ...] = (),
+        reload: tuple[str, ...] | None = None,
     ) -> None:
         kind = scenario.mutant(mutant).fitted(settings or {})
         problem = first_scenario_problem(kind)
@@ -130,8 +134,10 @@ class Session:
         persistence = scenario.persistence if persistence is None else persistence
         if persistence not in (*MODELS, LEGACY):
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
+        reload = choose_reload(kind, reload, Session)
         self.scenario = kind()
         prepare_servers(self.scenario)
+        self._shared = shared_state_of(kind)
         self.operations = kind.operations()
         self._blocking = {name for name, spec in self.operations.items() if not inspect.iscoroutinefunction(spec.function)}
         noise = noise or Noise()
@@ -151,6 +157,7 @@ class Session:
             repeatable=repeatable,
             until_return=until_return,
             servers=servers,
+            reload=reload,
         )
         clients = list_clients(kind, self._header)
         self._changed = {name: value for name, value in chosen.items() if name not in usual or value != usual[name]}
@@ -195,6 +202,10 @@ class Session:
         self.world.preemption = scope if kind.preemption else None
         self.world.event_log.repeatable = repeatable
         self.world.exact_timers = kind._exact_timers
+        self.world.reloaded = frozenset(reload)
+        if self._shared is not None:
+            self._shared.begin_run()
+            self.world.drive.import_hook = self._shared.execute
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
         for name in clients:
@@ -245,6 +256,7 @@ class Session:
             repeatable=schedule.repeatable,
             until_return=schedule.until_return,
             servers=schedule.servers,
+            reload=schedule.reload,
             reference=reference or schedule.scenario,
             trace=trace,
             keep_noise=keep_noise,
@@ -505,6 +517,8 @@ class Session:
     def close(self) -> None:
         """Free the world without a verdict."""
         self._tear_down()
+        if self._shared is not None and self._release.alive:
+            self._shared.end_run()
         self._release()
 
     def _tear_down(self) -> None:
@@ -663,6 +677,7 @@ class Session:
                 conditions=dict(world.event_log.conditions),
                 servers={name: machine.server.version for name, machine in world.machines.items() if machine.server is not None},
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
+                shared_state=() if self._shared is None else self._shared.inspect(),
             ),
             logs=tuple(world.event_log.logs),
             hosts=tuple(world.machines),

@@ -129,6 +129,8 @@ class World:
         self.preemption: PreemptionScope | None = PreemptionScope()
         self.exact_timers: bool = False
         """See `Scenario._exact_timers`."""
+        self.reloaded: frozenset[str] = frozenset()
+        """See `Schedule.reload`."""
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.errors = ErrorLog()

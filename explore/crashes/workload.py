@@ -17,6 +17,7 @@ from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument
+from ..reloading import find_reloaded
 from .baseline import BaselineRun
 from .fork import within_sqlite
 from .points import Point
@@ -79,6 +80,7 @@ def workload(
     # A system that cannot tolerate these crashes need not make progress, but it must still keep its data safe.
     safe = kind.survives() >= (len(kind.hosts) if together else 1)
     header = Schedule(reference or scenario.label(), seed, budget=QUORUM_SAFE if safe else UNLIMITED, mutant=mutant)
+    header = header.replace(reload=find_reloaded(scenario, mutant))
     random = Random(keyed_integer(seed, "crashes", scenario.label()))
     # Seed 0 starts from the first value of each setting.  Other seeds draw the values at random.
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}

@@ -23,6 +23,7 @@ from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, unique
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
 from ..generate import draw_argument
+from ..reloading import find_reloaded
 from .drill import Drill, DrillError, resolve_drill_scenario
 
 __all__ = ["main_operation", "planned"]
@@ -125,6 +126,7 @@ def planned(
     settings |= {HOSTS: hosts} if hosts is not None else {}
     settings |= {CLIENTS: clients} if clients > kind.clients else {}
     schedule = Schedule(reference or scenario.label(), seed, tuple(calls), noise=NOISE, settings=settings, mutant=mutant, uptime=UPTIME)
+    schedule = schedule.replace(reload=find_reloaded(scenario, mutant))
     schedule = schedule.replace(persistence=scenario.persistence)
     boundary = _find_injection_point(drill, scenario, schedule, injected)
     actions: list[Action] = [*calls, Inject(injected, drill.fault, boundary), *then]

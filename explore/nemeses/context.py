@@ -16,6 +16,7 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Schedule
 from ..calibration import FailoverMeasurement, InjectionPoint
+from ..reloading import find_reloaded
 from .calls import NO_OPERATION, Arguments, CallDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
@@ -93,6 +94,7 @@ class Context:
             budget=budget or (QUORUM_SAFE if random.random() < 0.6 else UNLIMITED),
             uptime=UPTIME,
             persistence=scenario.persistence,
+            reload=find_reloaded(scenario, mutant),
         )
         if failover is not None:  # calibration runs get neither, so that the injection points do not depend on them
             self.header = add_preemptions(self.header, scenario, self.stream("preemptions"))

@@ -8,11 +8,13 @@ from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
 from ..explore.explain.crashes import explain_crashes
+from ..explore.explain.shared_state import explain_shared_state
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.formatting import instant
 from ..report.races import race_report_lines
 from ..report.statements import statement_report_lines
+from ..report.shared_state import shared_cause_lines
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
@@ -135,6 +137,7 @@ def _format_report(replayed: Run, asked: float | None, *, everything: bool, vari
         *statement_report_lines(replayed.statement_report),
         *race_report_lines(replayed.race_report),
         *crash_report_lines(explain_crashes(record, replayed.scenario)),
+        *shared_cause_lines(explain_shared_state(record, replayed.scenario)),
     ]
     return [*lines, _describe_comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 

@@ -8,6 +8,7 @@ from collections import Counter
 from pathlib import Path
 
 from ..explore.catalog import find_scenario
+from ..explore.explain.shared_state import explain_shared_state
 from ..explore.finding import make_empty_tally
 from ..explore.generate import check_nemesis, generate
 from ..properties._support.atomic_write import write_atomically
@@ -16,6 +17,7 @@ from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import SCHEDULE, run_for_real
 from ..report.formatting import format_count
+from ..report.shared_state import describe_shared_state, shared_cause_lines
 from ..report.spacetime import spacetime_html
 from ..report.stats import as_json
 from ..report.text import failing_lines, run_lines, verdict_lines
@@ -114,6 +116,8 @@ def _format_report(record: Record, folder: Path | None, scenario: type[Scenario]
     for verdict in record.verdicts:
         lines += verdict_lines(verdict, record.history) if verdict.status is Status.UNKNOWN else []
     lines += failing_lines(record)
+    if folder is None:
+        lines += shared_cause_lines(explain_shared_state(record, scenario)) or describe_shared_state(counts.shared_state)
     if folder is not None:
         quoted = shlex.quote(str(folder / SCHEDULE))
         lines += ["", f"In {folder}: {HISTORY}, {SCHEDULE}, and each host's disk and output"]

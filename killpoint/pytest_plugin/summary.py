@@ -98,7 +98,8 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
 def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = ("struck", "checked", "novelty", "threads") if len(explored) <= _DETAILED else ("checked", "novelty", "threads")
+    always = ("checked", "novelty", "threads", "shared")
+    details = ("struck", *always) if len(explored) <= _DETAILED else always
     lines = []
     for nodeid, notes in explored:
         lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")

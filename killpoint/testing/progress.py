@@ -10,6 +10,7 @@ from ..explore.campaign.coverage import Novelty
 from ..report.checked import describe_judged
 from ..report.formatting import format_count
 from ..report.handled import describe_errors
+from ..report.shared_state import describe_shared_state
 from ..report.stats import Tally
 from ..sim.record import Record
 from .config import Config
@@ -75,6 +76,7 @@ class Progress:
             idle.append(self._describe_shortfall())
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         notes["errors"] = "\n".join(describe_errors(tally.errors))
+        notes["shared"] = "".join(describe_shared_state(tally.shared_state))
         if not failed:
             notes["checked"] = describe_judged(tally.judged)
             notes["threads"] = "  ".join(tally.unpreempted)

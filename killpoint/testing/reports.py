@@ -13,6 +13,7 @@ from ..explore.annotated_run import add_contacted_hosts
 from ..explore.explain.crashes import explain_crashes
 from ..explore.explain.races import explain_races
 from ..explore.explain.statements import explain_statements
+from ..explore.explain.shared_state import explain_shared_state
 from ..explore.ext4_check import ext4_lines
 from ..explore.finding import compare_with_ext4, file_name, format_saved_notice, save, shrink_and_save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
@@ -21,6 +22,7 @@ from ..report.crash_report import crash_report_lines
 from ..report.formatting import format_count
 from ..report.races import race_report_lines
 from ..report.statements import statement_report_lines
+from ..report.shared_state import shared_cause_lines
 from ..report.text import conditions_text, failing_lines, output_lines, run_lines, schedule_lines
 from ..sim.record import Record
 from .config import Config
@@ -91,7 +93,8 @@ def report_steps(
 
 def _explain(record: Record, kind: type[BaseMachine]) -> list[str]:
     tables = statement_report_lines(explain_statements(record, kind.scenario)) + race_report_lines(explain_races(record, kind.scenario))
-    return tables + crash_report_lines(explain_crashes(record, kind.scenario)) + ext4_lines(compare_with_ext4(record, kind.scenario))
+    crashes = crash_report_lines(explain_crashes(record, kind.scenario)) + ext4_lines(compare_with_ext4(record, kind.scenario))
+    return tables + crashes + shared_cause_lines(explain_shared_state(record, kind.scenario))
 
 
 def _commands(config: Config, path: Path, again: str, tried: int) -> list[str]:

@@ -3,8 +3,9 @@
 While the host runs, `sys.modules` has its copies and none of the user's modules that other code has loaded.  Every way of importing
 therefore works, including lazy imports and `importlib.import_module`.
 
-The standard library and installed packages are shared, because many cannot be imported twice.  Only the first run executes their bodies, so
-that happens outside the simulation.  Otherwise it would use up random numbers and disk operations of that one run.
+The standard library and the installed packages without state (see `probe.py`) are shared, because that is faster and many cannot be imported
+twice.  Only the first run executes their bodies, so that happens outside the simulation.  Otherwise it would use up random numbers and disk
+operations of that one run.
 """
 
 from __future__ import annotations
@@ -13,8 +14,7 @@ import _thread
 import importlib.util
 import os
 import sys
-import sysconfig
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from contextlib import AbstractContextManager
 from functools import cache
 from importlib.machinery import EXTENSION_SUFFIXES, SourceFileLoader
@@ -24,17 +24,18 @@ from typing import Any
 
 from ..interpose import current as running
 from ..interpose.source_folders import SourceFolders
+from ..state.holders import globals_of
+from ..state.packages import is_library, is_user_path
 from ..threaded.context import as_real_thread, here
 
-__all__ = ["HostModules", "Swap", "is_user_path", "user_folders"]
+__all__ = ["BOOTSTRAP", "HostModules", "Swap", "is_user_path", "user_folders"]
 
 Swap = tuple[dict[str, Any], str, object]
 """A namespace, a name in it, and the value that the name has while the host runs."""
 
-_BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
-_load, _find_spec = _BOOTSTRAP["_find_and_load"], _BOOTSTRAP["_find_spec"]
+BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
+_load, _find_spec = BOOTSTRAP["_find_and_load"], BOOTSTRAP["_find_spec"]
 
-_STANDARD = tuple(f"{sysconfig.get_path(name)}/" for name in ("stdlib", "platstdlib"))
 _SHARED = ("__main__", "killpoint", "trio")
 _MARKER = ModuleType(f"{__name__}.marker")
 """An entry of `sys.modules` while a host runs.  The entries after it are the host's modules and its new imports."""
@@ -48,26 +49,15 @@ _THREAD_MODULE = SimpleNamespace(**vars(_thread) | {"get_ident": _get_ident})
 """Lets the import locks distinguish simulated threads, so that one waits for a module that another is still executing."""
 
 
-@cache
-def is_user_path(path: str) -> bool:
-    """Return True unless a file belongs to the standard library or an installed package."""
-    return not (path.startswith(_STANDARD) or "/site-packages/" in path or "/dist-packages/" in path)
-
-
 def _locations(spec: Any) -> Iterable[str]:
     """Return the file of a module, or the folders of a namespace package."""
     return (spec.origin,) if getattr(spec, "has_location", False) else getattr(spec, "submodule_search_locations", None) or ()
 
 
-def _namespace(module: object) -> dict[str, Any]:
-    """Return the globals of a module without triggering a lazy one."""
-    return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
-
-
 def user_folders() -> Iterable[str]:
     """Yield the folder of each of the user's modules in `sys.modules`."""
     for name, module in list(sys.modules.items()):
-        file = _namespace(module).get("__file__")
+        file = globals_of(module).get("__file__")
         if isinstance(file, str) and file.startswith("/") and is_user_path(file) and name.partition(".")[0] not in ("killpoint", "trio"):
             yield file.rpartition("/")[0]
 
@@ -97,26 +87,29 @@ class HostModules:
     Args:
         packages: Top-level packages that count as the user's, even if they are installed.
         outside: Returns a context in which code runs outside the simulation.
+        hidden: Whether a shared package is imported without this incarnation's modules, so that it never keeps one of them.
 
     Attributes:
         swaps: The parts of the import system that must be replaced while the host runs.
         folders: The folders of the user's modules that the host has imported.
     """
 
-    def __init__(self, packages: frozenset[str], outside: Callable[[], AbstractContextManager[None]]) -> None:
+    def __init__(self, packages: Container[str], outside: Callable[[], AbstractContextManager[None]], *, hidden: bool = False) -> None:
         self._packages, self._outside = packages, outside
+        self._hides = hidden
+        self._is_hidden = False
         self.folders = SourceFolders()
         self._own: dict[str, ModuleType] = {}
         self._others: dict[str, ModuleType] = {}
         self._other_names: list[str] = []
         self._scanned = 0, ""
         self.swaps: tuple[Swap, ...] = (
-            (_BOOTSTRAP, "_find_and_load", self._import),
-            (_BOOTSTRAP, "_find_spec", self._find),
+            (BOOTSTRAP, "_find_and_load", self._import),
+            (BOOTSTRAP, "_find_spec", self._find),
             (vars(importlib.util), "_find_spec", self._find),
-            (_BOOTSTRAP, "_module_locks", {}),  # a host can wait or be killed in the middle of an import
-            (_BOOTSTRAP, "_blocking_on", type(_BOOTSTRAP["_blocking_on"])()),
-            (_BOOTSTRAP, "_thread", _THREAD_MODULE),
+            (BOOTSTRAP, "_module_locks", {}),  # a host can wait or be killed in the middle of an import
+            (BOOTSTRAP, "_blocking_on", type(BOOTSTRAP["_blocking_on"])()),
+            (BOOTSTRAP, "_thread", _THREAD_MODULE),
         )
 
     def install(self) -> None:
@@ -142,7 +135,7 @@ class HostModules:
         top = name.partition(".")[0]
         if top in _SHARED or top in self._packages:
             return top not in _SHARED
-        names = _namespace(module)
+        names = globals_of(module)
         if isinstance(file := names.get("__file__"), str):
             return os.path.isabs(file) and is_user_path(file)  # noqa: PTH117
         # A namespace package computes its path from its parent, which may be hidden now.  `_path` is the last result.
@@ -152,6 +145,8 @@ class HostModules:
         """Search the real disk for a module.  Import hooks, such as pytest's, use `os` and `pathlib` for that."""
         with self._outside():
             spec = _find_spec(name, *args)
+        if self._is_hidden:
+            return spec
         loader = getattr(spec, "loader", None)
         if type(loader) is SourceFileLoader and (name.partition(".")[0] in self._packages or is_user_path(loader.path)):
             spec.loader = _CachingLoader(loader.name, loader.path)
@@ -161,7 +156,7 @@ class HostModules:
         return spec
 
     def _import(self, name: str, import_: Callable[..., Any]) -> Any:
-        if name in sys.modules:
+        if name in sys.modules or self._is_hidden:
             return _load(name, import_)
         parent = name.rpartition(".")[0]
         if parent and parent not in sys.modules:
@@ -169,7 +164,19 @@ class HostModules:
         if name in sys.modules or self._runs_in_host(name, parent):
             return _load(name, import_)
         with self._outside():
+            if self._hides and is_library(name) and not self._is_own(parent, sys.modules.get(parent)):
+                return self._import_hidden(name, import_)
             return _load(name, import_)
+
+    def _import_hidden(self, name: str, import_: Callable[..., Any]) -> Any:
+        """Import a shared module, and give it the shared copy of every package that it imports."""
+        self.uninstall()
+        self._is_hidden = True
+        try:
+            return _load(name, import_)
+        finally:
+            self._is_hidden = False
+            self.install()
 
     def _runs_in_host(self, name: str, parent: str) -> bool:
         """Return True if the module `name`, which is not loaded yet, is Python code of the user's."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import sys
 import traceback
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib import import_module
 from types import ModuleType
@@ -20,6 +20,7 @@ from ..interpose import current as running
 from ..interpose.host_files import files_of
 from ..threaded.context import here
 from .imports import HostModules, Swap, is_user_path
+from .probe import active_probe
 
 __all__ = ["Process"]
 
@@ -60,15 +61,17 @@ class Process:
         argv: The initial `sys.argv`.
         env: The initial `os.environ`.
         path: The initial `sys.path`.
-        packages: Installed top-level packages that are executed anew, like the user's modules.
+        packages: Installed top-level packages that are executed anew, like the user's modules and those in `world.reloaded`.
     """
 
     def __init__(
         self, world: MachineWorld, argv: Sequence[str], env: Mapping[str, str], path: Sequence[str], packages: frozenset[str]
     ) -> None:
         self._world = world
-        self._modules = HostModules(packages, self._outside)
-        self._packages = packages
+        probe = active_probe()
+        probed = None if probe is None else probe.start(packages)
+        self._packages: Container[str] = packages | world.reloaded if probed is None else probed
+        self._modules = HostModules(self._packages, self._outside, hidden=probed is not None or bool(world.reloaded))
         self._is_outside = False
         if argv[0].startswith("/") and is_user_path(argv[0]):
             self._modules.folders.add(argv[0].rpartition("/")[0])
@@ -87,6 +90,7 @@ class Process:
             (vars(sys), "path", list(path)),
             (sys.modules, "__main__", ModuleType("__main__")),
             *self._modules.swaps,
+            *(() if probed is None else probed.swaps),
         ]
 
     def enter(self) -> None:

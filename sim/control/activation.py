@@ -15,8 +15,10 @@ from __future__ import annotations
 import gc
 import logging
 import sys
+from collections.abc import Callable
+from functools import partial
 from types import TracebackType
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ..interpose import current as running
 from ..interpose.threaded.patches import ThreadPatches
@@ -34,6 +36,8 @@ __all__ = ["Drive"]
 
 _STREAMS = {"stdout": "print", "stderr": "stderr", "__stdout__": "print", "__stderr__": "stderr"}
 """The captured streams of `sys`, with the log level of their lines."""
+
+_BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
 
 
 class Drive:
@@ -54,6 +58,8 @@ class Drive:
         self._interposition = Interposition(world)
         self._threaded = False
         self._thread_patches: ThreadPatches | None = None
+        self.import_hook: Callable[[Callable[[Any], Any], Any], Any] | None = None
+        """If set, it executes each imported module.  It gets the function that would do so, and the module's spec."""
 
     def __enter__(self) -> None:
         self._depth += 1
@@ -74,6 +80,9 @@ class Drive:
             debugging.guard_streams()
         self._warnings.__enter__()
         self._interposition.__enter__()
+        self._load = _BOOTSTRAP["_load_unlocked"]
+        if self.import_hook is not None:
+            _BOOTSTRAP["_load_unlocked"] = partial(self.import_hook, self._load)
         if self._threaded:
             self.use_threads()
         if self.collecting:
@@ -89,6 +98,7 @@ class Drive:
         if self._thread_patches is not None:
             self._thread_patches.restore()
             self._thread_patches = None
+        _BOOTSTRAP["_load_unlocked"] = self._load
         self._interposition.__exit__()
         self._warnings.__exit__()
         attributes = vars(sys)

@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ...properties.history import Incident
+from ..apps.probe import Probe, probing
 from ..base.user_errors import describe_user_error
 from ..devices.clock import EPOCH
 from ..runtime.debugging import ignoring_breakpoints
@@ -60,7 +61,8 @@ def run_setup(
     world.errors.on_report = lambda error: failures.append(_describe(error))
     server = world.machines[name]
     try:
-        with ignoring_breakpoints():
+        # Under a probe an app gets its own copy of every package, so that the shared ones stay as they were.
+        with ignoring_breakpoints(), probing(Probe(frozenset())):
             for machine in world.machines.values():
                 machine.clock.offset = BUILD_TIME - EPOCH
             world.boot()

@@ -37,9 +37,9 @@ def write(tmp_path, monkeypatch):
             del sys.modules[name]
 
 
-def play(hosts, *, restart_at=None, keep=None, loop="trio"):
+def play(hosts, *, restart_at=None, keep=None, loop="trio", reload=None):
     """Run the hosts for ten seconds, restarting the first one once.  Return the lines and the crash of each host."""
-    session = Session(type("Apps", (Scenario,), {"hosts": hosts, "loop": loop, "clients": 1}), judge=False)
+    session = Session(type("Apps", (Scenario,), {"hosts": hosts, "loop": loop, "clients": 1}), judge=False, reload=reload)
     world = session.world
     if restart_at is not None:
         world.advance(restart_at)
@@ -148,11 +148,11 @@ def test_an_app_that_each_start_creates_again_gets_its_files_once(write):
 
 
 def test_an_installed_package_is_imported_once_and_does_not_change_the_first_run(write):
-    write("site-packages/vendor.py", "import os, random\nsalt = random.random()\nmode = os.getenv('MODE')\nstarts = 0")
-    script = write("script.py", "import random, vendor\nprint(random.random(), vendor.mode)\nvendor.starts += 1")
+    write("site-packages/vendor.py", "import os, random\nsalt = random.random()\nmode = os.getenv('MODE')")
+    script = write("script.py", "import random, vendor\nprint(random.random(), vendor.mode)")
     first, second = (play({"a": app(script, env={"MODE": "x"})}) for _ in range(2))
     assert first == second
-    assert sys.modules["vendor"].starts > 1
+    assert sys.modules["vendor"].mode is None
 
 
 def test_an_installed_service_is_executed_again(write):
@@ -297,19 +297,20 @@ def test_an_event_loop_that_a_shared_package_created_stops_the_host(write):
     """
     write("site-packages/reactor.py", source)
     script = write("script.py", "import reactor\nreactor.run()\nprint('done')")
-    lines = play({"a": app(script), "b": app(script, reload=["reactor"])})
+    lines = play({"a": app(script), "b": app(script, reload=["reactor"])}, reload=())
     (crash,) = lines["a"]
     assert crash.startswith("EscapeError: this event loop or selector was created outside the simulation")
     assert crash.endswith('reload=["reactor"])')
     assert lines["b"] == ["done"]
     sys.modules["reactor"].selector.close()
+    assert play({"a": app(script)}) == {"a": ["done"]}
 
 
 def test_a_package_that_remembers_an_earlier_start_is_named_in_the_crash(write):
     write("site-packages/registry.py", "names = []\ndef add(name):\n  if name in names: raise ValueError('twice')\n  names.append(name)")
     script = write("script.py", "import registry\nregistry.add('shop')")
     advice = 'if registry remembers an earlier start of the program, pass reload=["registry"] to killpoint.app'
-    assert play({"a": app(script), "b": app(script)}) == {"a": [], "b": [f"ValueError: twice ({advice})"]}
+    assert play({"a": app(script), "b": app(script)}, reload=()) == {"a": [], "b": [f"ValueError: twice ({advice})"]}
 
 
 # -- source folders -----------------------------------------------------------------------------------

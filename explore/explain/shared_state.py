@@ -1,0 +1,110 @@
+"""Check whether a failure is caused by state that real processes would not share.
+
+The schedule runs again with that state separated.  First the apps reload the stateful packages that the schedule does not name.  Then each
+start of each host gets its own content of the shared objects that runs have changed.  The state is the cause if the failure disappears.
+
+Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 2.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from functools import partial
+from typing import Any
+
+from ...report.shared_state import SharedStateCause
+from ...sim.execution.shared_state import shared_state_of
+from ...sim.machine import Machine
+from ...sim.record import Record
+from ...sim.rerun import Observer, rerun
+from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.scenario import Scenario
+from ...sim.schedule import Schedule
+from ...sim.state.holders import Holder
+from ...sim.state.watch import Change
+from ...sim.world import World
+from ..reloading import find_reloaded
+
+__all__ = ["explain_shared_state"]
+
+MOST_SINGLES = 4
+"""How many attributes are tried alone, to name the one that matters."""
+
+
+def explain_shared_state(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> SharedStateCause | None:
+    """Return the shared state without which a failing run passes, or None.  `stop` is called before each run."""
+    schedule = record.schedule
+    shared = shared_state_of(scenario.mutant(schedule.mutant).fitted(schedule.settings))
+    if record.failure is None or shared is None or stop():
+        return None
+    changes = shared.find_changes()
+    names = tuple(dict.fromkeys(change.path for change in changes))
+    with ignoring_breakpoints():
+        missing = tuple(package for package in find_reloaded(scenario, schedule.mutant) if package not in schedule.reload)
+        if missing and _passes(schedule.replace(reload=(*schedule.reload, *missing)), scenario, ()):
+            return SharedStateCause(tuple(name for name in names if name.partition(".")[0] in missing), missing)
+        if not changes or stop() or not _passes(schedule, scenario, changes):
+            return None
+        for name in names[:MOST_SINGLES]:
+            if len(names) > 1 and not stop() and _passes(schedule, scenario, [change for change in changes if change.path == name]):
+                return SharedStateCause((name,))
+    return SharedStateCause(names)
+
+
+def _passes(schedule: Schedule, scenario: type[Scenario], changes: Sequence[Change]) -> bool:
+    separation = _Separation(changes)
+    try:
+        return rerun(schedule, scenario, separation).failure is None
+    finally:
+        separation.restore()
+
+
+def _select_holders(changes: Sequence[Change]) -> list[Holder]:
+    """Return a holder for each changed container or attribute."""
+    holders: dict[tuple[int, str], Holder] = {}
+    for change in changes:
+        holders.setdefault((id(change.holder), change.path), change.isolate())
+    return list(holders.values())
+
+
+class _Separation(Observer):
+    """Gives each incarnation its own value of some entries, which starts as it was before the first run.  Clients share one value."""
+
+    def __init__(self, changes: Sequence[Change]) -> None:
+        self._holders = _select_holders(changes)
+        self._initial = [holder.saved for holder in self._holders]
+        self._original = self._read()
+        self._contents: dict[object, list[list[tuple[Any, Any]]]] = {}
+        self._owner: object = None
+
+    def begin(self, world: World) -> None:
+        """Switch the content around every slice of a host."""
+        self._write(self._initial)
+        vars(world)["run"] = partial(self._run, world)
+
+    def restore(self) -> None:
+        """Put back the content from before the run."""
+        self._write(self._original)
+
+    def _run(self, world: World, machine: Machine) -> None:
+        if world.running is not None or machine.role == "client":
+            World.run(world, machine)
+            return
+        before = self._owner
+        self._switch((machine.name, machine.incarnation))
+        try:
+            World.run(world, machine)
+        finally:
+            self._switch(before)
+
+    def _switch(self, owner: object) -> None:
+        self._contents[self._owner] = self._read()
+        self._write(self._contents.get(owner, self._initial))
+        self._owner = owner
+
+    def _read(self) -> list[list[tuple[Any, Any]]]:
+        return [holder.read() for holder in self._holders]
+
+    def _write(self, contents: list[list[tuple[Any, Any]]]) -> None:
+        for holder, content in zip(self._holders, contents, strict=True):
+            holder.write(content)

@@ -1,0 +1,42 @@
+"""Decide, once per scenario and process, which packages its schedules reload.  See `sim/execution/reloading.py`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from random import Random
+from weakref import WeakKeyDictionary
+
+from ..sim.execution.reloading import find_stateful_packages, has_apps
+from ..sim.execution.validation import first_scenario_problem
+from ..sim.scenario import Scenario, unique
+from ..sim.schedule import Call
+from ..sim.session import Session
+from .arguments import draw_argument
+
+__all__ = ["find_reloaded"]
+
+_INTERVAL = 0.5
+"""The virtual seconds before each call of the probe."""
+
+_decisions: WeakKeyDictionary[type[Scenario], tuple[str, ...]] = WeakKeyDictionary()
+
+
+def find_reloaded(scenario: type[Scenario], mutant: str | None = None) -> tuple[str, ...]:
+    """Return the value of `Schedule.reload`.  Cost: one short run if the scenario has apps."""
+    kind = scenario.mutant(mutant)
+    if kind not in _decisions:
+        needs_probe = first_scenario_problem(kind) is None and has_apps(kind)
+        _decisions[kind] = find_stateful_packages(kind, list(_list_calls(kind)), Session) if needs_probe else ()
+    return _decisions[kind]
+
+
+def _list_calls(scenario: type[Scenario]) -> Iterator[Call]:
+    """Yield two calls of each operation, so that the hosts run the code that serves them."""
+    random = Random(0)
+    clients = scenario.client_names()
+    if not clients:
+        return
+    specs = [spec for spec in scenario.operations().values() if spec.weight > 0]
+    for number, spec in enumerate(specs * 2, 1):
+        arguments = {name: number if values is unique else draw_argument(random, values) for name, values in spec.arguments.items()}
+        yield Call(number * _INTERVAL, clients[number % len(clients)], spec.name, arguments)

@@ -1,0 +1,106 @@
+"""Distinguish caches from state.  A cache holds only what every process would compute for itself, so sharing it is harmless."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from enum import Enum
+from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
+from typing import Any
+from weakref import ref
+
+from .holders import MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
+from .watch import Change, find_module
+
+__all__ = ["is_code", "is_state"]
+
+_HOST_FACTS = frozenset(
+    {"environ", "getenv", "argv", "getpid", "getcwd", "open", "read_text", "read_bytes", "listdir"}
+    | {"socket", "gethostname", "getfqdn", "getaddrinfo", "gethostbyname"}
+    | {"time", "time_ns", "monotonic", "now", "utcnow", "random", "urandom", "uuid1", "uuid4", "token_hex", "token_bytes"}
+)
+"""The names through which a function learns something that differs between hosts or starts."""
+
+_CODE = (type, ModuleType, FunctionType, BuiltinFunctionType, CodeType, re.Pattern, Enum, classmethod, staticmethod, property)
+
+
+def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
+    """Return True if another host or a later start could behave differently because of a change.
+
+    `is_own` returns True for the name of a module of the user's.
+    """
+    holder, key, old, new = change
+    if type(holder) is FunctionCache:
+        return new is not MISSING and _is_plain(key) and _is_host_specific(holder.owner, key, new)
+    if type(holder) is Items and (not _is_plain(key) or _is_address(key)):
+        return False  # the key is a class, whose entry is a memo, or an object that no other process has
+    if type(key) is ref:
+        return False  # a weak set only tracks the objects of its callers
+    if type(holder) is Attributes and old is MISSING and _is_lazy_attribute(holder.owner, key, new, is_own):
+        return False
+    if type(holder) is Attributes and old is None and type(new) in (dict, list, set) and not new:
+        return False
+    is_lazy_import = key is not new and _is_library_code(new, is_own)
+    return not is_lazy_import
+
+
+def is_code(value: object) -> bool:
+    """Return True for a module, a class, a function, or another result of importing or compiling."""
+    return issubclass(type(value), _CODE) or find_module(value) == "typing"
+
+
+def _is_library_code(value: Any, is_own: Callable[[str], bool]) -> bool:
+    """Return True for code that is not the user's, and for a table of it."""
+    if type(value) is dict and not all(map(is_code, value)):
+        parts = list(value.values())
+    elif type(value) in (dict, tuple, frozenset, list):
+        parts = list(value)
+    else:
+        parts = [value]
+    return bool(parts) and all(is_code(part) and not is_own(find_module(part)) for part in parts)
+
+
+def _is_plain(value: Any) -> bool:
+    """Return True for data that another process could have too."""
+    kind = type(value)
+    if issubclass(kind, tuple):
+        return all(map(_is_plain, tuple.__iter__(value)))
+    return kind is object or issubclass(kind, (*SCALARS, frozenset, Enum)) or find_module(value) in ("uuid", "datetime", "pathlib")
+
+
+def _is_address(key: Any) -> bool:
+    """Return True for a result of `id`, and for a tuple with one."""
+    if type(key) is tuple:
+        return any(map(_is_address, key))
+    return type(key) is int and key >= 2**32 and key % 8 == 0 and any(abs(key - id(near)) < 2**36 for near in (_CODE, Change))
+
+
+def _is_lazy_attribute(owner: Any, name: str, value: object, is_own: Callable[[str], bool]) -> bool:
+    """Return True if a new attribute was computed on first use.  A library's class declares its state, except for its one instance."""
+    if issubclass(type(owner), ModuleType):
+        return "__getattr__" in globals_of(owner)
+    if issubclass(type(owner), type):
+        is_singleton = any(base is owner for base in type.__getattribute__(type(value), "__mro__"))
+        return not (is_singleton or is_own(find_module(owner)) or is_own(find_module(value)))
+    for base in type.__getattribute__(type(owner), "__mro__"):
+        if name in attributes_of(base):
+            return hasattr(type(attributes_of(base)[name]), "__get__")  # such as `functools.cached_property`
+    return False
+
+
+def _is_host_specific(cache: Any, arguments: object, result: object) -> bool:
+    """Return True if a cached function creates a singleton, or reads the environment, the files, the network, the clock or entropy."""
+    if _is_library_code(result, lambda _: False):
+        return False
+    if type(arguments) is tuple and not arguments and not _is_plain(result):
+        return True
+    return _reads_host(cache.__wrapped__, 2)
+
+
+def _reads_host(function: object, depth: int) -> bool:
+    if type(function) is not FunctionType:
+        return False
+    names = function.__code__.co_names
+    if not _HOST_FACTS.isdisjoint(names):
+        return True
+    return depth > 0 and any(_reads_host(function.__globals__.get(name), depth - 1) for name in names)

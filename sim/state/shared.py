@@ -1,0 +1,191 @@
+"""Follow the modules that all hosts of a scenario share: the scenario's own, and the installed packages that no app reloads.
+
+They are the modules that the scenario's globals lead to, and the packages that its runs import.  After each run, the packages are reset as
+far as `resets.py` can.  After runs 1, 2, 4, 8 and so on, all state is compared with the state before the first run.
+"""
+
+from __future__ import annotations
+
+import sys
+from collections.abc import Callable, Iterable, Iterator
+from importlib.machinery import SourceFileLoader
+from types import FunctionType
+from typing import Any
+
+from .caches import is_state
+from .holders import SCALARS, Value, globals_of
+from .packages import can_reload, is_library, is_package_path, is_user_module
+from .resets import Resets
+from .watch import Change, StateWatch, find_module, list_standard_objects
+
+__all__ = ["SharedState"]
+
+
+class _Package:
+    """The loaded modules of an installed package.  Scenarios share this object, because the first search of a large package is slow."""
+
+    def __init__(self) -> None:
+        self.watch = StateWatch(is_library, _seen)
+        self.resets = Resets()
+        self.imports: set[str] = set()
+        self._modules: dict[int, object] = {}
+
+    def add_module(self, module: object) -> None:
+        if id(module) not in self._modules:
+            self._modules[id(module)] = module
+            self.watch.add_module(module)
+            self.resets.add_module(module)
+            self.imports.update(name.partition(".")[0] for name in _list_imports(module))
+
+
+_packages: dict[str, _Package] = {}
+_seen = list_standard_objects()
+_imported_by_runs: set[str] = set()
+"""A run imports a package only once per process, so later scenarios with apps must follow these too."""
+
+
+def _is_program(module: str) -> bool:
+    return is_library(module) or is_user_module(module)
+
+
+def _is_installed(name: str, module: object) -> bool:
+    file = globals_of(module).get("__file__")
+    return type(file) is str and is_package_path(file) and is_library(name)
+
+
+def _list_imports(module: object) -> set[str]:
+    """Return the names of the modules from which a module has its globals."""
+    return {find_module(value) for value in list(globals_of(module).values()) if type(value) not in SCALARS}
+
+
+def _is_unavoidable(change: Change) -> bool:
+    """Return True if a package that cannot be reloaded only numbers or tracks its own objects.  The user cannot help that."""
+    package = change.path.partition(".")[0]
+    is_counter = type(change.holder) is Value or {type(change.old), type(change.new)} <= {int, float}
+    is_tracked = type(change.holder.owner) is set and find_module(change.key).partition(".")[0] == package
+    return (is_counter or is_tracked) and package in _packages and not can_reload(package)
+
+
+class SharedState:
+    """The state that the hosts of one scenario share.
+
+    Args:
+        roots: The scenario's classes and programs.
+        has_apps: Whether hosts use packages that the scenario's modules do not import.
+
+    Attributes:
+        names: The attributes in which runs have changed something other than a cache, the user's first.
+    """
+
+    def __init__(self, roots: Iterable[object], *, has_apps: bool) -> None:
+        self._own = StateWatch(_is_program, list_standard_objects())
+        self._packages: dict[str, _Package] = {}
+        self._runs = 0
+        self._changes: list[Change] = []
+        self._depth = 0
+        self._imported: list[tuple[str, object]] = []
+        self.names: tuple[str, ...] = ()
+        modules = set()
+        for root in roots:
+            modules.add(find_module(root))
+            if type(root) is FunctionType and is_user_module(find_module(root)):
+                self._own.add_function(root)
+        packages = self._add_own_modules(modules)
+        self._add_packages(packages | _imported_by_runs if has_apps else packages)
+
+    def _add_own_modules(self, names: set[str]) -> set[str]:
+        """Watch the user's modules that `names` lead to.  Return the top-level packages of the others."""
+        found, pending = set(names), sorted(names)
+        own = []
+        while pending:
+            name = pending.pop()
+            if is_user_module(name):
+                own.append(sys.modules[name])
+                imports = _list_imports(sys.modules[name]) - found
+                found |= imports
+                pending += sorted(imports)
+        for module in reversed(own):  # an object is named after the module that has it first
+            self._own.add_module(module)
+        return {name.partition(".")[0] for name in found if _is_installed(name, sys.modules.get(name))}
+
+    def _add_packages(self, names: set[str]) -> None:
+        if not names:
+            return
+        loaded: dict[str, list[object]] = {}
+        for name, module in list(sys.modules.items()):
+            if _is_installed(name, module) and find_module(module) == name:
+                loaded.setdefault(name.partition(".")[0], []).append(module)
+        pending = sorted(names)
+        while pending:
+            name = pending.pop()
+            if name in loaded and name not in self._packages:
+                package = self._packages[name] = _packages.setdefault(name, _Package())
+                package.watch.accept()
+                for module in loaded[name]:
+                    package.add_module(module)
+                pending += sorted(package.imports)
+
+    def begin_run(self) -> None:
+        """Save the values that `end_run` restores."""
+        self._runs += 1
+        for package in self._packages.values():
+            package.resets.save()
+
+    def inspect(self) -> tuple[str, ...]:
+        """Return `names`, after updating it if this run is one that is compared."""
+        if self._runs.bit_count() == 1:
+            paths = [change.path for change in self.find_changes() if not _is_unavoidable(change)]
+            self.names = tuple(dict.fromkeys([*self.names, *paths]))
+        return self.names
+
+    def find_changes(self) -> list[Change]:
+        """Return the changes of state since the first run began, the user's first."""
+        return [*self._find_changes(self._own), *self._find_package_changes(), *self._changes]
+
+    def _find_package_changes(self) -> Iterator[Change]:
+        for package in self._packages.values():
+            yield from self._find_changes(package.watch)
+
+    @staticmethod
+    def _find_changes(watch: StateWatch) -> Iterator[Change]:
+        return (change for change in watch.find_changes() if is_state(change, is_user_module))
+
+    def end_run(self) -> None:
+        """Undo the run's changes of the packages, as far as that is safe."""
+        for package in self._packages.values():
+            package.resets.restore()
+
+    def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
+        """Import a module with `load`.  If it is a shared one, follow it, and do not count the import's effects as those of a host."""
+        name = spec.name.partition(".")[0]
+        if type(spec.loader) is not SourceFileLoader or not is_package_path(spec.origin) or not is_library(name):
+            return load(spec)
+        before = {} if self._depth else self._begin_import(name)
+        self._depth += 1
+        try:
+            module = load(spec)
+            self._imported.append((name, module))
+        finally:
+            self._depth -= 1
+            self._end_import(before)
+        return module
+
+    def _begin_import(self, name: str) -> dict[str, list[object]]:
+        if name in self._packages:
+            self._changes += self._find_changes(self._packages[name].watch)
+        return {name: package.resets.read() for name, package in self._packages.items()}
+
+    def _end_import(self, before: dict[str, list[object]]) -> None:
+        for name, values in before.items():
+            self._packages[name].resets.keep_changes(values)
+        if self._depth:
+            return
+        imported, self._imported = self._imported, []
+        for name in dict.fromkeys(name for name, _ in imported):
+            _imported_by_runs.add(name)
+            if name not in self._packages:
+                self._packages[name] = _packages.setdefault(name, _Package())
+                self._packages[name].resets.save()
+            self._packages[name].watch.accept()
+        for name, module in imported:
+            self._packages[name].add_module(module)

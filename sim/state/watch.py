@@ -1,0 +1,214 @@
+"""Find the mutable objects that modules hold, and report which of them have changed.
+
+The search starts at a module's globals.  It enters the module's classes, containers, closures, function caches, and instances of watched
+classes.  It is limited in depth and width.  Cost: about 0.3 ms per module to add it, and a tenth of that per comparison.
+"""
+
+from __future__ import annotations
+
+import gc
+import sys
+from collections import deque
+from collections.abc import Callable, Iterator
+from itertools import chain
+from operator import is_
+from types import FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
+from typing import Any, NamedTuple
+
+from .holders import MISSING, SCALARS, Attribute, Attributes, FunctionCache, Holder, Value, attributes_of, create_holders, globals_of
+
+__all__ = ["Change", "StateWatch", "find_module", "list_standard_objects"]
+
+_DEPTH, _WIDTH = 5, 200
+
+_Entry = tuple[Holder, str, int]
+"""A holder, the module that has it, and its distance from that module's globals."""
+
+_STATELESS = SCALARS | {ModuleType, frozenset, property, classmethod, staticmethod, GetSetDescriptorType, MemberDescriptorType}
+_CONTAINERS = frozenset({"builtins", "collections", "functools", "itertools", "queue", "types", "weakref", "_weakrefset", "argparse"})
+"""The modules of the standard library whose instances hold their owner's state."""
+
+
+class Change(NamedTuple):
+    """An entry of a holder that differs from its copy.  `old` or `new` is `MISSING` if the entry was added or removed."""
+
+    holder: Holder
+    key: Any
+    old: Any
+    new: Any
+
+    @property
+    def path(self) -> str:
+        """The name of the attribute or container that has changed."""
+        return self.holder.name(self.key)
+
+    def isolate(self) -> Holder:
+        """Return a holder of only what `path` names, whose copy is the content before the change."""
+        if type(self.holder) is Attributes:
+            return Attribute(self.holder, self.key, self.old)
+        return self.holder
+
+
+def find_module(value: object) -> str:
+    """Return the name of a module, or of the module that defines a class, a function, or the class of an instance."""
+    kind = type(value)
+    if issubclass(kind, ModuleType):
+        name = globals_of(value).get("__name__")
+    elif kind is FunctionType:
+        name = value.__module__
+    else:
+        name = vars(type)["__module__"].__get__(value if issubclass(kind, type) else kind)
+    return name if type(name) is str else ""
+
+
+def list_standard_objects() -> dict[int, object]:
+    """Return the containers of the standard library that programs import by name, such as `sys.modules`, by their address."""
+    modules = [sys.modules.get(name) for name in ("sys", "os", "warnings", "copyreg", "logging", "linecache", "mimetypes", "weakref")]
+    return {id(value): value for module in modules for value in globals_of(module).values()}
+
+
+class _Group:
+    """Holders that were found together.  One comparison at the speed of C shows that none of them has changed, which is usual."""
+
+    def __init__(self, entries: list[_Entry]) -> None:
+        self._entries = entries
+        self._views = [view for holder, _, _ in entries for view in holder.views()]
+        self._others = [holder.owner for holder, _, _ in entries if not holder.views()]
+        self._values = [entry for entry in entries if type(entry[0]) is Value]
+        self._saved = self._read()
+
+    def _read(self) -> list[object]:
+        return [*chain.from_iterable(self._views), *gc.get_referents(*self._others)]
+
+    def _list_suspects(self, content: list[object]) -> list[_Entry]:
+        is_same = len(content) == len(self._saved) and all(map(is_, content, self._saved))
+        return self._values if is_same else self._entries
+
+    def list_changed(self) -> list[_Entry]:
+        """Return the entries whose holders have changed."""
+        return [entry for entry in self._list_suspects(self._read()) if entry[0].has_changed()]
+
+    def accept(self) -> list[_Entry]:
+        """Update the copies of the holders that have changed, and return their entries."""
+        content = self._read()
+        changed = [entry for entry in self._list_suspects(content) if entry[0].has_changed()]
+        for holder, _, _ in changed:
+            holder.saved = holder.read()
+        self._saved = content
+        return changed
+
+
+class StateWatch:
+    """The mutable objects of some modules.
+
+    Args:
+        is_watched: Returns True for the name of a module whose instances are entered.
+        seen: The objects to leave out, by their address.  The watch adds its own, so that watches can share the dictionary.
+    """
+
+    def __init__(self, is_watched: Callable[[str], bool], seen: dict[int, object]) -> None:
+        self._is_watched = is_watched
+        self._seen = seen
+        self._groups: list[_Group] = []
+
+    def add_module(self, module: object) -> list[Holder]:
+        """Watch a module from now on, unless it is watched already.  Return the new holders."""
+        namespace = globals_of(module)
+        if not namespace or id(namespace) in self._seen:
+            return []
+        self._seen[id(namespace)] = namespace
+        name = find_module(module)
+        return self._add(deque([(Attributes(module, name, namespace), name, 0)]))
+
+    def add_function(self, function: FunctionType) -> None:
+        """Watch the variables that a nested function shares with its definition."""
+        name = find_module(function)
+        self._add(deque((holder, name, 1) for holder in self._enter(function, f"{name}.{function.__name__}", name)))
+
+    def find_changes(self) -> Iterator[Change]:
+        """Yield the entries that have changed since their objects were added or accepted."""
+        for group in self._groups:
+            for holder, _, _ in group.list_changed():
+                yield from _compare(holder)
+
+    def accept(self) -> None:
+        """Take the current content of every object as unchanged."""
+        pending: deque[_Entry] = deque()
+        for group in self._groups:
+            for entry in group.accept():
+                pending.extend(self._list_parts(*entry))
+        self._add(pending)
+
+    def _add(self, pending: deque[_Entry]) -> list[Holder]:
+        entries = []
+        while pending:
+            entries.append(pending.popleft())
+            pending.extend(self._list_parts(*entries[-1]))
+        if entries:
+            self._groups.append(_Group(entries))
+        return [holder for holder, _, _ in entries]
+
+    def _list_parts(self, holder: Holder, module: str, depth: int) -> Iterator[_Entry]:
+        if depth >= _DEPTH or type(holder) is FunctionCache:
+            return
+        for key, value in holder.saved if depth == 0 else holder.saved[:_WIDTH]:
+            if _may_hold_state(value) and id(value) not in self._seen:
+                for part in self._enter(value, holder.name(key), module):
+                    yield part, module, depth + 1
+
+    def _enter(self, value: Any, path: str, module: str) -> list[Holder]:
+        """Return the holders of an object that `module` holds.  A class belongs to the module that defines it."""
+        kind = type(value)
+        if id(value) in self._seen or value is MISSING or issubclass(kind, ModuleType):
+            return []
+        origin = find_module(value)
+        if issubclass(kind, type):
+            if origin != module:
+                return []
+            self._seen[id(value)] = value
+            return [Attributes(value, path, attributes_of(value))]
+        if origin not in _CONTAINERS and not self._is_watched(origin):
+            return []
+        self._seen[id(value)] = value
+        if kind is FunctionType:
+            return self._enter_function(value, path, module)
+        if kind is tuple:
+            return [holder for part in value[:_WIDTH] if _may_hold_state(part) for holder in self._enter(part, path, module)]
+        holders = list(create_holders(value, path))
+        if holders and type(holders[0]) is FunctionCache and not self._is_watched(str(vars(value).get("__module__"))):
+            return []
+        return holders
+
+    def _enter_function(self, function: FunctionType, path: str, module: str) -> list[Holder]:
+        """Return the holders of a function's free variables and mutable defaults."""
+        parts: list[tuple[str, object]] = [(path, value) for value in function.__defaults__ or () if type(value) in (dict, list, set)]
+        for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
+            if name != "__class__":
+                parts.append((f"{path}.<{name}>", cell))
+        return [holder for name, part in parts for holder in self._enter(part, name, module)]
+
+
+def _may_hold_state(value: Any) -> bool:
+    kind = type(value)
+    if kind is FunctionType:
+        return bool(value.__closure__ or value.__defaults__)
+    return kind not in _STATELESS
+
+
+def _compare(holder: Holder) -> Iterator[Change]:
+    content = holder.read()
+    before = {_identify(key): (key, value) for key, value in holder.saved}
+    for key, value in content:
+        _, old = before.pop(_identify(key), (key, MISSING))
+        if not _is_same(old, value):
+            yield Change(holder, key, old, value)
+    for key, old in before.values():
+        yield Change(holder, key, old, MISSING)
+
+
+def _identify(key: object) -> object:
+    return key if type(key) in SCALARS else (id(key),)
+
+
+def _is_same(old: object, new: object) -> bool:
+    return old is new or (type(old) is type(new) and type(old) in SCALARS and old == new)
