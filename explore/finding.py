@@ -25,8 +25,8 @@ from ..properties.graph_check import GraphCheck
 from ..report.crash_report import CrashReport, crash_report_lines
 from ..report.formatting import clean, format_count
 from ..report.races import RaceReport, race_report_lines
-from ..report.statements import StatementReport, statement_report_lines
 from ..report.shared_state import SharedStateCause, shared_cause_lines
+from ..report.statements import StatementReport, statement_report_lines
 from ..report.stats import Tally
 from ..report.text import conditions_text, failing_lines, run_lines, unusual_conditions_text
 from ..report.verdicts import indent_lines
@@ -41,8 +41,8 @@ from .conditions import declared_conditions
 from .determinism.confirm import INTERRUPTED, Confirmation, confirm
 from .explain.crashes import explain_crashes
 from .explain.races import explain_races
-from .explain.statements import explain_statements
 from .explain.shared_state import explain_shared_state
+from .explain.statements import explain_statements
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .nemeses.base import NemesisLike

@@ -237,6 +237,11 @@ class FunctionCache(Holder):
         """Empty the cache, because entries cannot be put back."""
         self.owner.cache_clear()
 
+    def has_changed(self) -> bool:
+        """Compare the entries only if the cache is full, because otherwise its size shows a change."""
+        info = self.owner.cache_info()
+        return info.currsize != len(self.saved) or (info.currsize == info.maxsize and super().has_changed())
+
 
 def create_holders(value: Any, path: str) -> Iterator[Holder]:
     """Yield a holder for each mutable part of an object that is neither a module nor a class."""

@@ -121,9 +121,14 @@ class SharedState:
             if name in loaded and name not in self._packages:
                 package = self._packages[name] = _packages.setdefault(name, _Package())
                 package.watch.accept()
-                for module in loaded[name]:
-                    package.add_module(module)
+                for each in loaded[name]:
+                    package.add_module(each)
                 pending += sorted(package.imports)
+
+    @property
+    def has_packages(self) -> bool:
+        """True if any installed package is shared."""
+        return bool(self._packages)
 
     def begin_run(self) -> None:
         """Save the values that `end_run` restores."""

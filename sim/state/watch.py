@@ -74,7 +74,7 @@ class _Group:
         self._entries = entries
         self._views = [view for holder, _, _ in entries for view in holder.views()]
         self._others = [holder.owner for holder, _, _ in entries if not holder.views()]
-        self._values = [entry for entry in entries if type(entry[0]) is Value]
+        self._values = [entry for entry in entries if type(entry[0]) in (Value, FunctionCache)]  # the comparison misses these
         self._saved = self._read()
 
     def _read(self) -> list[object]:

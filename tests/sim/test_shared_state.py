@@ -1,0 +1,230 @@
+"""State in installed packages is isolated without configuration, and state that stays shared is named."""
+
+from __future__ import annotations
+
+import importlib
+import sys
+from importlib.machinery import EXTENSION_SUFFIXES
+from textwrap import dedent
+
+import pytest
+
+from killpoint import Scenario, Session, app, operation, unique
+from killpoint.explore.explain.shared_state import explain_shared_state
+from killpoint.explore.generate import generate
+from killpoint.explore.reloading import find_reloaded
+from killpoint.report.shared_state import SharedStateCause, describe_shared_state, shared_cause_lines
+from killpoint.report.stats import Tally
+from killpoint.sim import codec
+from killpoint.sim.faults import Kill
+from killpoint.sim.scenario import ScenarioError
+from killpoint.sim.schedule import UNLIMITED, Inject, Schedule
+from killpoint.sim.session import run
+
+RESTART = Schedule("restart", 0, (Inject(0.5, Kill(target="a", duration=0.1)),), budget=UNLIMITED)
+
+
+@pytest.fixture
+def write(tmp_path, monkeypatch):
+    """Write a source file into a folder on the import path.  Files in `site-packages` count as installed."""
+    monkeypatch.syspath_prepend(tmp_path)
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+
+    def write(name, source):
+        path = tmp_path / name
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(dedent(source))
+        importlib.invalidate_caches()
+        return path
+
+    yield write
+    for name, module in list(sys.modules.items()):
+        if str(getattr(module, "__dict__", {}).get("__file__")).startswith(str(tmp_path)):
+            del sys.modules[name]
+
+
+def with_apps(script, **members):
+    return type("Apps", (Scenario,), {"hosts": {"a": app(script), "b": app(script)}, "clients": 1, **members})
+
+
+def load(write, source):
+    write("system.py", "from killpoint import Scenario\n" + dedent(source))
+    return importlib.import_module("system").System
+
+
+# -- deciding -----------------------------------------------------------------------------------------
+
+STATE = {
+    "flag": "done = False\ndef use():\n  global done\n  done = True",
+    "singleton": "class Hub:\n  @classmethod\n  def get(cls):\n    cls.one = cls()\nuse = Hub.get",
+    "class attribute": "class Hub:\n  count = 0\ndef use():\n  Hub.count += 1",
+    "dictionary": "items = {}\ndef use():\n  items['key'] = 1",
+    "nested list": "class Box:\n  def __init__(self):\n    self.parts = {'all': []}\nbox = Box()\ndef use():\n  box.parts['all'].append(1)",
+    "slot": "class Box:\n  __slots__ = ['value']\nbox = Box()\ndef use():\n  box.value = 1",
+    "closure": "def make():\n  n = 0\n  def use():\n    nonlocal n\n    n += 1\n  return use\nuse = make()",
+    "counter": "import itertools\nids = itertools.count()\ndef use():\n  next(ids)",
+    "cached host name": "import functools, socket\n@functools.lru_cache(8)\ndef use():\n  return socket.gethostname()",
+    "cached singleton": "import functools\nclass Pool: pass\n@functools.cache\ndef use():\n  return Pool()",
+}
+
+CACHES = {
+    "pure function": "import functools\n@functools.lru_cache(8)\ndef square(n):\n  return [n * n]\ndef use():\n  square(3)",
+    "lazy import": "codec = None\ndef use():\n  global codec\n  import json as codec",
+    "memo by class": "sizes = {}\ndef use():\n  sizes[int] = 28",
+    "memo by address": "names = {}\ndef use():\n  names[id(use)] = 'use'",
+    "patterns": "import re\npatterns = {}\ndef use():\n  patterns['a+'] = re.compile('a+')",
+    "property": "import functools\nclass A:\n  @functools.cached_property\n  def n(self):\n    return 1\na = A()\ndef use():\n  a.n",
+    "registration at import": "from . import table\ndef use():\n  from . import plugin",
+}
+
+
+@pytest.mark.parametrize("kind", [*STATE, *CACHES])
+def test_a_package_is_reloaded_for_state_but_not_for_a_cache(write, kind):
+    write("site-packages/vendor/__init__.py", (STATE | CACHES)[kind])
+    write("site-packages/vendor/table.py", "names = []")
+    write("site-packages/vendor/plugin.py", "from .table import names\nnames.append('plugin')")
+    scenario = with_apps(write("script.py", "import vendor\nvendor.use()"))
+    assert find_reloaded(scenario) == (("vendor",) if kind in STATE else ())
+
+
+def test_the_packages_that_import_or_are_changed_by_a_stateful_one_are_reloaded_too(write):
+    write("site-packages/metrics.py", "names = []")
+    write("site-packages/helper.py", "def double(n): return 2 * n")
+    write("site-packages/core.py", "import helper, metrics\nmetrics.names.append('core')\nitems = []")
+    write("site-packages/plugin.py", "from core import items")
+    scenario = with_apps(write("script.py", "import plugin\nplugin.items.append(1)"))
+    assert find_reloaded(scenario) == ("core", "metrics", "plugin")
+
+
+def test_the_decision_does_not_depend_on_what_the_process_has_run(write):
+    write("site-packages/vendor.py", STATE["flag"])
+    importlib.import_module("vendor").use()
+    assert find_reloaded(with_apps(write("script.py", "import vendor\nvendor.use()"))) == ("vendor",)
+
+
+def test_state_that_only_a_request_changes_is_found(write):
+    write("site-packages/store.py", "items = {}")
+    source = """
+        import socket, store
+        server = socket.socket(type=socket.SOCK_DGRAM)
+        server.bind(("", 1))
+        store.items[server.recv(9)] = True
+    """
+
+    def put(self, client, number):
+        import socket
+
+        with socket.socket(type=socket.SOCK_DGRAM) as link:
+            link.sendto(b"%d" % number, ("a", 1))
+
+    assert find_reloaded(with_apps(write("script.py", source), put=operation(number=unique)(put))) == ("store",)
+
+
+def test_a_package_whose_extension_imports_modules_stays_shared_and_is_named(write):
+    write("site-packages/native/__init__.py", "items = []")
+    write(f"site-packages/native/core{EXTENSION_SUFFIXES[0]}", "PyImport_ImportModule")
+    scenario = with_apps(write("script.py", "import native\nnative.items.append(1)"))
+    assert find_reloaded(scenario) == ()
+    assert run(RESTART, scenario).statistics.shared_state == ("native.items",)
+
+
+def test_a_package_that_cannot_be_imported_in_a_host_stays_shared_and_the_others_are_still_found(write):
+    write("site-packages/picky.py", "import os\nif os.getenv('HOSTNAME') in ('a', 'b'): raise RuntimeError('not here')")
+    write("site-packages/vendor.py", STATE["flag"])
+    assert find_reloaded(with_apps(write("script.py", "import picky, vendor\nvendor.use()"))) == ("vendor",)
+
+
+def test_a_schedule_stores_the_decision_and_one_without_it_is_blamed_on_the_package(write):
+    write("site-packages/vendor.py", "started = None")
+    scenario = with_apps(write("script.py", "import time, vendor\nassert not vendor.started\nvendor.started = 'yes'\ntime.sleep(99)"))
+    schedule = generate(scenario, 0, 0)
+    assert schedule.reload == ("vendor",)
+    assert codec.decode(codec.encode(schedule).encode(), "saved").schedule == schedule
+    assert run(RESTART.replace(reload=schedule.reload), scenario).failure is None
+    cause = explain_shared_state(run(RESTART, scenario), scenario)
+    assert cause == SharedStateCause(("vendor.started",), ("vendor",))
+    assert 'pass reload=["vendor"]' in shared_cause_lines(cause)[1]
+
+
+def test_a_schedule_cannot_reload_the_standard_library(write):
+    with pytest.raises(ScenarioError, match="`reload` has 'os'"):
+        run(RESTART.replace(reload=("os",)), with_apps(write("script.py", "")))
+
+
+@pytest.mark.slow
+def test_two_django_hosts_have_their_own_settings(write):
+    pytest.importorskip("django")
+    source = """
+        import os, django
+        from django.conf import settings
+        settings.configure(SECRET_KEY=os.environ["HOSTNAME"], INSTALLED_APPS=["django.contrib.contenttypes"])
+        django.setup()
+        print(settings.SECRET_KEY)
+    """
+    record = Session(with_apps(write("script.py", source))).finish()
+    assert record.schedule.reload == ("django",)
+    assert [line.text for line in record.logs] == ["a", "b"] * 2  # the recovery phase restarts them
+
+
+# -- state that stays shared --------------------------------------------------------------------------
+
+PROGRAMS = {
+    "trio": "async def main(host):\n  start(host)\n  await host.receive()\nLOOP = 'trio'\n",
+    "asyncio": "async def main(host):\n  start(host)\n  await host.receive()\nLOOP = 'asyncio'\n",
+    "threads": "def main(host):\n  start(host)\n  host.receive()\nLOOP = 'trio'\n",
+}
+SYSTEM = "class System(Scenario):\n  hosts = {'a': main, 'b': main}\n  loop = LOOP\n"
+
+
+@pytest.mark.parametrize("runtime", PROGRAMS)
+def test_a_failure_that_a_global_causes_is_blamed_on_it(write, runtime):
+    start = "SEEN, LOCKS = [], set()\ndef start(host):\n  SEEN.append(1)\n  assert host.name not in LOCKS\n  LOCKS.add(host.name)\n"
+    scenario = load(write, start + PROGRAMS[runtime] + SYSTEM)
+    record = run(RESTART, scenario)
+    assert record.statistics.shared_state == ("system.SEEN", "system.LOCKS")
+    assert explain_shared_state(record, scenario) == SharedStateCause(("system.LOCKS",))
+    assert {"a", "b"} == sys.modules["system"].LOCKS
+
+
+def test_a_real_bug_is_not_blamed_on_shared_state(write):
+    start = "SEEN = []\ndef start(host):\n  SEEN.append(1)\n  assert host.incarnation == 1\n"
+    scenario = load(write, start + PROGRAMS["trio"] + SYSTEM)
+    record = run(RESTART, scenario)
+    assert record.failure is not None
+    assert explain_shared_state(record, scenario) is None
+
+
+def test_a_cached_fact_about_another_host_is_blamed(write):
+    write("site-packages/vendor.py", STATE["cached host name"])
+    scenario = load(write, "from vendor import use\ndef start(host):\n  assert use() == host.name\n" + PROGRAMS["threads"] + SYSTEM)
+    cause = explain_shared_state(run(RESTART, scenario), scenario)
+    assert cause is not None
+    assert [name.rpartition(".")[2] for name in cause.names] == ["use"]
+
+
+@pytest.mark.parametrize(("store", "names"), [("ITEMS", ["system.ITEMS"]), ("{}", [])])
+def test_the_summary_names_a_global_that_survives_kills(write, store, names):
+    scenario = load(write, f"ITEMS = {{}}\ndef start(host):\n  {store}[host.name] = 1\n" + PROGRAMS["trio"] + SYSTEM)
+    tally = Tally()
+    tally.add(run(RESTART, scenario))
+    assert tally.shared_state == names
+    assert ("system.ITEMS" in "".join(describe_shared_state(tally.shared_state))) == bool(names)
+
+
+@pytest.mark.parametrize("imported", ["import driver\n", ""], ids=["before the run", "by the run"])
+def test_a_run_leaves_no_counter_singleton_or_connection_in_a_shared_package(write, imported):
+    source = """
+        import socket, time
+        number, last, pools = 0, 0.0, {}
+        class Lock:
+            script = None
+        def use(name):
+            global number, last
+            print(number, last, Lock.script, len(pools))
+            number, last, Lock.script, pools[name] = number + 1, time.monotonic(), [name], [socket.socket()]
+    """
+    write("site-packages/driver.py", source)
+    scenario = load(write, imported + "def start(host):\n  import driver\n  driver.use(host.name)\n" + PROGRAMS["threads"] + SYSTEM)
+    first, second = (run(RESTART, scenario) for _ in range(2))
+    assert first.logs[0].text == "0 0.0 None 0"
+    assert first.logs == second.logs
