@@ -13,8 +13,8 @@ from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.formatting import instant
 from ..report.races import race_report_lines
-from ..report.statements import statement_report_lines
 from ..report.shared_state import shared_cause_lines
+from ..report.statements import statement_report_lines
 from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
 from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints

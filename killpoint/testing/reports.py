@@ -12,8 +12,8 @@ from hypothesis import Phase
 from ..explore.annotated_run import add_contacted_hosts
 from ..explore.explain.crashes import explain_crashes
 from ..explore.explain.races import explain_races
-from ..explore.explain.statements import explain_statements
 from ..explore.explain.shared_state import explain_shared_state
+from ..explore.explain.statements import explain_statements
 from ..explore.ext4_check import ext4_lines
 from ..explore.finding import compare_with_ext4, file_name, format_saved_notice, save, shrink_and_save
 from ..explore.graph_confirm import confirm_on_graph, graph_lines
@@ -21,8 +21,8 @@ from ..explore.shrink.shrinker import Shrinker
 from ..report.crash_report import crash_report_lines
 from ..report.formatting import format_count
 from ..report.races import race_report_lines
-from ..report.statements import statement_report_lines
 from ..report.shared_state import shared_cause_lines
+from ..report.statements import statement_report_lines
 from ..report.text import conditions_text, failing_lines, output_lines, run_lines, schedule_lines
 from ..sim.record import Record
 from .config import Config
