@@ -62,8 +62,16 @@ class Call(NamedTuple):
     caller: FrameType
 
     def call_real(self, *arguments: int) -> int:
-        """Call the real function, and return the whole register of its result."""
+        """Call the real function, and return the whole register of its result.
+
+        If a hook inside it defers an exception, that goes to `caller`.  Raising it here would lose a result that the driver must free.
+        """
+        frame = sys._getframe()
         result: int = _Function(self.real)(*arguments, *[0] * (6 - len(arguments)))
+        error = _take_deferred(frame)
+        del frame  # a reference cycle
+        if error is not None:
+            sys.setprofile(_Deferred(self.caller, error, None))
         return result
 
     def report_escape(self, advice: str) -> None:

@@ -9,6 +9,7 @@ import struct
 from collections.abc import Callable
 from pathlib import Path
 
+from ...kernel.errors import raise_errno
 from ...runtime.process_state import state_of
 from ...threaded.context import as_real_thread
 from .. import current as running
@@ -56,12 +57,20 @@ def _getpwuid_r(call: Call, user: int, entry: int, _buffer: int, _size: int, out
     return 0
 
 
+def _create_memory_file() -> int:
+    """Return a real descriptor.  Builds of Python for an old glibc, such as conda's, lack `os.memfd_create`."""
+    descriptor: int = ctypes.CDLL(None, use_errno=True).memfd_create(b"killpoint", 0)
+    if descriptor < 0:
+        raise_errno(ctypes.get_errno())
+    return descriptor
+
+
 def _call_on_copy(path: int, call_real: Callable[[int], int]) -> int:
     """Copy a file of the host into memory, and pass the copy's path to a function of the C library."""
     file = Path(os.fsdecode(ctypes.string_at(path)))
     mode = file.stat().st_mode
     data = file.read_bytes()
-    with as_real_thread(), running.outside(), open(os.memfd_create("killpoint"), "wb") as copy:  # noqa: PTH123
+    with as_real_thread(), running.outside(), open(_create_memory_file(), "wb") as copy:
         copy.write(data)
         copy.flush()
         os.fchmod(copy.fileno(), mode & 0o777)  # libpq ignores a password file that others can read

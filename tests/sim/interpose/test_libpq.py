@@ -21,6 +21,7 @@ import killpoint
 from killpoint.properties.history import Incident
 from killpoint.sim.interpose import c_calls, current, libpq
 from killpoint.sim.interpose.escapes import VARIABLE
+from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.world import World
 
 pytestmark = pytest.mark.skipif(not c_calls.HOOKS.enabled, reason="the hooks need Linux")
@@ -274,6 +275,22 @@ def test_a_host_that_is_killed_inside_libpq_does_nothing_more(driver, database):
 
     assert play(database, program, meanwhile=restart, seconds=3) == []
     assert (database.queries, handled) == (["sleep 5", "sleep 5"], [])
+
+
+@pytest.mark.slow
+def test_the_watchdog_stops_a_host_that_spins_through_libpq(driver, database, monkeypatch):
+    monkeypatch.setattr(watchdog, "limit", 0.2)
+
+    def program(host):
+        time.sleep(0.1)
+        connection = connect(driver)
+        read_input = connection.poll if driver.__name__ == "psycopg2" else connection.pgconn.consume_input
+        while True:
+            with suppress(Exception):
+                read_input()
+
+    crash, *_ = play(database, program, seconds=1.05)
+    assert "without yielding" in crash["message"]
 
 
 def test_the_death_of_the_server_is_an_operational_error(driver, database):
