@@ -26,6 +26,7 @@ from ..interpose import current as running
 from ..interpose.source_folders import SourceFolders
 from ..state.holders import globals_of
 from ..state.packages import is_library, is_user_path
+from ..state.watch import find_module
 from ..threaded.context import as_real_thread, here
 
 __all__ = ["BOOTSTRAP", "HostModules", "Swap", "is_user_path", "user_folders"]
@@ -98,6 +99,7 @@ class HostModules:
         self._packages, self._outside = packages, outside
         self._hides = hidden
         self._is_hidden = False
+        self._finders = len(sys.meta_path)
         self.folders = SourceFolders()
         self._own: dict[str, ModuleType] = {}
         self._others: dict[str, ModuleType] = {}
@@ -130,6 +132,18 @@ class HostModules:
         del modules[_MARKER.__name__]
         modules.update(self._others)
         self._scanned = _fingerprint()
+        if self._hides and len(sys.meta_path) != self._finders:
+            self._drop_repeated_finders()
+
+    def _drop_repeated_finders(self) -> None:
+        """Keep one of the import hooks that a reloaded package adds at each start.  It stays, because it may have replaced another."""
+        kinds = set()
+        for finder in list(sys.meta_path):
+            kind = find_module(finder), type(finder).__qualname__
+            if kind in kinds and kind[0] in self._own and not isinstance(finder, type):
+                sys.meta_path.remove(finder)
+            kinds.add(kind)
+        self._finders = len(sys.meta_path)
 
     def _is_own(self, name: str, module: object) -> bool:
         top = name.partition(".")[0]

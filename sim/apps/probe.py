@@ -11,7 +11,6 @@ import asyncio
 import builtins
 import selectors
 import socket
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
@@ -21,7 +20,7 @@ from ..interpose import current as running
 from ..state.caches import is_state
 from ..state.holders import SCALARS, Holder
 from ..state.packages import can_reload, is_library, is_user_path
-from ..state.watch import Change, StateWatch, find_module, list_standard_objects
+from ..state.watch import Change, StateWatch, list_standard_objects
 from ..threaded.context import as_real_thread
 from .imports import BOOTSTRAP, Swap
 
@@ -41,16 +40,11 @@ def active_probe() -> Probe | None:
 @contextmanager
 def probing(probe: Probe) -> Iterator[None]:
     """Let the apps that start inside the block report to `probe`."""
-    finders = list(sys.meta_path)
     _active.append(probe)
     try:
         yield
     finally:
         _active.pop()
-        added = [finder for finder in sys.meta_path if finder not in finders]
-        for finder in added:
-            if find_module(finder).partition(".")[0] in probe.executed:
-                sys.meta_path.remove(finder)
 
 
 class Probe:

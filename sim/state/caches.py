@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable
 from enum import Enum
-from types import BuiltinFunctionType, CodeType, FunctionType, ModuleType
+from types import BuiltinFunctionType, CodeType, FunctionType, MethodType, ModuleType
 from typing import Any
 from weakref import ref
 
@@ -21,6 +21,7 @@ _HOST_FACTS = frozenset(
 )
 """The names through which a function learns something that differs between hosts or starts."""
 
+_METHODS = (MethodType, BuiltinFunctionType)
 _CODE = (type, ModuleType, FunctionType, BuiltinFunctionType, CodeType, re.Pattern, Enum, classmethod, staticmethod, property)
 
 
@@ -40,6 +41,8 @@ def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
         return False
     if type(holder) is Attributes and old is None and type(new) in (dict, list, set) and not new:
         return False
+    if type(old) in _METHODS and type(new) in _METHODS:
+        return False  # such as `random.choice`, which the simulation replaces
     is_lazy_import = key is not new and _is_library_code(new, is_own)
     return not is_lazy_import
 

@@ -58,6 +58,10 @@ def _list_imports(module: object) -> set[str]:
     return {find_module(value) for value in list(globals_of(module).values()) if type(value) not in SCALARS}
 
 
+def _identify(change: Change) -> tuple[int, ...]:
+    return id(change.holder), id(change.key), id(change.new)
+
+
 def _is_unavoidable(change: Change) -> bool:
     """Return True if a package that cannot be reloaded only numbers or tracks its own objects.  The user cannot help that."""
     package = change.path.partition(".")[0]
@@ -82,6 +86,8 @@ class SharedState:
         self._packages: dict[str, _Package] = {}
         self._runs = 0
         self._changes: list[Change] = []
+        self._earlier: dict[tuple[int, ...], Change] = {}
+        """The changes that were there before a run, because a script or another test has made them."""
         self._depth = 0
         self._imported: list[tuple[str, object]] = []
         self.names: tuple[str, ...] = ()
@@ -135,17 +141,23 @@ class SharedState:
         self._runs += 1
         for package in self._packages.values():
             package.resets.save()
+        if self._is_compared():
+            self._earlier = {_identify(change): change for change in self._own.find_changes() if change.path not in self.names}
+
+    def _is_compared(self) -> bool:
+        return self._runs.bit_count() == 1
 
     def inspect(self) -> tuple[str, ...]:
         """Return `names`, after updating it if this run is one that is compared."""
-        if self._runs.bit_count() == 1:
+        if self._is_compared():
             paths = [change.path for change in self.find_changes() if not _is_unavoidable(change)]
             self.names = tuple(dict.fromkeys([*self.names, *paths]))
         return self.names
 
     def find_changes(self) -> list[Change]:
         """Return the changes of state since the first run began, the user's first."""
-        return [*self._find_changes(self._own), *self._find_package_changes(), *self._changes]
+        own = [change for change in self._find_changes(self._own) if _identify(change) not in self._earlier]
+        return [*own, *self._find_package_changes(), *self._changes]
 
     def _find_package_changes(self) -> Iterator[Change]:
         for package in self._packages.values():

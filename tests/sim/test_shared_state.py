@@ -146,6 +146,14 @@ def test_a_schedule_stores_the_decision_and_one_without_it_is_blamed_on_the_pack
     assert 'pass reload=["vendor"]' in shared_cause_lines(cause)[1]
 
 
+def test_the_import_hook_of_a_reloaded_package_does_not_pile_up(write, monkeypatch):
+    monkeypatch.setattr(sys, "meta_path", list(sys.meta_path))
+    before = len(sys.meta_path)
+    write("site-packages/vendor.py", "import sys\nclass Hook:\n  def find_spec(*_): pass\nsys.meta_path.append(Hook())")
+    run(RESTART.replace(reload=("vendor",)), with_apps(write("script.py", "import vendor")))
+    assert len(sys.meta_path) == before + 1
+
+
 def test_a_schedule_cannot_reload_the_standard_library(write):
     with pytest.raises(ScenarioError, match="`reload` has 'os'"):
         run(RESTART.replace(reload=("os",)), with_apps(write("script.py", "")))
@@ -209,6 +217,12 @@ def test_the_summary_names_a_global_that_survives_kills(write, store, names):
     tally.add(run(RESTART, scenario))
     assert tally.shared_state == names
     assert ("system.ITEMS" in "".join(describe_shared_state(tally.shared_state))) == bool(names)
+
+
+def test_a_change_between_runs_is_not_named(write):
+    scenario = load(write, "RESULTS = []\ndef start(host): pass\n" + PROGRAMS["trio"] + SYSTEM)
+    sys.modules["system"].RESULTS.append(run(RESTART, scenario))
+    assert run(RESTART, scenario).statistics.shared_state == ()
 
 
 @pytest.mark.parametrize("imported", ["import driver\n", ""], ids=["before the run", "by the run"])
