@@ -34,7 +34,7 @@ from ..sim.session import run as run_schedule
 from .arguments import FAILED, INTERRUPTED, UNKNOWN, VALID, UsageError
 from .console import ProgressLog, print_json, progress_bar, show, verdict_to_dict
 from .explore import refuse_unwritable_folder
-from .interrupt import Interruptible
+from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import shrinker_with_progress
 
@@ -61,7 +61,7 @@ def run(options: Namespace) -> int:
     options.kinds = _parse_kinds(options.kinds)
     sweep = _Sweep(options)
     interrupt = Interruptible()
-    with interrupt, abandon_runs(interrupt), progress_bar(quiet=options.json) as progress:
+    with interrupt, abandon_runs(is_interrupted), progress_bar(quiet=options.json) as progress:
         sweep.run_crashes(progress, interrupt)
         stopped = bool(interrupt)
         if not stopped:

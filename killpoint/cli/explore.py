@@ -41,7 +41,7 @@ from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
 from .explore_results import campaign_of, pool_for, run_into_results
-from .interrupt import Interruptible
+from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import shrinker_with_progress
 
@@ -255,7 +255,7 @@ def run(options: Namespace) -> int:
             raise UsageError(f"--results cannot be used with this script, because {UNFINISHED}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()
-    with interrupt, abandon_runs(interrupt), progress_bar(quiet=options.json) as progress:
+    with interrupt, abandon_runs(is_interrupted), progress_bar(quiet=options.json) as progress:
         for line in preflight_warnings(scenario):
             tell(line)
         campaign = _Campaign(options, scenario, progress)

@@ -22,7 +22,7 @@ from ..sim.schedule import Schedule
 from .arguments import FAILED, UsageError
 from .console import ProgressLog, progress_bar, show
 from .heartbeat import Heartbeat
-from .interrupt import Interruptible
+from .interrupt import Interruptible, is_interrupted
 
 __all__ = ["left", "run", "shrinker_with_progress"]
 
@@ -44,7 +44,7 @@ def run(options: Namespace) -> int:
     if record.failure is None:
         raise UsageError(f"{options.file}: this schedule does not fail, so there is nothing to shrink; `killpoint replay` shows its run")
     interrupt = Interruptible()
-    with interrupt, abandon_runs(interrupt), progress_bar(quiet=False) as progress:
+    with interrupt, abandon_runs(is_interrupted), progress_bar(quiet=False) as progress:
         first = next_step(codec.read(options.file, loaded.scenario), record)
         pulse, heartbeat = ProgressLog(quiet=False), options.heartbeat
         shrinker = shrinker_with_progress(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)
