@@ -47,7 +47,7 @@ def explore(checkout: Path, examples: int, seed: int) -> Timing:
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(ROOT / "examples" / "fastapi_orders", folder, dirs_exist_ok=True)
         wall, cpu = time.monotonic(), read_children_cpu()
-        ended = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)  # noqa: S603
+        ended = subprocess.run(command, cwd=folder, env=environment, capture_output=True, text=True, check=False)
         wall, cpu = time.monotonic() - wall, read_children_cpu() - cpu
     if not ended.stdout:
         sys.exit(f"killpoint of {checkout} printed no result:\n{ended.stderr}")

@@ -104,15 +104,18 @@ def _stop_observing(thread: SimThread) -> None:
 
 
 class ThreadProbe:
-    """A `ThreadObserver` that only finds out whether a host runs lines while it has several threads."""
+    """A `ThreadObserver` that only finds out whether a host has several threads.  It does not slow the run down."""
 
     found = False
 
-    def on_line(self, thread: SimThread, frame: FrameType) -> None:  # noqa: ARG002  # the observer's signature
-        """Note the thread, unless it belongs to a client."""
-        if thread.engine.machine.role != "client":
+    def on_threads(self, role: str) -> bool:
+        """Note the host, unless it is a client."""
+        if role != "client":
             self.found = True
-            _stop_observing(thread)
+        return False
+
+    def on_line(self, thread: SimThread, frame: FrameType) -> None:
+        """Do nothing."""
 
     def on_preemption(self, thread: SimThread, frame: FrameType, decision: PreemptNoise) -> None:
         """Do nothing."""
@@ -173,6 +176,10 @@ class Survey:
             record = run(schedule, scenario, judge=judge)
         self._runs += 1
         return record
+
+    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
+        """Ask for the lines of every host."""
+        return True
 
     def on_line(self, thread: SimThread, frame: FrameType) -> None:
         """Count a visit."""

@@ -163,7 +163,7 @@ class _Sweep:
                         self._failed_fast = True
                         break
         except RunAbandoned:
-            pass  # the failure that was being saved is counted, so `--resume` shrinks it
+            pass  # the tally has only finished crashes, so `--resume` loses none
         finally:
             received.close()
             self.seconds = time.monotonic() - started
@@ -204,12 +204,15 @@ class _Sweep:
         """Run the workload with these crashes in a new process, where no earlier run has left state in imported modules."""
         try:
             with Worker.spawn(partial(rerun, self._workload, number, crashes, calls)) as worker:
-                [(_, message)] = messages([worker])
+                received = [message for _, message in messages([worker], is_interrupted)]
         except WorkerDiedError:
             outcome = CrashOutcome(number, crashes, calls, Status.UNKNOWN.value, reason="the process that ran the crash died")
             return CrashFinished((outcome,))
         except WorkerError as error:
             raise AuthorError(str(error)) from None
+        if not received:
+            raise RunAbandoned
+        (message,) = received
         assert isinstance(message, CrashFinished)
         return message
 

@@ -44,6 +44,7 @@ def check_crashes(
     mutant: str | None = None,
     noise: bool = False,
     together: bool = False,
+    fail_fast: bool = False,
     jobs: int | None = None,
     out: str | os.PathLike[str] | None = None,
 ) -> str:
@@ -68,6 +69,7 @@ def check_crashes(
         mutant: The name of a planted bug.
         noise: Let disks take time, and delay, reorder and duplicate messages.
         together: Crash all hosts at once.
+        fail_fast: Stop at the first failure.
         jobs: The number of processes.
         out: The folder for failing schedules.  Unlike the command's, its default is `.killpoint/crashes`.
 
@@ -84,7 +86,7 @@ def check_crashes(
     options = current()
     values = {"kinds": kinds if kinds is None or isinstance(kinds, str) else ",".join(kinds), "persistence": persistence}
     numbers = {"states": states, "samples": samples, "most": most, "operations": operations, "seed": seed, "jobs": jobs}
-    flags = {"again": again, "exhaustive": exhaustive, "noise": noise, "together": together}
+    flags = {"again": again, "exhaustive": exhaustive, "noise": noise, "together": together, "fail-fast": fail_fast}
     folder = Path(out or options.folder / "crashes")  # the plugin expects a machine to replay each file of the folder above
     command = [sys.executable, "-m", "killpoint", "crashes", f"--out={options.portable(folder)}"]
     command += [f"--{name}={value}" for name, value in {**values, **numbers, "mutant": mutant}.items() if value is not None]

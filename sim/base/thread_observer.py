@@ -15,6 +15,9 @@ __all__ = ["ThreadObserver", "current_observer", "observe_threads"]
 class ThreadObserver(Protocol):
     """The callbacks of a tool.  `thread` is the running `SimThread`.  They must not keep `frame`, which would delay finalizers."""
 
+    def on_threads(self, role: str) -> bool:
+        """Note that a host with this role runs several threads.  Return True to see their lines, which makes the host much slower."""
+
     def on_line(self, thread: Any, frame: FrameType) -> None:
         """Note that a thread is about to execute a line of the user's files or of a package that may be preempted."""
 

@@ -106,7 +106,7 @@ class Preemptor:
             noise.threaded_code.add((CodeUse.OPTED_OUT, self._host))
             return
         places = [*self._planned, *(forced.place for forced in noise.forced if forced.host == self._host)]
-        is_observed = noise.observer is not None
+        is_observed = noise.observer is not None and noise.observer.on_threads(engine.machine.role)
         if self._lines is None and not (places or is_observed or self._uses_task_noise or self._uses_thread_noise):
             return
         self.watchlist = Watchlist(self._scope, places, self._has_inner_noise, all_packages=is_observed)

@@ -127,6 +127,10 @@ class RaceRecorder(Observer):
         timeline.disturbances.append(disturbance)
         return disturbance
 
+    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
+        """Ask for the lines of every host."""
+        return True
+
     def on_line(self, thread: object, frame: FrameType) -> None:
         """Do nothing, because `execute` sees the instructions of the line."""
 

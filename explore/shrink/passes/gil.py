@@ -44,6 +44,10 @@ class _Surroundings:
         self._recent: dict[tuple[str, int], deque[tuple[CodeType, int]]] = defaultdict(partial(deque, maxlen=NEARBY))
         self._following: dict[tuple[str, int], list[tuple[CodeType, int]]] = {}
 
+    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
+        """Ask for the lines of every host."""
+        return True
+
     def on_line(self, thread: SimThread, frame: FrameType) -> None:
         key, line = (thread.engine.machine.name, thread.number), (frame.f_code, frame.f_lineno)
         self._recent[key].append(line)
