@@ -36,12 +36,13 @@ class _Package:
             self.watch.add_module(module)
             self.resets.add_module(module)
             self.imports.update(name.partition(".")[0] for name in _list_imports(module))
+            self.imports.add(_name_adapted_package(module))
 
 
 _packages: dict[str, _Package] = {}
 _seen = list_standard_objects()
 _imported_by_runs: set[str] = set()
-"""A run imports a package only once per process, so later scenarios with apps must follow these too."""
+"""A run imports a package only once per process, so later scenarios must follow these too."""
 
 
 def _is_program(module: str) -> bool:
@@ -62,6 +63,11 @@ def _identify(change: Change) -> tuple[int, ...]:
     return id(change.holder), id(change.key), id(change.new)
 
 
+def _name_adapted_package(module: object) -> str:
+    """Return the package that a module may import inside a function.  An adapter is named after it, as SQLAlchemy's `asyncpg` is."""
+    return find_module(module).rpartition(".")[2]
+
+
 def _is_unavoidable(change: Change) -> bool:
     """Return True if a package that cannot be reloaded only numbers or tracks its own objects.  The user cannot help that."""
     package = change.path.partition(".")[0]
@@ -75,7 +81,7 @@ class SharedState:
 
     Args:
         roots: The scenario's classes and programs.
-        has_apps: Whether hosts use packages that the scenario's modules do not import.
+        has_apps: Whether hosts may have their own copies of packages.
 
     Attributes:
         names: The attributes in which runs have changed something other than a cache, the user's first.
@@ -84,6 +90,7 @@ class SharedState:
     def __init__(self, roots: Iterable[object], *, has_apps: bool) -> None:
         self._own = StateWatch(_is_program, list_standard_objects())
         self._packages: dict[str, _Package] = {}
+        self._has_apps = has_apps
         self._runs = 0
         self._changes: list[Change] = []
         self._earlier: dict[tuple[int, ...], Change] = {}
@@ -97,7 +104,7 @@ class SharedState:
             if type(root) is FunctionType and is_user_module(find_module(root)):
                 self._own.add_function(root)
         packages = self._add_own_modules(modules)
-        self._add_packages(packages | _imported_by_runs if has_apps else packages)
+        self._add_packages(packages | _imported_by_runs)
 
     def _add_own_modules(self, names: set[str]) -> set[str]:
         """Watch the user's modules that `names` lead to.  Return the top-level packages of the others."""
@@ -129,6 +136,7 @@ class SharedState:
                 package.watch.accept()
                 for each in loaded[name]:
                     package.add_module(each)
+                package.resets.save()
                 pending += sorted(package.imports)
 
     @property
@@ -206,3 +214,6 @@ class SharedState:
             self._packages[name].watch.accept()
         for name, module in imported:
             self._packages[name].add_module(module)
+        if not self._has_apps:  # a package that was loaded before is not executed, so `execute` does not see it
+            used = {each for name, _ in imported for each in self._packages[name].imports if _is_installed(each, sys.modules.get(each))}
+            self._add_packages(used - self._packages.keys())
