@@ -8,7 +8,7 @@ import signal
 import socket
 import time
 from collections.abc import Callable, Iterator, Mapping
-from functools import cache, lru_cache
+from functools import cache, lru_cache, partial
 from pathlib import Path
 from typing import Any, TypeAlias
 
@@ -22,6 +22,7 @@ from .postgres_cluster import find_empty_cluster
 from .postgres_protocol import Accounts, Login, query_accounts, run_sql
 from .program import ServerProgram, Setting, format_setting
 from .relay import Handshake, SocketOptions
+from .schemas import apply_schema
 from .templates import run_setup
 
 __all__ = ["Postgres", "Schema"]
@@ -52,9 +53,6 @@ _DEFAULTS = {
 """Settings for a quick start and few processes."""
 
 _KEEPALIVE = {"tcp_keepalives_idle": "TCP_KEEPIDLE", "tcp_keepalives_interval": "TCP_KEEPINTVL", "tcp_keepalives_count": "TCP_KEEPCNT"}
-
-_DUMP_GUARD = re.compile(r"(?m)^\\(un)?restrict \w+$")
-"""The commands for psql that pg_dump puts around its output."""
 
 
 class Postgres(ServerProgram):
@@ -152,16 +150,9 @@ def _build_template(
 ) -> Snapshot:
     """Apply a schema to an empty cluster.  The result is kept only in memory, because a function may depend on anything."""
     _check_clock(executable)
-
-    def apply_schema(host: object) -> object:
-        if isinstance(schema, str):
-            return run_sql(name, port, _DUMP_GUARD.sub("", schema))
-        if isinstance(schema, App):
-            return schema(host)
-        return schema(f"postgresql://postgres:postgres@{name}:{port}/postgres")
-
     program = Postgres("", port, dict(settings))
-    return run_setup(program, executable, name, find_empty_cluster(executable), apply_schema, f"the schema of {name}")
+    setup = partial(run_setup, program, executable, name, find_empty_cluster(executable), purpose=f"the schema of {name}")
+    return apply_schema(schema, name, port, setup)
 
 
 @cache

@@ -20,6 +20,15 @@ pytestmark = [pytest.mark.usefixtures("needs_postgres"), pytest.mark.slow]
 SCHEMA = "CREATE TABLE item (n int); CREATE SEQUENCE turn"
 DB = servers.postgres(SCHEMA)
 
+ALEMBIC_ENV = """
+import sqlalchemy
+from alembic import context
+
+with sqlalchemy.create_engine(context.config.get_main_option("sqlalchemy.url")).begin() as connection:
+    context.configure(connection=connection)
+    context.run_migrations()
+"""
+
 
 def query(sql, user="shop", host="db", **options):
     with pg.Connection(user, host=host, password="secret", ssl_context=False, **options) as connection:
@@ -77,8 +86,29 @@ def test_a_function_runs_once_and_builds_the_same_rows_in_every_process():
 
 def test_an_app_can_migrate_and_end_with_exit(tmp_path):
     script = tmp_path / "migrate.py"
-    script.write_text("import sys, pg8000.native\npg8000.native.Connection('a', host='db').run(sys.argv[1])\nsys.exit(0)")
+    script.write_text(
+        "import sys, pg8000.native\npg8000.native.Connection('a', host='db', ssl_context=False).run(sys.argv[1])\nsys.exit(0)"
+    )
     cluster, call = open_cluster({"db": servers.postgres(app(script, args=["CREATE TABLE made AS SELECT 7"]))})
+    with cluster:
+        assert call(lambda: query("SELECT * FROM made")) == [[7]]
+
+
+def test_alembic_reads_the_files_of_the_project(tmp_path, monkeypatch):
+    command, config = pytest.importorskip("alembic.command"), pytest.importorskip("alembic.config")
+    (tmp_path / "migrations/versions").mkdir(parents=True)
+    (tmp_path / "alembic.ini").write_text("[alembic]\nscript_location = migrations")
+    (tmp_path / "migrations/env.py").write_text(ALEMBIC_ENV)
+    revision = "from alembic import op\nrevision, down_revision = 'a', None\ndef upgrade(): op.execute('CREATE TABLE made AS SELECT 7')"
+    (tmp_path / "migrations/versions/a.py").write_text(revision)
+    monkeypatch.chdir(tmp_path)
+
+    def upgrade(url):
+        settings = config.Config("alembic.ini")
+        settings.set_main_option("sqlalchemy.url", url.replace("postgresql:", "postgresql+pg8000:"))
+        command.upgrade(settings, "head")
+
+    cluster, call = open_cluster({"db": servers.postgres(upgrade)})
     with cluster:
         assert call(lambda: query("SELECT * FROM made")) == [[7]]
 
