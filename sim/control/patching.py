@@ -40,6 +40,7 @@ from ..interpose import (
     object_ids,
     polling,
     posix,
+    procfs,
     randomness,
     real_files,
     resource_limits,
@@ -217,7 +218,7 @@ _NATIVES: tuple[Any, ...] = (
     *real_files.NATIVES,
     c_calls.HOOKS,
 )
-_NATIVES += (shared_generators.STORED_METHODS,)
+_NATIVES += (*procfs.NATIVES, shared_generators.STORED_METHODS)
 
 _IMPORTED = Replacements(_REPLACED)
 _seen: set[str] = set()

@@ -1,24 +1,28 @@
 """The part of `/proc` that psutil reads, for the one process of a host; see proc(5).
 
 Ids, threads, descriptors and the uptime are those of the simulated process.  Memory is constant, and all counters stay 0.
+`os.getloadavg` and `resource.getrusage` agree with these files.
 """
 
 from __future__ import annotations
 
 import os
+import resource
 import sys
+from collections.abc import Callable
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import TYPE_CHECKING, Any
 
 from ..fs.generated import GeneratedDirectory, Tree
 from ..fs.nodes import BLOCK
 from ..runtime.process_state import state_of
 from ..threaded.context import here
+from .native import Native
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["create_proc"]
+__all__ = ["NATIVES", "create_proc"]
 
 _TOTAL_KIB, _FREE_KIB, _RESIDENT_KIB, _VIRTUAL_KIB = 8 << 20, 6 << 20, 64 << 10, 256 << 10
 _PAGE_KIB = BLOCK // 1024
@@ -127,3 +131,19 @@ def _describe_status(machine: Machine) -> str:
     fields |= {"Threads": _count_threads(), "voluntary_ctxt_switches": 0, "nonvoluntary_ctxt_switches": 0}
     sizes = {"VmPeak": _VIRTUAL_KIB, "VmSize": _VIRTUAL_KIB, "VmHWM": _RESIDENT_KIB, "VmRSS": _RESIDENT_KIB}
     return "".join(f"{name}:\t{value}\n" for name, value in fields.items()) + _format_sizes(sizes)
+
+
+def _get_load(machine: Machine, real: Callable[[], Any]) -> Any:
+    return (0.0, 0.0, 0.0) if machine.world.event_log.repeatable else real()
+
+
+def _get_usage(machine: Machine, real: Callable[[int], Any], who: int) -> Any:
+    usage = real(who)  # raises the error for a bad argument
+    if not machine.world.event_log.repeatable:
+        return usage
+    resident = 0 if who == resource.RUSAGE_CHILDREN else _RESIDENT_KIB
+    return resource.struct_rusage((0.0, 0.0, resident, *[0] * (len(usage) - 3)))
+
+
+NATIVES = (Native(os.getloadavg, _get_load), Native(resource.getrusage, _get_usage))
+"""The patches.  Celery's heartbeats contain the load, for example."""

@@ -1,6 +1,6 @@
 """Reads a clock that is not simulated: the CPU time of the whole process."""
 
-import resource
+import ctypes
 from typing import ClassVar
 
 from killpoint import Client, Host, Scenario, operation
@@ -9,7 +9,7 @@ from killpoint import Client, Host, Scenario, operation
 async def serve(host: Host) -> None:
     while True:
         message = await host.receive()
-        message.reply(resource.getrusage(resource.RUSAGE_SELF).ru_utime)
+        message.reply(ctypes.CDLL(None).clock())
 
 
 class RealClock(Scenario):

@@ -2,6 +2,7 @@
 
 import errno
 import os
+import resource
 import socket
 import threading
 import time
@@ -55,6 +56,12 @@ def test_psutil_changes_the_simulated_process_and_no_real_one():
 
     assert run_in_host(change)[0] == 5
     assert psutil.Process().nice() == os.nice(0)
+
+
+def test_the_load_and_the_usage_do_not_depend_on_the_real_machine():
+    (load, usage), _ = run_in_host(lambda: (os.getloadavg(), resource.getrusage(resource.RUSAGE_SELF)))
+    assert (load, usage.ru_utime, usage.ru_minflt, usage.ru_maxrss) == ((0, 0, 0), 0, 0, 64 << 10)
+    assert resource.getrusage(resource.RUSAGE_SELF).ru_utime > 0
 
 
 def test_reading_is_not_a_disk_operation():
