@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 from random import Random
+from subprocess import Popen
 from types import MappingProxyType
 
 import msgspec
@@ -38,7 +39,7 @@ from .annotated_run import add_contacted_hosts
 from .campaign.abandon import RunAbandoned
 from .campaign.check_timeout import seconds_in
 from .conditions import declared_conditions
-from .determinism.confirm import INTERRUPTED, Confirmation, confirm
+from .determinism.confirm import INTERRUPTED, Confirmation, await_confirmation, start_replay
 from .explain.crashes import explain_crashes
 from .explain.races import explain_races
 from .explain.shared_state import explain_shared_state
@@ -260,19 +261,19 @@ def shrink_and_save(
     path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next)
     draft.path.unlink(missing_ok=True)
     if not shrinker.interrupted():
-        with suppress(RunAbandoned):
-            return _follow_up(scenario, shrinker, shrunk, path, seconds)
+        with suppress(RunAbandoned), start_replay(path) as replay:
+            return _follow_up(scenario, shrinker, shrunk, path, seconds, replay)
     return Finding(shrunk, path, seconds, INTERRUPTED)
 
 
-def _follow_up(scenario: type[Scenario], shrinker: Shrinker, shrunk: Shrunk, path: Path, seconds: float) -> Finding:
-    """Explain and confirm a saved failure."""
+def _follow_up(scenario: type[Scenario], shrinker: Shrinker, shrunk: Shrunk, path: Path, seconds: float, replay: Popen[str]) -> Finding:
+    """Explain a saved failure while a fresh process replays it, and then wait for that process."""
     shrunk = msgspec.structs.replace(shrunk, record=add_contacted_hosts(shrunk.record, scenario))
     ext4 = compare_with_ext4(shrunk.record, scenario, shrinker.interrupted)
     report = explain_crashes(shrunk.record, scenario, shrinker.interrupted)
     races = None if shrinker.interrupted() else explain_races(shrunk.record, scenario)
-    confirmation = confirm(path, shrunk.record, shrinker.interrupted)
     statements = None if shrinker.interrupted() else explain_statements(shrunk.record, scenario)
     graph_check = confirm_on_graph(shrunk.record, scenario)
     cause = explain_shared_state(shrunk.record, scenario, shrinker.interrupted)
+    confirmation = await_confirmation(replay, shrunk.record, shrinker.interrupted)
     return Finding(shrunk, path, seconds, confirmation, graph_check, ext4, report, races, statements, cause)

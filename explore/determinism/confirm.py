@@ -12,15 +12,15 @@ import os
 import subprocess
 import sys
 import time
-from collections.abc import Callable
-from contextlib import suppress
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import msgspec
 
 from ...sim.record import Record
 
-__all__ = ["INTERRUPTED", "Confirmation", "confirm", "foreign_environment", "fresh_environment"]
+__all__ = ["INTERRUPTED", "Confirmation", "await_confirmation", "confirm", "foreign_environment", "fresh_environment", "start_replay"]
 
 PATIENCE = 300.0
 """The timeout of the fresh process, in seconds of real time."""
@@ -56,26 +56,38 @@ def other_hash_seed() -> int:
     return 2 if os.environ.get("PYTHONHASHSEED") == "1" else 1
 
 
-def _run_fresh(command: list[str], stop: Callable[[], bool]) -> subprocess.CompletedProcess[str] | None:
-    """Run a command under another hash seed.  Kill it and return None after `PATIENCE` seconds, or when `stop` returns True."""
-    due = time.monotonic() + PATIENCE
+def confirm(path: Path, record: Record) -> Confirmation:
+    """Replay a schedule file in a fresh process, and compare the result with `record`."""
+    with start_replay(path) as process:
+        return await_confirmation(process, record)
+
+
+@contextmanager
+def start_replay(path: Path) -> Iterator[subprocess.Popen[str]]:
+    """Replay a schedule file in a fresh process, while the block runs.  The process is killed at the end of the block."""
+    command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json"]
     environment = fresh_environment(other_hash_seed())
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:  # noqa: S603
         try:
-            while not stop() and time.monotonic() < due:
-                with suppress(subprocess.TimeoutExpired):
-                    output, errors = process.communicate(timeout=0.1)
-                    return subprocess.CompletedProcess(command, process.returncode, output, errors)
+            yield process
         finally:
             process.kill()
+
+
+def _wait(process: subprocess.Popen[str], stop: Callable[[], bool]) -> subprocess.CompletedProcess[str] | None:
+    """Return the result of a process, or None after `PATIENCE` seconds or when `stop` returns True."""
+    due = time.monotonic() + PATIENCE
+    while not stop() and time.monotonic() < due:
+        with suppress(subprocess.TimeoutExpired):
+            output, errors = process.communicate(timeout=0.1)
+            return subprocess.CompletedProcess(process.args, process.returncode, output, errors)
     return None
 
 
-def confirm(path: Path, record: Record, stop: Callable[[], bool] = lambda: False) -> Confirmation:
-    """Replay a schedule file in a fresh process, and compare the result with `record`."""
+def await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool] = lambda: False) -> Confirmation:
+    """Wait for the process of `start_replay`, and compare its result with `record`."""
     assert record.failure is not None, "only a failure can be confirmed"
-    command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json"]
-    ended = _run_fresh(command, stop)
+    ended = _wait(process, stop)
     if stop():  # Ctrl-C reaches the fresh process too
         return INTERRUPTED
     if ended is None:

@@ -103,7 +103,7 @@ def test_events_are_in_the_graph_on_request() -> None:
 
 def report(record, folder: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
-    monkeypatch.setattr(finding, "confirm", lambda path, record: Confirmation(True, "replayed"))
+    monkeypatch.setattr(finding, "await_confirmation", lambda process, record, stop: Confirmation(True, "replayed"))
     return "\n".join(finding.shrink_and_save(Volatile, Shrinker(Volatile, record), folder=folder, name="test").lines())
 
 

@@ -67,5 +67,5 @@ def test_exploring_a_slow_system_says_what_makes_it_slow(killpoint: Killpoint, m
     Path("slow.py").write_text(SLOW)
     ended = killpoint("explore", "slow.py:Slow", "--examples", 4, "--jobs", jobs)
     assert "to serve (slow.py)" in ended.out.splitlines()[-1]
-    assert ("looking for injection points for 0 s, now in " in ended.err) is (jobs == 1)
+    assert ("schedule 0 for 0 s, now in " in ended.err) is (jobs == 1)
     assert ("s, now in serve (slow.py)\n" in ended.err) is (jobs == 1)
