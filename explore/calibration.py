@@ -30,6 +30,7 @@ from ..sim.schedule import UNLIMITED, Inject
 from ..sim.session import Session, run
 from .cost import is_expensive
 from .nemeses.thread_survey import ThreadProbe
+from .reloading import find_reloaded
 
 if TYPE_CHECKING:
     from ..sim.schedule import Schedule
@@ -138,7 +139,7 @@ class _BoundedTrace(list[TraceEvent]):
 
 def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
     """Run a scenario until its programs return.  Cost: one run, of at most `MAX_INSTANTS` virtual instants."""
-    session = Session(scenario, judge=False, until_return=True)
+    session = Session(scenario, judge=False, until_return=True, reload=find_reloaded(scenario))
     try:
         world = session.world
         system = [world.machines[name] for name in world.system]
@@ -267,7 +268,7 @@ def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
 def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[FailoverMeasurement | None, bool]:
     """Measure one failover.  Also return whether the run was aborted because a host hung or flooded the network."""
     role = scenario.roles[0]
-    session = Session(scenario, seed=seed, budget=UNLIMITED, judge=False, trace=True)
+    session = Session(scenario, seed=seed, budget=UNLIMITED, judge=False, trace=True, reload=find_reloaded(scenario))
     try:
         session.advance_to(STARTED)
         if sum(machine.observed.get("role") == role for machine in session.world.machines.values()) > 1:

@@ -18,12 +18,15 @@ from typing import Any, Self
 from ..explore.catalog import reference_to
 from ..explore.explain.crashes import explain_crashes
 from ..explore.explain.races import explain_races
+from ..explore.explain.shared_state import explain_shared_state
 from ..explore.explain.statements import explain_statements
 from ..explore.options import current
+from ..explore.reloading import find_reloaded
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.crash_report import crash_report_lines
 from ..report.races import race_report_lines
+from ..report.shared_state import shared_cause_lines
 from ..report.statements import statement_report_lines
 from ..report.text import failing_lines, output_lines, run_lines, strike_text
 from ..run import Run
@@ -147,7 +150,15 @@ class Cluster:
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
         reference, limit = _reference(scenario, Path.cwd()), budget or UNLIMITED
         session = Session(
-            scenario, seed=seed, mutant=mutant, settings=settings, noise=noise, budget=limit, reference=reference, persistence=persistence
+            scenario,
+            seed=seed,
+            mutant=mutant,
+            settings=settings,
+            noise=noise,
+            budget=limit,
+            reference=reference,
+            persistence=persistence,
+            reload=find_reloaded(scenario, mutant),
         )
         self._open(scenario, session, check=check)
         self._infer_budget = budget is None
@@ -635,13 +646,14 @@ class Cluster:
         if record.failure is not None:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
-            report, races, statements = None, None, None
+            report, races, statements, cause = None, None, None, None
             if self._saves and is_final_attempt():
                 self.save(path)
                 report, races = explain_crashes(record, self.scenario), explain_races(record, self.scenario)
-                statements = explain_statements(record, self.scenario)
+                statements, cause = explain_statements(record, self.scenario), explain_shared_state(record, self.scenario)
             lines = [*failing_lines(record), "Schedule:", *run_lines(record), *statement_report_lines(statements)]
-            lines += [*race_report_lines(races), *crash_report_lines(report), *output_lines(record), *_commands(path)]
+            lines += [*race_report_lines(races), *crash_report_lines(report), *shared_cause_lines(cause)]
+            lines += [*output_lines(record), *_commands(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 

@@ -43,8 +43,8 @@ def app(
 ) -> App:
     """Return a host program that runs an existing entry point as if it had its own process.
 
-    Your modules are executed again at each start, so their globals do not survive a kill and are not shared between hosts.  The standard
-    library and installed packages are imported once and shared.
+    Your modules are executed again at each start, so their globals do not survive a kill and are not shared between hosts.  So are the
+    installed packages whose state hosts change.  The standard library and the other packages are imported once and shared.
 
     Args:
         target: `"package.module:function"` to call a function without arguments, `"package.module"` to run a module like `python -m`, or
@@ -54,7 +54,7 @@ def app(
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  The real environment is not inherited.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
             `/` is an empty directory.
-        reload: Installed top-level packages to execute again at each start.  The package of the target always is.
+        reload: More installed top-level packages to execute again at each start.  The package of the target always is.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
