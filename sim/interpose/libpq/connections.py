@@ -29,7 +29,7 @@ def _open(call: Call, *arguments: int) -> int:
 
 
 def _finish(call: Call, connection: int) -> int | None:
-    """Free a connection.  That of another process is leaked, because freeing it would write to its descriptor."""
+    """Free a connection.  A connection of another process is leaked, because freeing it would write to its descriptor."""
     connections = resources_of(call.machine).connections
     if call.machine.alive and connection not in connections:
         return 0

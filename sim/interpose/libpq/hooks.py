@@ -1,7 +1,7 @@
 """Turn the simulation of a C function into a hook that C code can call.
 
 No exception can pass through C, and Python runs no signal handler inside C code.  Both are *deferred*: a profile function delivers them
-when the Python code that called the driver goes on.  After an exception, all calls but those that clean up fail, so the driver returns soon.
+when the Python code that called the driver resumes.  After an exception, all calls but those that clean up fail, so the driver returns soon.
 
 Cost: about 3 microseconds per call while a world is driven.
 """

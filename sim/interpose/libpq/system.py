@@ -94,7 +94,7 @@ def _fopen(call: Call, path: int, mode: int) -> int:
 
 
 def _find_no_credentials(_call: Call, minor_status: int) -> int:
-    """Report that the host has no Kerberos ticket, so that `gssencmode=prefer` goes on without encryption."""
+    """Report that the host has no Kerberos ticket, so that `gssencmode=prefer` connects without encryption."""
     write_memory(minor_status, bytes(4))
     return _GSS_NO_CREDENTIALS
 

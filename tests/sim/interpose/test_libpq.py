@@ -341,11 +341,10 @@ def test_a_trio_host_uses_a_worker_thread_and_not_its_event_loop(driver, databas
     assert results == ["sleep 1", "sleep 1", "after"]
 
 
-def test_async_connections_wait_together(database):
-    psycopg = pytest.importorskip("psycopg")
-
+@pytest.mark.parametrize("driver", ["psycopg"], indirect=True)
+def test_async_connections_wait_together(driver, database):
     async def query():
-        async with await psycopg.AsyncConnection.connect("host=db", autocommit=True) as connection:
+        async with await driver.AsyncConnection.connect("host=db", autocommit=True) as connection:
             return await (await connection.execute("sleep 2")).fetchone()
 
     async def main():
@@ -388,9 +387,9 @@ def test_using_the_connection_of_an_earlier_run_is_an_escape(driver, database):
     assert "by an earlier start" in crash["message"]
 
 
-def test_streaming_replication_is_refused(database):
-    psycopg2 = pytest.importorskip("psycopg2")
-    error, _ = call(database, lambda: ask(connect(psycopg2), "START_REPLICATION 0/0"))
+@pytest.mark.parametrize("driver", ["psycopg2"], indirect=True)
+def test_streaming_replication_is_refused(driver, database):
+    error, _ = call(database, lambda: ask(connect(driver), "START_REPLICATION 0/0"))
     assert "pg_logical_slot_get_changes" in str(error)
 
 
