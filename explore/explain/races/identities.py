@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import weakref
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 
 __all__ = ["Identities"]
 

@@ -6,6 +6,7 @@ From Python 3.12 on this uses a `sys.monitoring` tool.  On Python 3.11 it uses a
 from __future__ import annotations
 
 import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import CodeType, FrameType

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import defaultdict, deque
 from types import FrameType
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import ctypes
 import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
 
 from ....sim.base.platform import require_platform

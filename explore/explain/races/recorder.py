@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Collection, Mapping
 from functools import partial
 from types import CodeType, FrameType

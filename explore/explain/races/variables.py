@@ -10,6 +10,7 @@ from __future__ import annotations
 import gc
 import sys
 from _thread import LockType, RLock, _local
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
 from types import (
