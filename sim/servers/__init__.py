@@ -3,7 +3,7 @@
 The server is the unmodified executable.  A preloaded library (`lockstep.c`) parks each of its processes wherever it would wait, and
 `lockstep.py` runs them one at a time.  The host's program (`program.py`) copies bytes between simulated TCP connections and the server's
 private Unix socket (`relay.py`).  Each run starts from a snapshot of the server's files (`folders.py`), which `templates.py` builds once
-per process.  `postgres.py` and `redis.py` have all that is specific to a server.
+per process.  `schemas.py` and the modules named after PostgreSQL and Redis have all that is specific to a server.
 
 The rest of the simulator uses only the names below, and `Machine.server`.
 """

@@ -67,7 +67,8 @@ class Postgres(ServerProgram):
     )
 
     def __init__(self, schema: Schema, port: int, settings: Mapping[str, Setting]) -> None:
-        super().__init__(port, {name.lower(): format_setting(name, value, ("off", "on")) for name, value in settings.items()})
+        texts = {name.lower().replace("-", "_"): format_setting(name, value, ("off", "on")) for name, value in settings.items()}
+        super().__init__(port, texts)
         if not (isinstance(schema, str | os.PathLike) or callable(schema)):
             raise TypeError(f"the schema is SQL, the Path of an SQL file, a function of a URL or killpoint.app(...), and not {schema!r}")
         if isinstance(schema, str) and re.fullmatch(r"\S+\.sql", schema):

@@ -12,6 +12,8 @@ from killpoint import Scenario, Unknown, faults, operation, servers, unique
 from killpoint.explore.stale import strike_notes
 from killpoint.properties import Durable
 from killpoint.sim import codec
+from killpoint.sim.servers.lockstep import Lockstep
+from killpoint.sim.servers.redis import _check_clock
 from killpoint.sim.session import run
 
 redis = pytest.importorskip("redis")
@@ -84,6 +86,13 @@ def test_a_bad_setting_or_a_wrapped_program_is_an_error():
     for program, message in [(servers.redis(apendonly=True), "apendonly"), (wrapper, "cannot be wrapped")]:
         with pytest.raises(servers.ServerError, match=message):
             run(killpoint.Schedule("broken", 0), type("Broken", (Scenario,), {"hosts": {"cache": program}, "run_for": 1.0}))
+
+
+def test_a_server_that_does_not_follow_the_clock_is_refused(monkeypatch):
+    set_time = Lockstep.set_time
+    monkeypatch.setattr(Lockstep, "set_time", lambda server, wall, monotonic: set_time(server, wall + 10**11, monotonic))
+    with pytest.raises(servers.ServerError, match="does not follow the virtual clock"):
+        _check_clock.__wrapped__(servers.redis().find_executable())
 
 
 class InMemory(Scenario):
