@@ -81,6 +81,7 @@ _Function = ctypes.CFUNCTYPE(ctypes.c_ssize_t, *[ctypes.c_ssize_t] * 6, use_errn
 """The type of every hook.  All guarded functions take at most six integers or pointers, which are passed in registers."""
 
 _ADVICE = "use a pure-Python alternative or a stand-in, or give the library bytes instead of a path"
+_GEVENT_ADVICE = "gevent cannot run in a host, because its event loop is C code; run the same code on threads, without monkey-patching"
 _SQLITE_ADVICE = "call `sqlite3.connect` inside the host's program and without `vfs=`, or run the module through `killpoint.app`"
 
 
@@ -115,6 +116,8 @@ def _check_call(library: str, name: str, arguments: tuple[int, ...], caller: Fra
 def _advise(library: str) -> str:
     if "sqlite" in library:
         return _SQLITE_ADVICE
+    if library == "gevent":
+        return _GEVENT_ADVICE
     if library.startswith(("psycopg", "libpq")):
         return libpq.find_build_error() or _ADVICE
     return _ADVICE
