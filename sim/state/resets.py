@@ -52,6 +52,19 @@ class Resets:
         for value in list(namespace.values()):
             if issubclass(type(value), type) and find_module(value) == name:
                 self._add(value, attributes_of(value))
+            elif find_module(type(value)) == name:
+                self._add_flags(namespace, value)
+
+    def _add_flags(self, owner: object, singleton: object) -> None:
+        """Include the flags of a module's own object.  They cannot be reset, so a change keeps the module's counters from being reset."""
+        try:
+            attributes = object.__getattribute__(singleton, "__dict__")
+        except AttributeError:
+            return
+        for name, value in list(attributes.items()):
+            if type(value) is bool:
+                self._places.append((owner, attributes, name))
+                self._values.append(value)
 
     def _add(self, owner: object, namespace: Any) -> None:
         for name, value in list(namespace.items()):
