@@ -41,13 +41,8 @@ _SHARED = ("__main__", "killpoint", "trio")
 _MARKER = ModuleType(f"{__name__}.marker")
 """An entry of `sys.modules` while a host runs.  The entries after it are the host's modules and its new imports."""
 
-
-def _get_ident() -> int:
-    return _thread.get_ident() if here.thread is None else here.thread.ident
-
-
-_THREAD_MODULE = SimpleNamespace(**vars(_thread) | {"get_ident": _get_ident})
-"""Lets the import locks distinguish simulated threads, so that one waits for a module that another is still executing."""
+_THREAD_FUNCTIONS = dict(vars(_thread))
+_real_ident = _thread.get_ident
 
 
 def _locations(spec: Any) -> Iterable[str]:
@@ -105,13 +100,14 @@ class HostModules:
         self._others: dict[str, ModuleType] = {}
         self._other_names: list[str] = []
         self._scanned = 0, ""
+        self._importers: dict[int, int] = {}  # the simulated identity of each OS thread that imports outside
         self.swaps: tuple[Swap, ...] = (
             (BOOTSTRAP, "_find_and_load", self._import),
             (BOOTSTRAP, "_find_spec", self._find),
             (vars(importlib.util), "_find_spec", self._find),
             (BOOTSTRAP, "_module_locks", {}),  # a host can wait or be killed in the middle of an import
             (BOOTSTRAP, "_blocking_on", type(BOOTSTRAP["_blocking_on"])()),
-            (BOOTSTRAP, "_thread", _THREAD_MODULE),
+            (BOOTSTRAP, "_thread", SimpleNamespace(**_THREAD_FUNCTIONS | {"get_ident": self._get_ident})),
         )
 
     def install(self) -> None:
@@ -177,10 +173,24 @@ class HostModules:
             import_(parent)
         if name in sys.modules or self._runs_in_host(name, parent):
             return _load(name, import_)
-        with self._outside():
-            if self._hides and is_library(name) and not self._is_own(parent, sys.modules.get(parent)):
-                return self._import_hidden(name, import_)
-            return _load(name, import_)
+        before, self._importers = self._importers, self._importers | {_real_ident(): self._get_ident()}
+        try:
+            with self._outside():
+                if self._hides and is_library(name) and not self._is_own(parent, sys.modules.get(parent)):
+                    return self._import_hidden(name, import_)
+                return _load(name, import_)
+        finally:
+            self._importers = before
+
+    def _get_ident(self) -> int:
+        """Identify the caller to the import locks, so that a simulated thread waits for a module that another is still executing.
+
+        A thread keeps its identity while it imports outside the simulation.  Python 3.14 takes the lock of the parent package again there.
+        """
+        if here.thread is not None:
+            return here.thread.ident
+        real = _real_ident()
+        return self._importers.get(real, real)
 
     def _import_hidden(self, name: str, import_: Callable[..., Any]) -> Any:
         """Import a shared module, and give it the shared copy of every package that it imports."""
