@@ -82,7 +82,12 @@ class _Uses:
     """Follows values through the syntax tree of one module."""
 
     def __init__(self, tree: ast.Module, *, follow_attributes: bool) -> None:
-        self.parents = {child: node for node in ast.walk(tree) for child in ast.iter_child_nodes(node)}
+        self.parents: dict[ast.AST, ast.AST] = {}
+        nodes: list[ast.AST] = [tree]
+        for node in nodes:
+            for child in ast.iter_child_nodes(node):
+                self.parents[child] = node
+                nodes.append(child)
         self._functions = {node.name: node for node in tree.body if isinstance(node, _Function)}
         self._follow_attributes = follow_attributes
 
