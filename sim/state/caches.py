@@ -39,7 +39,7 @@ def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
         return False  # a weak set only tracks the objects of its callers
     if type(holder) is Attributes and old is MISSING and _is_lazy_attribute(holder.owner, key, new, is_own):
         return False
-    if type(holder) is Attributes and old is None and type(new) in (dict, list, set) and not new:
+    if type(holder) is Attributes and _is_empty(old) and _is_empty(new):
         return False
     if type(old) in _METHODS and type(new) in _METHODS:
         return False  # such as `random.choice`, which the simulation replaces
@@ -61,6 +61,10 @@ def _is_library_code(value: Any, is_own: Callable[[str], bool]) -> bool:
     else:
         parts = [value]
     return bool(parts) and all(is_code(part) and not is_own(find_module(part)) for part in parts)
+
+
+def _is_empty(value: object) -> bool:
+    return value is None or (type(value) in (dict, list, set) and not value)
 
 
 def _is_plain(value: Any) -> bool:

@@ -65,6 +65,10 @@ class Holder:
                 return True
         return False
 
+    def is_hidden(self, key: object) -> bool:  # noqa: ARG002
+        """Return True if an entry is bookkeeping of the interpreter."""
+        return False
+
     def views(self) -> tuple[Collection[object], ...]:
         """Return live views of the content.  Without any, the garbage collector's list of the object's references serves as one."""
         return ()
@@ -96,7 +100,7 @@ class Items(Holder):
 
 
 class Attributes(Holder):
-    """The attributes of a module, a class or an instance, except for those with special names."""
+    """The attributes of a module, a class or an instance."""
 
     __slots__ = ("_namespace",)
 
@@ -106,7 +110,11 @@ class Attributes(Holder):
 
     def read(self) -> list[tuple[Any, Any]]:
         """Return the attributes."""
-        return [item for item in self._namespace.items() if type(item[0]) is str and item[0][:2] not in ("__", "@p")]
+        return list(self._namespace.items())
+
+    def is_hidden(self, key: object) -> bool:
+        """Return True for a special name, or one that pytest has added."""
+        return type(key) is not str or key.startswith(("__", "@py"))
 
     def views(self) -> tuple[Collection[object], ...]:
         """Return the values."""

@@ -15,6 +15,7 @@ import gc
 import sys
 from collections import OrderedDict
 from itertools import islice
+from types import FunctionType
 from typing import Any
 
 from .caches import is_code
@@ -68,7 +69,7 @@ class Resets:
 
     def _add(self, owner: object, namespace: Any) -> None:
         for name, value in list(namespace.items()):
-            if type(name) is not str or name.startswith("__"):
+            if type(value) is FunctionType or type(name) is not str or name.startswith("__"):
                 continue
             if value is None or type(value) in (int, float, bool):
                 self._places.append((owner, namespace, name))

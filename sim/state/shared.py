@@ -27,7 +27,8 @@ class _Package:
     def __init__(self) -> None:
         self.watch = StateWatch(is_library, _seen)
         self.resets = Resets()
-        self.imports: set[str] = set()
+        self._imports: set[str] = set()
+        self._unread: list[object] = []
         self._modules: dict[int, object] = {}
 
     def add_module(self, module: object) -> None:
@@ -35,8 +36,14 @@ class _Package:
             self._modules[id(module)] = module
             self.watch.add_module(module)
             self.resets.add_module(module)
-            self.imports.update(name.partition(".")[0] for name in _list_imports(module))
-            self.imports.add(_name_adapted_package(module))
+            self._unread.append(module)
+
+    def list_imports(self) -> list[str]:
+        while self._unread:
+            module = self._unread.pop()
+            self._imports.update(name.partition(".")[0] for name in _list_imports(module))
+            self._imports.add(_name_adapted_package(module))
+        return sorted(self._imports)
 
 
 _packages: dict[str, _Package] = {}
@@ -137,7 +144,7 @@ class SharedState:
                 for each in loaded[name]:
                     package.add_module(each)
                 package.resets.save()
-                pending += sorted(package.imports)
+                pending += package.list_imports()
 
     @property
     def has_packages(self) -> bool:
@@ -215,5 +222,7 @@ class SharedState:
         for name, module in imported:
             self._packages[name].add_module(module)
         if not self._has_apps:  # a package that was loaded before is not executed, so `execute` does not see it
-            used = {each for name, _ in imported for each in self._packages[name].imports if _is_installed(each, sys.modules.get(each))}
+            used = {
+                each for name, _ in imported for each in self._packages[name].list_imports() if _is_installed(each, sys.modules.get(each))
+            }
             self._add_packages(used - self._packages.keys())

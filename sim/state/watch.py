@@ -9,10 +9,10 @@ from __future__ import annotations
 import gc
 import sys
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
 from itertools import chain
 from operator import is_
-from types import FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
+from types import CellType, FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
 from typing import Any, NamedTuple
 
 from .holders import MISSING, SCALARS, Attribute, Attributes, FunctionCache, Holder, Value, attributes_of, create_holders, globals_of
@@ -20,11 +20,13 @@ from .holders import MISSING, SCALARS, Attribute, Attributes, FunctionCache, Hol
 __all__ = ["Change", "StateWatch", "find_module", "list_standard_objects"]
 
 _DEPTH, _WIDTH = 5, 200
+_MODULE_OF = vars(type)["__module__"].__get__
 
 _Entry = tuple[Holder, str, int]
 """A holder, the module that has it, and its distance from that module's globals."""
 
 _STATELESS = SCALARS | {ModuleType, frozenset, property, classmethod, staticmethod, GetSetDescriptorType, MemberDescriptorType}
+_MUTABLE = frozenset({dict, list, set})
 _CONTAINERS = frozenset({"builtins", "collections", "functools", "itertools", "queue", "types", "weakref", "_weakrefset", "argparse"})
 """The modules of the standard library whose instances hold their owner's state."""
 
@@ -57,7 +59,7 @@ def find_module(value: object) -> str:
     elif kind is FunctionType:
         name = value.__module__
     else:
-        name = vars(type)["__module__"].__get__(value if issubclass(kind, type) else kind)
+        name = _MODULE_OF(value if issubclass(kind, type) else kind)
     return name if type(name) is str else ""
 
 
@@ -72,8 +74,13 @@ class _Group:
 
     def __init__(self, entries: list[_Entry]) -> None:
         self._entries = entries
-        self._views = [view for holder, _, _ in entries for view in holder.views()]
-        self._others = [holder.owner for holder, _, _ in entries if not holder.views()]
+        self._views: list[Collection[object]] = []
+        self._others: list[object] = []
+        for holder, _, _ in entries:
+            views = holder.views()
+            self._views += views
+            if not views:
+                self._others.append(holder.owner)
         self._values = [entry for entry in entries if type(entry[0]) in (Value, FunctionCache)]  # the comparison misses these
         self._saved = self._read()
 
@@ -129,7 +136,7 @@ class StateWatch:
         """Yield the entries that have changed since their objects were added or accepted."""
         for group in self._groups:
             for holder, _, _ in group.list_changed():
-                yield from _compare(holder)
+                yield from (change for change in _compare(holder) if not holder.is_hidden(change.key))
 
     def accept(self) -> None:
         """Take the current content of every object as unchanged."""
@@ -152,7 +159,7 @@ class StateWatch:
         if depth >= _DEPTH or type(holder) is FunctionCache:
             return
         for key, value in holder.saved if depth == 0 else holder.saved[:_WIDTH]:
-            if _may_hold_state(value) and id(value) not in self._seen:
+            if type(value) not in _STATELESS and _may_hold_state(value) and id(value) not in self._seen and not holder.is_hidden(key):
                 for part in self._enter(value, holder.name(key), module):
                     yield part, module, depth + 1
 
@@ -181,9 +188,9 @@ class StateWatch:
 
     def _enter_function(self, function: FunctionType, path: str, module: str) -> list[Holder]:
         """Return the holders of a function's free variables and mutable defaults."""
-        parts: list[tuple[str, object]] = [(path, value) for value in function.__defaults__ or () if type(value) in (dict, list, set)]
+        parts: list[tuple[str, object]] = [(path, value) for value in function.__defaults__ or () if type(value) in _MUTABLE]
         for name, cell in zip(function.__code__.co_freevars, function.__closure__ or (), strict=True):
-            if name != "__class__":
+            if not _holds_definition(cell):
                 parts.append((f"{path}.<{name}>", cell))
         return [holder for name, part in parts for holder in self._enter(part, name, module)]
 
@@ -191,8 +198,17 @@ class StateWatch:
 def _may_hold_state(value: Any) -> bool:
     kind = type(value)
     if kind is FunctionType:
-        return bool(value.__closure__ or value.__defaults__)
+        return value.__closure__ is not None or not _MUTABLE.isdisjoint(map(type, value.__defaults__ or ()))
     return kind not in _STATELESS
+
+
+def _holds_definition(cell: CellType) -> bool:
+    """Return True for the many cells of `super()` and of decorators, which hold a class or a function without state."""
+    try:
+        value = cell.cell_contents
+    except ValueError:
+        return False
+    return issubclass(type(value), type) or (type(value) is FunctionType and not _may_hold_state(value))
 
 
 def _compare(holder: Holder) -> Iterator[Change]:
