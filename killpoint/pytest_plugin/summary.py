@@ -45,7 +45,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
         lines += [f"errors: {nodeid}: {line}" for line in notes.get("errors", "").splitlines()]
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
-    for key in ("vacuous", "unknown", "stale"):
+    for key in ("vacuous", "shared", "unknown", "stale"):
         lines += _list_notes(key, passed)
     lines += _list_never_replayed(terminal, config, tests, corpus)
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
@@ -98,8 +98,7 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
 def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    always = ("checked", "novelty", "threads", "shared")
-    details = ("struck", *always) if len(explored) <= _DETAILED else always
+    details = ("struck", "checked", "novelty", "threads") if len(explored) <= _DETAILED else ("checked", "novelty", "threads")
     lines = []
     for nodeid, notes in explored:
         lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")

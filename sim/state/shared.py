@@ -98,7 +98,7 @@ class SharedState:
         self._own = StateWatch(_is_program, list_standard_objects())
         self._packages: dict[str, _Package] = {}
         self._has_apps = has_apps
-        self._runs = 0
+        self._runs = self._inspected = 0
         self._changes: list[Change] = []
         self._earlier: dict[tuple[int, ...], Change] = {}
         """The changes that were there before a run, because a script or another test has made them."""
@@ -164,7 +164,8 @@ class SharedState:
 
     def inspect(self) -> tuple[str, ...]:
         """Return `names`, after updating it if this run is one that is compared."""
-        if self._is_compared():
+        if self._is_compared() and self._inspected < self._runs:
+            self._inspected = self._runs
             paths = [change.path for change in self.find_changes() if not _is_unavoidable(change)]
             self.names = tuple(dict.fromkeys([*self.names, *paths]))
         return self.names
@@ -184,11 +185,12 @@ class SharedState:
 
     def end_run(self) -> None:
         """Undo the run's changes of the packages, as far as that is safe."""
+        self.inspect()  # a run without a record has not done so
         for package in self._packages.values():
             package.resets.restore()
 
     def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
-        """Import a module with `load`.  If it is a shared one, follow it, and do not count the import's effects as those of a host."""
+        """Import a module with `load`.  If it is a shared one, follow it, and accept the changes that its import makes."""
         name = spec.name.partition(".")[0]
         if type(spec.loader) is not SourceFileLoader or not is_package_path(spec.origin) or not is_library(name):
             return load(spec)

@@ -219,6 +219,14 @@ def test_the_summary_names_a_global_that_survives_kills(write, store, names):
     assert ("system.ITEMS" in "".join(describe_shared_state(tally.shared_state))) == bool(names)
 
 
+def test_a_change_in_a_run_without_a_record_is_named(write):
+    scenario = load(write, "NAMES = set()\ndef start(host):\n  NAMES.add(host.name)\n" + PROGRAMS["trio"] + SYSTEM)
+    session = Session(scenario)
+    session.advance_to(1)
+    session.close()
+    assert run(RESTART, scenario).statistics.shared_state == ("system.NAMES",)
+
+
 def test_a_change_between_runs_is_not_named(write):
     scenario = load(write, "RESULTS = []\ndef start(host): pass\n" + PROGRAMS["trio"] + SYSTEM)
     sys.modules["system"].RESULTS.append(run(RESTART, scenario))
