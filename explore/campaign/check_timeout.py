@@ -128,7 +128,7 @@ class CheckTimer:
             return f"not decided within {self._limit:g} s, which depends on the machine (KILLPOINT_JUDGING sets another limit)"
         if passed >= GRACE and check_watcher.stop():
             check_watcher.stopped = True
-            return f"not decided when it was stopped, after {passed:.0f} s"
+            return f"not decided when it was stopped, after {round(passed, 1):g} s"
         return ""
 
     def enforce_limit(self, frame: FrameType | None) -> None:

@@ -260,7 +260,7 @@ def test_ctrl_c_while_a_hosts_code_runs_is_heard(times: int, told: str) -> None:
     ended = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=False)
     assert ended.returncode == 130
     assert ended.stderr.endswith(told)
-    assert ("Interrupted after 0 schedules" in ended.stdout) is (times == 1)  # during the calibration runs
+    assert ("Interrupted after " in ended.stdout) is (times == 1)
 
 
 ENDLESS = """

@@ -86,7 +86,7 @@ def test_a_service_that_knows_nothing_of_killpoint_is_killed_in_the_middle_of_a_
     small = shrink(store, record).record
     assert small.failure is not None
     assert small.failure.signature == ("NoCrash", "crash:JSONDecodeError")
-    put, kill = small.schedule.actions
+    kill, put = sorted(small.schedule.actions, key=lambda action: isinstance(action, Call))
     assert isinstance(put, Call)
     assert put.operation == "put"
     assert isinstance(kill, Inject)

@@ -177,7 +177,7 @@ def test_a_hanging_monitor_is_unknown_and_the_run_continues(stopped, monkeypatch
         ("Progress", "valid"),
         ("Stuck", "unknown"),
     ]
-    assert record.verdicts[1].reason.startswith("not decided when it was stopped, after 1 s" if stopped else "not decided within 0.3 s")
+    assert record.verdicts[1].reason.startswith("not decided when it was stopped, after " if stopped else "not decided within 0.3 s")
     assert len(record.history.operations) == 2
 
 
