@@ -107,7 +107,9 @@ def is_in_callback(frames: Sequence[FrameType]) -> bool:
 
 def _order_of(waiter: Any) -> tuple[int, int]:
     """Return a key that sorts threads and tasks by age, because futures often come in sets."""
-    return (1, hash(waiter)) if hasattr(waiter, "get_coro") else (0, waiter.ident)
+    if hasattr(waiter, "get_coro"):
+        return 1, getattr(waiter, "_killpoint_number", 0)
+    return 0, waiter.ident
 
 
 def _read_closure(function: Any, name: str) -> Any:

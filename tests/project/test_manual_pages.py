@@ -109,7 +109,7 @@ def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
 
 @pytest.mark.slow
 def test_the_asyncio_service_of_the_readme_loses_a_request_in_a_power_loss(tmp_path, shell):
-    source, _marked = blocks("README.md", "py")
+    source = blocks("README.md", "py")[0]
     (tmp_path / "test_counter_invariants.py").write_text(source, encoding="utf-8")
     found = shell("pytest -k invariants --killpoint-seed=1")
     assert "Linearizable(Counter) fails" in found.stdout

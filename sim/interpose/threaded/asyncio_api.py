@@ -27,7 +27,7 @@ class Task(asyncio.Task[Any]):
     def __init__(self, coro: Any, *, name: str | None = None, **options: Any) -> None:
         thread = here.thread
         if thread is not None:
-            number = thread.engine.count("task")
+            number = self._killpoint_number = thread.engine.count("task")
             thread.engine.asyncio_tasks[number] = self
             name = f"Task-{number}" if name is None else name
             faults = thread.engine.machine.cancellations
