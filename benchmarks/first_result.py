@@ -68,6 +68,8 @@ def main() -> None:
     checkouts = {"this": ROOT}
     if options.against is not None:
         checkouts["other"] = options.against.resolve()
+    for path in checkouts.values():
+        explore(path, 1, options.seed)  # fills the bytecode caches
     print("| task | checkout | wall s | CPU s | outcome |\n| --- | --- | ---: | ---: | --- |")
     for task, examples in TASKS.items():
         rounds = [{name: explore(path, examples, options.seed) for name, path in checkouts.items()} for _ in range(options.rounds)]
