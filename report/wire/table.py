@@ -25,6 +25,8 @@ _NAME_WIDTH, _TEXT_WIDTH, _RESULT_WIDTH = 32, 100, 80
 _NOTES = 3
 _EVIDENCE, _FAULT, _TROUBLE = 4, 3, 1
 """The weights of rows (see `Entry`)."""
+_WEIGHTED_FAULTS = 8
+"""Only the last faults have weight, because many faults would leave no room for statements."""
 _HOST_EVENTS = {
     "kill": "is killed",
     "power-loss": "loses power",
@@ -45,7 +47,10 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS) -> St
     if not entries:
         return StatementReport(notes=notes) if notes else None
     servers = tuple(dict.fromkeys(entry.row.server for entry in entries))
-    entries += _list_faults(events, connections)
+    faults = list(_list_faults(events, connections))
+    for fault in faults[:-_WEIGHTED_FAULTS]:
+        fault.weight = 0
+    entries += faults
     entries.sort(key=lambda entry: entry.position)
     _weigh_evidence(record, entries)
     return StatementReport(servers, tuple(choose_rows(entries, limit)), notes)

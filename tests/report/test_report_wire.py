@@ -307,6 +307,15 @@ def test_a_long_table_keeps_the_rows_around_a_fault_and_drops_polling():
     assert sum(bool(client) for client, _, _ in rows) == 12
 
 
+def test_many_faults_leave_room_for_statements():
+    wire = Wire("redis")
+    for number in range(100):
+        wire.emit("pause", "a")
+        wire.emit("resume", "a")
+        wire.ask("a", command("INCR", "n"), b":%d\r\n" % number)
+    assert sum(text == "INCR n" for _, text, _ in wire.rows(30)) >= 10
+
+
 class Constant:
     """A server that gives the same reply to every command."""
 
