@@ -1,0 +1,76 @@
+"""Two Celery workers on a real Redis server are killed. They run from their usual command line. Redis must be installed.
+
+By default, Celery acknowledges a job before it runs it, so a kill loses the job. With `task_acks_late`, a job that has started is delivered
+again. A job that has not started can still be lost: a worker pops it from the queue, and records it as unacknowledged only afterwards.
+
+    killpoint explore examples/celery_jobs/scenario.py:EarlyAck --examples 10    # fails
+    killpoint explore examples/celery_jobs/scenario.py:LateAck --examples 10     # passes
+    killpoint explore examples/celery_jobs/scenario.py:SentJobs --examples 10    # fails
+"""
+
+import time
+
+import redis
+from celery import Celery
+from kombu.exceptions import OperationalError
+
+from killpoint import Client, Scenario, Unknown, app, faults, operation, servers, unique
+from killpoint.properties import Durable
+
+# The default pool forks, which a host cannot do. The options `--without-*` only save time.
+ARGS = ["-A", "tasks", "worker", "--pool=threads", "--concurrency=8", "--without-mingle", "--without-gossip", "--without-heartbeat"]
+
+early_worker = app("celery", args=ARGS)
+late_worker = app("celery", args=ARGS, env={"ACKS_LATE": "1"})
+
+
+def send(client: Client, job: int) -> None:
+    if "celery" not in client.memory:
+        client.memory["celery"] = Celery(broker="redis://redis:6379/0", set_as_current=False)
+    try:
+        client.memory["celery"].send_task("work", [job])
+    except OperationalError as error:
+        raise Unknown("no broker") from error
+
+
+class EarlyAck(Scenario):
+    """Every job that has started is finished, although workers are killed."""
+
+    hosts = {"w1": early_worker, "w2": early_worker}
+    outsiders = {"redis": servers.redis()}
+    clients = 2
+    tolerates = 2
+    faults = faults.kills()
+    properties = [Durable("submit", "finished")]
+
+    @operation(job=unique, timeout=10)
+    def submit(self, client: Client, job: int) -> None:
+        """Send a job, and wait until a worker has started it."""
+        send(client, job)
+        with redis.Redis(host="redis", db=1) as results:
+            if results.blpop(f"started:{job}", timeout=2) is None:
+                raise Unknown("not started")
+
+    @operation(final=True, timeout=120)
+    def finished(self, _client: Client) -> tuple[int, ...]:
+        """List the finished jobs, once none is queued or unacknowledged."""
+        with redis.Redis(host="redis") as broker, redis.Redis(host="redis", db=1) as results:
+            while broker.exists("celery", "unacked"):
+                time.sleep(1)
+            time.sleep(3)  # a job that was just popped, or acknowledged early, is in neither key
+            return tuple(sorted(int(job) for job in results.smembers("finished")))
+
+
+class LateAck(EarlyAck):
+    """The same workers, which acknowledge a job after they have finished it."""
+
+    hosts = {"w1": late_worker, "w2": late_worker}
+
+
+class SentJobs(LateAck):
+    """Every job that was sent is finished. Late acknowledgement does not guarantee that."""
+
+    @operation(job=unique, timeout=10)
+    def submit(self, client: Client, job: int) -> None:
+        """Send a job."""
+        send(client, job)
