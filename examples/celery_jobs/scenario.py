@@ -24,11 +24,12 @@ early_worker = app("celery", args=ARGS)
 late_worker = app("celery", args=ARGS, env={"ACKS_LATE": "1"})
 
 
-def send(client: Client, job: int) -> None:
-    if "celery" not in client.memory:
-        client.memory["celery"] = Celery(broker="redis://redis:6379/0", set_as_current=False)
+def send(job: int) -> None:
+    celery = Celery(broker="redis://redis:6379/0", set_as_current=False)
     try:
-        client.memory["celery"].send_task("work", [job])
+        # Clients share their packages, so a connection in kombu's global pool would outlive the run.
+        with celery.connection_for_write() as connection:
+            celery.send_task("work", [job], connection=connection)
     except OperationalError as error:
         raise Unknown("no broker") from error
 
@@ -44,9 +45,9 @@ class EarlyAck(Scenario):
     properties = [Durable("submit", "finished")]
 
     @operation(job=unique, timeout=10)
-    def submit(self, client: Client, job: int) -> None:
+    def submit(self, _client: Client, job: int) -> None:
         """Send a job, and wait until a worker has started it."""
-        send(client, job)
+        send(job)
         with redis.Redis(host="redis", db=1) as results:
             if results.blpop(f"started:{job}", timeout=2) is None:
                 raise Unknown("not started")
@@ -71,6 +72,6 @@ class SentJobs(LateAck):
     """Every job that was sent is finished. Late acknowledgement does not guarantee that."""
 
     @operation(job=unique, timeout=10)
-    def submit(self, client: Client, job: int) -> None:
+    def submit(self, _client: Client, job: int) -> None:
         """Send a job."""
-        send(client, job)
+        send(job)
