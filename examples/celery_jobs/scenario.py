@@ -1,11 +1,11 @@
 """Two Celery workers on a real Redis server are killed. They run from their usual command line. Redis must be installed.
 
 By default, Celery acknowledges a job before it runs it, so a kill loses the job. With `task_acks_late`, a job that has started is delivered
-again. A job that has not started can still be lost: a worker pops it from the queue, and records it as unacknowledged only afterwards.
+again. A job can still be lost while it is being delivered: a worker pops it first, and records it as unacknowledged only afterwards.
 
     killpoint explore examples/celery_jobs/scenario.py:EarlyAck --examples 10    # fails
     killpoint explore examples/celery_jobs/scenario.py:LateAck --examples 10     # passes
-    killpoint explore examples/celery_jobs/scenario.py:SentJobs --examples 10    # fails
+    killpoint explore examples/celery_jobs/scenario.py:SentJobs                  # can fail
 """
 
 import time
@@ -42,6 +42,7 @@ class EarlyAck(Scenario):
     clients = 2
     tolerates = 2
     faults = faults.kills()
+    run_for = 5  # the kills end before a job is delivered again, because each delivery can be lost as in `SentJobs`
     properties = [Durable("submit", "finished")]
 
     @operation(job=unique, timeout=10)

@@ -11,7 +11,7 @@ app.conf.task_acks_late = os.environ.get("ACKS_LATE") == "1"
 app.conf.worker_prefetch_multiplier = 1
 # Deliver a job again if it is not acknowledged within seconds. With the defaults, that takes an hour.
 app.conf.broker_transport_options = {
-    "visibility_timeout": 5,
+    "visibility_timeout": 10,
     "unacked_restore_interval": 1,
     "unacked_restore_throttle": 1,
     "unacked_mutex_expire": 3,
