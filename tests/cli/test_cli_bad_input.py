@@ -60,25 +60,25 @@ def complaint(killpoint: Killpoint, *arguments: object) -> str:
         ("explore_scenarios.py:Forgetful", "explore_scenarios.py:Forgetfull", "has nothing called 'Forgetfull'; its scenarios: "),
         ("explore_scenarios.py:Forgetful", "no_such.py:X", "bad.json, line 3: the scenario 'no_such.py:X' cannot be loaded"),
         ('"mutant": null', '"mutant": "lazy"', "bad.json, line 4: Forgetful has no mutant 'lazy'; there are deaf"),
-        ('"n1"', '"n7"', "bad.json, line 13: action 1: there is no host or role 'n7'; there are n1, c1, c2"),
-        ('"kill"', '"earthquake"', "bad.json, line 13: action 1: unknown fault 'earthquake'; known are "),
-        ('"write"', '"erase"', "bad.json, line 12: action 0: there is no operation 'erase'; there are write, read"),
-        ('"c1"', '"c9"', "bad.json, line 12: action 0: there is no client 'c9'; there are c1, c2"),
-        ('"value": 4', '"colour": 4', "bad.json, line 12: action 0: operation write takes value, not colour"),
-        ('"value": 4', '"value": "four"', "bad.json, line 12: action 0: Expected `int`, got `str`"),
-        ('"at": 0.1', '"at": 0.3', "bad.json, line 13: action 1 is at 0.2 s, before the one above it at 0.3 s"),
-        ('"at": 0.1', '"at": -1', "bad.json, line 12: action 0 is at -1.0 s, but times must be at least 0 and below 1e9"),
+        ('"n1"', '"n7"', "bad.json, line 14: action 1: there is no host or role 'n7'; there are n1, c1, c2"),
+        ('"kill"', '"earthquake"', "bad.json, line 14: action 1: unknown fault 'earthquake'; known are "),
+        ('"write"', '"erase"', "bad.json, line 13: action 0: there is no operation 'erase'; there are write, read"),
+        ('"c1"', '"c9"', "bad.json, line 13: action 0: there is no client 'c9'; there are c1, c2"),
+        ('"value": 4', '"colour": 4', "bad.json, line 13: action 0: operation write takes value, not colour"),
+        ('"value": 4', '"value": "four"', "bad.json, line 13: action 0: Expected `int`, got `str`"),
+        ('"at": 0.1', '"at": 0.3', "bad.json, line 14: action 1 is at 0.2 s, before the one above it at 0.3 s"),
+        ('"at": 0.1', '"at": -1', "bad.json, line 13: action 0 is at -1.0 s, but times must be at least 0 and below 1e9"),
         ('"at": 0.1', '"at": NaN', "bad.json: not a schedule: NaN is not a number that a schedule may hold"),
         (
             '"duration": 0.1',
             '"length": 0.1',
-            "bad.json, line 13: action 1: fault kill has no field 'length'; it has target, duration",
+            "bad.json, line 14: action 1: fault kill has no field 'length'; it has target, duration",
         ),
         ('"seed": 1', '"seed": "one"', 'bad.json, line 5: "seed": Expected `int`, got `str`'),
         ('"seed": 1', f'"seed": {2**70}', "bad.json, line 5: the seed must fit into 64 bits"),
         ('"quorum-safe"', '"reckless"', "bad.json, line 6: budget 'reckless' is neither quorum-safe nor unlimited"),
-        ('"settings": {}', '"settings": {"x": 1}', "bad.json, line 7: Forgetful has no setting 'x'"),
-        ('"noise": {}', '"noise": {"loss": -1}', "bad.json, line 8: noise loss must be a small number"),
+        ('"settings": {}', '"settings": {"x": 1}', "bad.json, line 8: Forgetful has no setting 'x'"),
+        ('"noise": {}', '"noise": {"loss": -1}', "bad.json, line 9: noise loss must be a small number"),
     ],
 )
 def test_a_schedule_that_cannot_be_run_is_refused_with_the_line(killpoint: Killpoint, old: str, new: str, expected: str) -> None:
@@ -255,7 +255,7 @@ def test_a_property_that_fails_is_named_with_its_line_and_with_the_schedule(kill
     assert "the property Broken failed to check the run: KeyError: 'nothing'" in told
     assert "broken.py:7 in feed), when it was fed the invocation" in told
     again = "killpoint explore broken.py:Misjudged --seed 0 --examples 3 --start 2"
-    assert f"This was schedule 2 of seed 5; to run it again: {again}" in told
+    assert f"This was schedule 2 of seed 0; to run it again: {again}" in told
 
 
 FAULTY = """
