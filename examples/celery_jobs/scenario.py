@@ -41,6 +41,7 @@ class EarlyAck(Scenario):
     outsiders = {"redis": servers.redis()}
     clients = 2
     tolerates = 2
+    hash_seed = 0  # Celery iterates over sets of strings
     faults = faults.kills()
     run_for = 5  # the kills end before a job is delivered again, because each delivery can be lost as in `SentJobs`
     properties = [Durable("submit", "finished")]

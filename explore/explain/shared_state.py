@@ -3,7 +3,7 @@
 The schedule runs again with that state separated.  First the apps reload the stateful packages that the schedule does not name.  Then each
 start of each host gets its own content of the shared objects that runs have changed.  The state is the cause if the failure disappears.
 
-Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 3.
+Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 4.
 """
 
 from __future__ import annotations
@@ -45,6 +45,8 @@ def explain_shared_state(record: Record, scenario: type[Scenario], stop: Callabl
         if missing and _passes(schedule.replace(reload=(*schedule.reload, *missing)), scenario, ()):
             return SharedStateCause(tuple(name for name in names if name.partition(".")[0] in missing), missing)
         if not changes or stop() or not _passes(schedule, scenario, changes):
+            return None
+        if _passes(schedule, scenario, ()):  # the failure does not repeat, so its absence proves nothing
             return None
         for name in names[:MOST_SINGLES]:
             if len(names) > 1 and not stop() and _passes(schedule, scenario, [change for change in changes if change.path == name]):

@@ -44,8 +44,8 @@ def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
     with wheel(distribution) as archive:
         c_files = {"killpoint/sim/servers/lockstep.c", "killpoint/sim/interpose/libpq/trampoline.c"}
     assert {"killpoint/py.typed", "killpoint/model/statehouse/statehouse.proto", *c_files, *assets} == {
-            name for name in archive.namelist() if not name.endswith(".py") and ".dist-info/" not in name
-        }
+        name for name in archive.namelist() if not name.endswith(".py") and ".dist-info/" not in name
+    }
 
 
 @pytest.mark.slow

@@ -1,5 +1,6 @@
 """Celery loses or keeps a job as the docstring of examples/celery_jobs/scenario.py describes."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -38,5 +39,6 @@ for scenario, actions in [(EarlyAck, running), (LateAck, running), (SentJobs, po
 def test_late_acknowledgement_saves_only_a_job_that_has_started():
     pytest.importorskip("celery", minversion="5.7")
     pytest.importorskip("redis")
-    done = subprocess.run([sys.executable, "-c", PROGRAM], cwd=EXAMPLE, capture_output=True, text=True, check=False)
+    environment = os.environ | {"PYTHONHASHSEED": "0"}
+    done = subprocess.run([sys.executable, "-c", PROGRAM], cwd=EXAMPLE, env=environment, capture_output=True, text=True, check=False)
     assert done.stdout.splitlines() == ["ok () Durable(submit)", "ok (7,) None", "ok () Durable(submit)"], done.stderr

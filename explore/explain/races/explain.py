@@ -28,7 +28,10 @@ FOCI = 5
 """The most disturbances that a report explains."""
 EXAMINED = 200
 """How many of the last disturbances of each process are examined."""
+LONGEST_NOISY_RUN = 200
+"""The most events of a run with random noise that is recorded.  A longer one takes minutes, and most of its disturbances do not matter."""
 
+_TOO_LONG = "The interleaving is not shown, because the run is long and still has random noise; run `killpoint shrink` first."
 _DIFFERED = "The interleaving is not shown, because a second run of the schedule, which recorded its lines, differed."
 _NO_VARIABLES = "Shared variables are not named, because watching them kept objects alive and so changed the run."
 _NO_TOOL = "The interleaving is not shown, because other tools use the ids of sys.monitoring; run without a profiler or coverage."
@@ -49,6 +52,8 @@ def explain_races(record: Record, scenario: type[Scenario]) -> RaceReport | None
         hosts.update(scenario.hosts)
     if not hosts:
         return None
+    if record.schedule.noise and record.statistics.events > LONGEST_NOISY_RUN and not alone:
+        return RaceReport(notes=(_TOO_LONG,))
     notes = []
     try:
         recorder = _record_again(record, scenario, hosts, variables=True)
