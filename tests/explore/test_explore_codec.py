@@ -57,7 +57,7 @@ def test_a_failure_and_the_versions_are_read_back() -> None:
 
 def test_fields_that_are_left_out_have_their_defaults() -> None:
     text = '{"format": "killpoint.schedule/1", "scenario": "x", "seed": 3}'
-    assert codec.decode(text.encode(), "it").schedule == Schedule("x", seed=3, persistence="legacy")
+    assert codec.decode(text.encode(), "it").schedule == Schedule("x", seed=3, persistence="legacy", repeatable=False)
 
 
 def _broken_bytes(random: Random, text: str) -> bytes:
