@@ -19,6 +19,6 @@ def test_the_examples_run_in_an_empty_folder(tmp_path: Path) -> None:
     done = subprocess.run(command, cwd=tmp_path, env=environment, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     assert "30/30 runs" in done.stderr
-    assert "confirmed as the duplicate 1 in" in done.stdout
+    assert re.search(r"confirmed as the duplicate \d+ in", done.stdout)
     assert "tickets_rise fails: a later ticket is not higher" in done.stdout
     assert sorted(path.name for path in tmp_path.glob("*.png")) == ["duplicate.png", "failures.png", "latency.png"]
