@@ -36,10 +36,13 @@ def apply_schema(schema: str | Callable[[Any], object], host: str, port: int, ru
     """Return the files of the database at `host` and `port` after SQL, an app or a function of a URL has run."""
     if isinstance(schema, str):
         return run_setup(lambda _host: run_sql(host, port, _DUMP_GUARD.sub("", schema)))
-    if isinstance(schema, App):
-        return _run_app(schema, run_setup)
-    url = f"postgresql://postgres:postgres@{host}:{port}/postgres"
-    return run_setup(partial(_call_function, schema, url, _list_project_folders(schema)))
+    try:
+        if isinstance(schema, App):
+            return _run_app(schema, run_setup)
+        url = f"postgresql://postgres:postgres@{host}:{port}/postgres"
+        return run_setup(partial(_call_function, schema, url, _list_project_folders(schema)))
+    except ServerError as error:
+        raise ServerError(f"{error}\nIf it could not connect: the database is at the host name {host}, port {port}") from None
 
 
 def _run_app(app: App, run_setup: _Setup) -> Snapshot:

@@ -41,10 +41,17 @@ def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
         return False
     if type(holder) is Attributes and _is_empty(old) and _is_empty(new):
         return False
-    if type(old) in _METHODS and type(new) in _METHODS:
+    if _is_same_function(old, new):
         return False  # such as `random.choice`, which the simulation replaces
     is_lazy_import = key is not new and _is_library_code(new, is_own)
     return not is_lazy_import
+
+
+def _is_same_function(old: Any, new: Any) -> bool:
+    """Return True for two methods, and for a method and the function that wraps it."""
+    if type(old) in _METHODS and type(new) in _METHODS:
+        return True
+    return any(type(one) is FunctionType and vars(one).get("__wrapped__") is other for one, other in ((old, new), (new, old)))
 
 
 def is_code(value: object) -> bool:
