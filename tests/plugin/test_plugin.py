@@ -108,7 +108,7 @@ def test_a_failure_has_a_replay_command_and_no_traceback(project: pytest.Pyteste
 @pytest.mark.slow
 def test_replay_commands_are_shown_even_without_tracebacks(project: pytest.Pytester) -> None:
     result = project.runpytest_inprocess("--killpoint-seed=1", "--tb=no")
-    assert "Linearizable" not in result.stdout.str().partition("short test summary")[0]
+    assert "Shrunk from" not in result.stdout.str().partition("short test summary")[0]
     assert "- killpoint -" in result.stdout.str()
     assert failing_line(result)[0] == "test_example.py::TestRegister"
 
