@@ -24,7 +24,8 @@ def find_refusal(fault: Fault, world: World) -> str | None:
     """Return the reason why a fault must not be injected now, or None."""
     if not isinstance(fault, _REFUSED):
         return None
-    servers = [machine for machine in world.machines.values() if isinstance(machine.program, ServerProgram)]
+    # The hosts of a run with real processes have no program here, and are never servers.
+    servers = [machine for machine in world.machines.values() if isinstance(getattr(machine, "program", None), ServerProgram)]
     if not servers:
         return None
     targets = world.resolve_several(fault.target, world.strike_action)
