@@ -1,4 +1,4 @@
-"""Find the calls of `id` in a source file whose results only end up in text or in a message.
+"""Find the calls of `id` in a source file whose results only end up in text or in a message, or order two objects.
 
 Only those calls can be given another number than the address.  A result that is a key must match the results of other calls, such as those
 at import, in `copy` or in C code.  A message can bring a result back as a key, so one call with an unknown use rules out its whole file.
@@ -113,6 +113,8 @@ class _Uses:
                 return not self._is_key(parent)
             case ast.BinOp() | ast.Tuple() | ast.List():
                 return self.is_output(parent, depth)
+            case ast.Compare(left=left, ops=[ast.Lt() | ast.Gt()], comparators=[right]):
+                return _is_id_call(left) and _is_id_call(right)  # a tie-breaker needs only some fixed order
             case ast.Dict() if value in parent.values:
                 return self.is_output(parent, depth)
             case ast.Attribute(attr="to_bytes"):

@@ -230,3 +230,12 @@ def test_the_repeatable_hash_hides_no_other_and_lasts_after_the_run():
     assert all(member in members for member in list(members))
     reference = weakref.ref(members.pop())
     assert reference() is None
+
+
+def test_ids_that_only_order_two_objects_are_repeatable():
+    import ast
+
+    from killpoint.sim.interpose.id_sites import find_id_sites
+
+    sites = find_id_sites(ast.parse("def before(a, b):\n    return id(a) < id(b)\n"), follow_attributes=False)
+    assert (len(sites.output), sites.unknown) == (2, ())
