@@ -54,7 +54,7 @@ __all__ = [
 ]
 
 RUNS = 6
-"""The number of opening schedules of each seed.  Those of seed 0 are the calibration runs."""
+"""The number of opening schedules of each seed.  For seed 0 they are the calibration runs."""
 
 EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 """The number of traced events after which calibration ends, in general and for an expensive scenario without roles and phases."""

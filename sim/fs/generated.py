@@ -14,7 +14,7 @@ Tree = Mapping[str, "Callable[[], str] | str | Tree"]
 """The entries of a directory: a function that returns a file's text, the target of a symbolic link, or a subdirectory."""
 
 _FIRST_NUMBER = 3 << 40
-"""Where the inode numbers begin, above those of the disk's nodes."""
+"""Where the inode numbers begin, above the disk's inode numbers."""
 
 
 def _number_path(path: str) -> int:

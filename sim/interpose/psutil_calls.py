@@ -1,4 +1,4 @@
-"""Redirect the C functions of psutil that take a process id.  A host's id may also be that of a real process, which they would change."""
+"""Redirect the C functions of psutil that take a process id.  A host's id may also belong to a real process, which they would change."""
 
 from __future__ import annotations
 

@@ -89,7 +89,7 @@ def locate_await(task: str, coroutine: object) -> CancelledAwait | None:
 
 
 def find_anyio_handle(coroutine: object) -> Any:
-    """Return the `TaskHandle` if this is the coroutine in which anyio wraps that of a task, or None."""
+    """Return the `TaskHandle` if this is the coroutine in which anyio wraps a task's coroutine, or None."""
     frame: FrameType | None = getattr(coroutine, "cr_frame", None)
     if frame is None or frame.f_code.co_qualname != "TaskHandle._run_coro":
         return None
