@@ -11,6 +11,7 @@ import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import fields, is_dataclass
 from difflib import SequenceMatcher, get_close_matches
+from importlib.util import find_spec
 from weakref import WeakSet
 
 from ...properties.verdict import Property
@@ -190,6 +191,12 @@ def _check_packages(scenario: type[Scenario]) -> Iterator[str]:
                 yield f'`{attribute}` holds {name!r}: use the name that `import` takes, such as "socketio" or "sqlalchemy.pool"'
             elif attribute == "preempt_packages" and name.partition(".")[0] in sys.stdlib_module_names:
                 yield f"`preempt_packages` holds {name!r}, but threads are never preempted inside the standard library"
+            elif attribute == "preempt_packages" and not _is_importable(name.partition(".")[0]):
+                yield f"`preempt_packages` holds {name!r}, which is not installed: use the name that `import` takes"
+
+
+def _is_importable(package: str) -> bool:
+    return package in sys.modules or find_spec(package) is not None
 
 
 def _check_versions(scenario: type[Scenario]) -> Iterator[str]:

@@ -252,6 +252,7 @@ def test_a_cluster_runs_for_the_duration_and_refuses_calls():
         ({"preempt_exclude": None}, "`preempt_exclude` is a sequence"),
         ({"preempt_exclude": ["python-socketio"]}, "the name that `import` takes"),
         ({"preempt_packages": ["queue"]}, "standard library"),
+        ({"preempt_packages": ["no_such_package"]}, "not installed"),
     ],
 )
 def test_a_bad_value_is_refused(attributes, complaint):

@@ -7,6 +7,7 @@ import threading
 import time
 from contextlib import nullcontext
 from pathlib import Path
+from types import ModuleType
 
 import pytest
 import trio
@@ -190,14 +191,15 @@ def test_a_package_may_rely_on_the_gil():
     [
         ({"preempt_packages": ["tally"]}, True),
         ({"preempt_packages": ["tally.counts"]}, True),
-        ({"preempt_packages": ["tal"]}, False),
+        ({"preempt_packages": ["tally.count"]}, False),
         ({"preempt_packages": []}, False),
         ({"preempt_exclude": ["tally.other"]}, True),
         ({"preempt_packages": ["tally"], "preempt_exclude": ["tally.counts"]}, False),
         ({"preemption": False}, False),
     ],
 )
-def test_a_scenario_chooses_the_packages(options, fails):
+def test_a_scenario_chooses_the_packages(options, fails, monkeypatch):
+    monkeypatch.setitem(sys.modules, "tally", ModuleType("tally"))
     assert bool(run(planned(AFTER_CALL), counter(library["add"], **options)).failure) == fails
 
 
