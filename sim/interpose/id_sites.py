@@ -4,7 +4,7 @@ Only those calls can be given another number than the address.  A result that is
 at import, in `copy` or in C code.  A message can bring a result back as a key, so one call with an unknown use rules out its whole file.
 
 The analysis follows a result through arithmetic, literal containers, local variables and the parameters of the file's own functions.
-Cost: one parse of the file.
+Cost: one parse of the file.  `may_write_out` needs only one function, and rules out most calls.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from __future__ import annotations
 import ast
 from typing import NamedTuple
 
-__all__ = ["IdSites", "find_id_sites"]
+__all__ = ["IdSites", "find_id_sites", "may_write_out"]
 
 _FORMATTERS = frozenset({"str", "repr", "ascii", "hex", "oct", "bin", "format", "print"})
 _WRITERS = frozenset({"format", "dumps", "pack", "packb", "send", "reply", "request", "observe"}).union(
@@ -50,6 +50,12 @@ def find_id_sites(tree: ast.Module, *, follow_attributes: bool) -> IdSites:
     return IdSites(frozenset((call.end_lineno, call.end_col_offset) for call in output), tuple(sorted(unknown)))
 
 
+def may_write_out(function: ast.Module) -> bool:
+    """Return False if `find_id_sites` would find no output in a function of an installed file, whatever the rest of the file is."""
+    uses = _Uses(function, follow_attributes=False, is_whole_file=False)
+    return any(uses.is_output(node, _DEPTH) for node in uses.parents if _is_id_call(node))
+
+
 def _is_id_call(node: ast.AST) -> bool:
     return isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "id"
 
@@ -81,7 +87,7 @@ def _packs_pointer(call: ast.Call) -> bool:
 class _Uses:
     """Follows values through the syntax tree of one module."""
 
-    def __init__(self, tree: ast.Module, *, follow_attributes: bool) -> None:
+    def __init__(self, tree: ast.Module, *, follow_attributes: bool, is_whole_file: bool = True) -> None:
         self.parents: dict[ast.AST, ast.AST] = {}
         nodes: list[ast.AST] = [tree]
         for node in nodes:
@@ -90,6 +96,7 @@ class _Uses:
                 nodes.append(child)
         self._functions = {node.name: node for node in tree.body if isinstance(node, _Function)}
         self._follow_attributes = follow_attributes
+        self._is_whole_file = is_whole_file
 
     def is_contained(self, call: ast.Call) -> bool:
         """Return True if a call needs the address, but its result cannot meet one that was written out."""
@@ -140,6 +147,8 @@ class _Uses:
         name = _name_callee(call)
         if isinstance(call.func, ast.Attribute):
             return name in _WRITERS and not _packs_pointer(call) and not self._is_key(call)
+        if not self._is_whole_file:
+            return True  # the callee may be a function of the file
         if name in self._functions:
             function = self._functions[name]
             parameter = parent.arg if isinstance(parent, ast.keyword) else _name_parameter(function, call, value)

@@ -13,6 +13,7 @@ import asyncio
 import atexit
 import selectors
 import sys
+from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import Any

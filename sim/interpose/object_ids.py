@@ -10,7 +10,9 @@ from __future__ import annotations
 
 import ast
 import builtins
+import inspect
 import sys
+import tokenize
 import warnings
 import weakref
 from collections import Counter
@@ -26,7 +28,7 @@ from ..noise import keyed_integer
 from ..runtime.process_state import state_of
 from ..threaded.context import as_real_thread
 from . import current as running
-from .id_sites import IdSites, find_id_sites
+from .id_sites import IdSites, find_id_sites, may_write_out
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -86,6 +88,27 @@ def _read_sites(filename: str) -> IdSites:
 
 
 @cache
+def _may_write_out(filename: str, first_line: int) -> bool:
+    """Return False if a function only needs addresses.  This saves parsing the large files of packages."""
+    with as_real_thread(), running.outside(), warnings.catch_warnings(action="ignore"):
+        try:
+            with tokenize.open(filename) as file:
+                source = "".join(inspect.getblock(file.readlines()[first_line - 1 :]))
+            if source[:1].isspace():
+                source = f"if True:\n{source}"
+            return may_write_out(ast.parse(source))
+        except (OSError, SyntaxError, ValueError, RecursionError, tokenize.TokenError):
+            return True
+
+
+def _is_ruled_out(code: CodeType) -> bool:
+    """Return True for a named function of an installed file that writes no `id` out.  The user's files are always read whole."""
+    if not code.co_name.isidentifier() or not code.co_flags & inspect.CO_OPTIMIZED or not is_installed(code.co_filename):
+        return False
+    return not _may_write_out(code.co_filename, code.co_firstlineno)
+
+
+@cache
 def _locate_end(code: CodeType, offset: int) -> tuple[int | None, int | None]:
     """Return the line and column at which the expression of an instruction ends."""
     _, line, _, column = next(islice(code.co_positions(), offset // 2, None))
@@ -118,6 +141,8 @@ def _identify(thing: object, /) -> int:
     if machine is None or not machine.world.event_log.repeatable:
         return _address_of(thing)
     if sites is None:
+        if _is_ruled_out(code):
+            return _address_of(thing)
         sites = _sites[code.co_filename] = _read_sites(code.co_filename)
     if sites.unknown or _locate_end(code, frame.f_lasti) not in sites.output:
         return _address_of(thing)

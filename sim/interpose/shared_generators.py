@@ -16,6 +16,7 @@ from random import Random
 from types import BuiltinMethodType
 from typing import TYPE_CHECKING, Any
 
+from ..base.subclasses import list_subclasses
 from ..noise import keyed_integer
 from ..runtime.process_state import state_of
 from . import current as running
@@ -115,14 +116,9 @@ class _StoredMethods:
 STORED_METHODS = _StoredMethods()
 
 
-def _list_subclasses(kind: type) -> list[type]:
-    children: list[type] = type.__subclasses__(kind)
-    return [kind, *(each for child in children for each in _list_subclasses(child))]
-
-
 def redirect_unseeded() -> None:
     """Find and redirect the generators without a seed.  Cost: one or two passes over all objects, of a few milliseconds each."""
-    instances = [thing for thing in gc.get_referrers(*_list_subclasses(Random)) if issubclass(type(thing), Random)]
+    instances = [thing for thing in gc.get_referrers(*list_subclasses(Random)) if issubclass(type(thing), Random)]
     found = [generator for generator in instances if is_plain(generator) and _is_unseeded(generator)]
     if not found:
         return

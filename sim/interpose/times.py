@@ -18,6 +18,7 @@ from functools import partial
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any, TypeAlias
 
+from ..base.subclasses import list_subclasses
 from ..threaded import blocking as threads
 from ..threaded.timeouts import check_timeout
 from . import current as running
@@ -137,7 +138,7 @@ class Dates:
 
 def rebind(caller: Callable[[], Any] = running.machine) -> None:
     """Patch all existing references to `datetime.now` and `datetime.utcnow`."""
-    for thing in gc.get_objects():
+    for thing in gc.get_referrers(*list_subclasses(datetime)):
         if type(thing) is BuiltinFunctionType and thing.__name__ in _SIMULATED:
             kind = thing.__self__
             if isinstance(kind, type) and issubclass(kind, datetime):

@@ -13,6 +13,7 @@ from __future__ import annotations
 
 import gc
 import sys
+from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections import OrderedDict
 from itertools import islice
 from types import FunctionType

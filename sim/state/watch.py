@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gc
 import sys
+from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections import deque
 from collections.abc import Callable, Collection, Iterator
 from itertools import chain

@@ -15,6 +15,7 @@ from __future__ import annotations
 import asyncio
 import gc
 import sys
+from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections import Counter
 from types import FunctionType, ModuleType
 from typing import TYPE_CHECKING, Any
