@@ -77,6 +77,11 @@ def _fingerprint() -> tuple[int, str]:
     return len(sys.modules), next(reversed(sys.modules))
 
 
+def _pop_modules(names: list[str]) -> dict[str, ModuleType]:
+    """Remove entries from `sys.modules` and return them.  This runs twice per slice, so it has no loop in Python."""
+    return dict(zip(names, map(sys.modules.pop, names), strict=True))
+
+
 class HostModules:
     """The modules of one incarnation.
 
@@ -100,6 +105,7 @@ class HostModules:
         self._others: dict[str, ModuleType] = {}
         self._other_names: list[str] = []
         self._scanned = 0, ""
+        self._found: dict[str, Any] = {}  # the specs of modules that are about to be imported
         self._importers: dict[int, int] = {}  # the simulated identity of each OS thread that imports outside
         self.swaps: tuple[Swap, ...] = (
             (BOOTSTRAP, "_find_and_load", self._import),
@@ -115,7 +121,7 @@ class HostModules:
         modules = sys.modules
         if self._scanned != _fingerprint():
             self._other_names = [name for name, module in list(modules.items()) if self._is_own(name, module)]
-        self._others = {name: modules.pop(name) for name in self._other_names if name in modules}
+        self._others = _pop_modules(list(filter(modules.__contains__, self._other_names)))
         modules[_MARKER.__name__] = _MARKER
         modules.update(self._own)
 
@@ -123,8 +129,10 @@ class HostModules:
         """Undo `install`, and keep the user's modules that the host has imported meanwhile."""
         modules, known = sys.modules, self._own
         recent = list(takewhile(_MARKER.__name__.__ne__, reversed(modules)))
-        own = [name for name in reversed(recent) if name in known or self._is_own(name, modules[name])]
-        self._own = {name: modules.pop(name) for name in own}
+        recent.reverse()
+        if recent != list(known):  # most slices import nothing
+            recent = [name for name in recent if name in known or self._is_own(name, modules[name])]
+        self._own = _pop_modules(recent)
         del modules[_MARKER.__name__]
         modules.update(self._others)
         self._scanned = _fingerprint()
@@ -153,6 +161,8 @@ class HostModules:
 
     def _find(self, name: str, *args: Any) -> Any:
         """Search the real disk for a module.  Import hooks, such as pytest's, use `os` and `pathlib` for that."""
+        if name in self._found:
+            return self._found.pop(name)
         with self._outside():
             spec = _find_spec(name, *args)
         if self._is_hidden:
@@ -171,8 +181,12 @@ class HostModules:
         parent = name.rpartition(".")[0]
         if parent and parent not in sys.modules:
             import_(parent)
-        if name in sys.modules or self._runs_in_host(name, parent):
+        if name in sys.modules:
             return _load(name, import_)
+        if self._may_run_in_host(name, parent):
+            spec = self._find(name, getattr(sys.modules[parent], "__path__", ()) if parent else None)
+            if self._runs_in_host(name, spec):
+                return self._load_found(name, spec, import_)
         before, self._importers = self._importers, self._importers | {_real_ident(): self._get_ident()}
         try:
             with self._outside():
@@ -202,13 +216,23 @@ class HostModules:
             self._is_hidden = False
             self.install()
 
-    def _runs_in_host(self, name: str, parent: str) -> bool:
-        """Return True if the module `name`, which is not loaded yet, is Python code of the user's."""
-        top = name.partition(".")[0]
-        if top in _SHARED or (parent and not self._is_own(parent, sys.modules[parent])):
+    def _load_found(self, name: str, spec: Any, import_: Callable[..., Any]) -> Any:
+        """Import a module without searching for it again."""
+        self._found[name] = spec
+        try:
+            return _load(name, import_)
+        finally:
+            self._found.pop(name, None)
+
+    def _may_run_in_host(self, name: str, parent: str) -> bool:
+        """Return False if a module that is not loaded yet belongs to a shared package."""
+        if name.partition(".")[0] in _SHARED:
             return False
-        path = getattr(sys.modules[parent], "__path__", ()) if parent else None
-        locations = list(_locations(self._find(name, path)))
+        return not parent or self._is_own(parent, sys.modules[parent])
+
+    def _runs_in_host(self, name: str, spec: Any) -> bool:
+        """Return True if the module is Python code of the user's or of a reloaded package."""
+        locations = list(_locations(spec))
         if any(location.endswith(tuple(EXTENSION_SUFFIXES)) for location in locations):
             return False
-        return top in self._packages or any(map(is_user_path, locations))
+        return name.partition(".")[0] in self._packages or any(map(is_user_path, locations))
