@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from itertools import chain, pairwise
+from itertools import chain, combinations, pairwise
 
 from msgspec.structs import replace
 
@@ -18,6 +18,9 @@ from .injection import strike_of
 
 VARIANTS = 16
 """The number of variants without noise that are tried for a noisy schedule."""
+
+_PAIR_SEEDS = 4
+"""The number of seeds under which two simultaneous calls are tried."""
 
 RETIMINGS = 60
 """The number of randomly retimed candidates that are tried in place of noise."""
@@ -38,6 +41,25 @@ def align_calls(runner: CandidateRunner) -> None:
         if isinstance(earlier, Call) and isinstance(later, Call) and earlier.client != later.client:
             candidates.append(replace_action(quiet, index, move_action(later, earlier.at)))
     runner.attempt_each(candidates)
+
+
+def keep_two_calls(runner: CandidateRunner) -> None:
+    """Try two simultaneous calls of one operation and nothing else, which is the shape of a lost update.
+
+    Several seeds are tried, because clients that choose a host at random must choose different ones.
+    """
+    if not has_noise(runner.schedule):
+        return
+    quiet = without_noise(runner.schedule)
+    calls = [action for action in quiet.actions if isinstance(action, Call)]
+    pairs: dict[str, tuple[Call, Call]] = {}
+    for earlier, later in combinations(calls, 2):
+        if earlier.operation == later.operation and earlier.client != later.client:
+            pairs.setdefault(earlier.operation, (earlier, later))
+    for seed in range(_PAIR_SEEDS):
+        for earlier, later in pairs.values():
+            if runner.attempt(quiet.replace(actions=(earlier, move_action(later, earlier.at)), seed=seed)):
+                return
 
 
 def remove_noise(runner: CandidateRunner, seeds: int = VARIANTS) -> None:

@@ -124,7 +124,7 @@ SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
     Step(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, deletion.delete_actions),
     Step(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
-    Step(Shape.ANY, _limit_search(5, noise.align_calls), _REMOVE_NOISE_BRIEFLY),
+    Step(Shape.ANY, _limit_search(5, noise.align_calls), _limit_search(8, noise.keep_two_calls), _REMOVE_NOISE_BRIEFLY),
     Step(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
     Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE),
     Step(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from contextlib import suppress
+from itertools import islice
 from typing import ClassVar
 
 import pytest
@@ -11,6 +12,8 @@ import trio
 
 from killpoint import Call, Inject, Scenario, Schedule, faults, operation
 from killpoint.explore.campaign.loop import search
+from killpoint.explore.shrink.passes.noise import keep_two_calls
+from killpoint.explore.shrink.runner import CandidateRunner
 from killpoint.explore.shrink.shrinker import shrink
 from killpoint.report.text import run_lines
 from killpoint.sim.faults import Kill
@@ -90,3 +93,40 @@ def test_a_failure_that_needs_one_delay_takes_a_few_dozen_runs():
     shrunk = shrink(Leaky, search(Leaky, seed=1, examples=200))
     assert (shrunk.actions, len(shrunk.schedule.overrides)) == (0, 1)
     assert shrunk.runs < 40
+
+
+async def store(host):
+    value = 0
+    while True:
+        message = await host.receive()
+        if message.payload is not None:
+            assert message.payload > value, "a lost update"
+            value = message.payload
+        message.reply(value)
+
+
+async def increment(host):
+    while True:
+        message = await host.receive()
+        value = await host.request("store", None, timeout=1)
+        message.reply(await host.request("store", value + 1, timeout=1))
+
+
+class Balanced(Scenario):
+    hosts: ClassVar = {"store": store, "a": increment, "b": increment}
+
+    @operation()
+    async def add(self, client):
+        await client.request(client.random.choice("ab"), None, timeout=1)
+
+
+def test_a_lost_update_behind_a_load_balancer_becomes_two_simultaneous_calls():
+    calls = (Call(0.5, "c1", "add"), Call(0.5, "c1", "add"), Call(0.53, "c2", "add"))
+    records = (run(Schedule("Balanced", seed, calls, noise=Noise(latency=0.1)), Balanced) for seed in range(100))
+    failing = list(islice((record for record in records if record.failure is not None), 5))
+    assert len(failing) == 5
+    for record in failing:
+        runner = CandidateRunner(Balanced, record, budget=4, each=lambda: None, stop=lambda: False)
+        keep_two_calls(runner)
+        assert runner.schedule.actions == (Call(0.5, "c1", "add"), Call(0.5, "c2", "add"))
+        assert not runner.schedule.noise
