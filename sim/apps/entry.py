@@ -163,6 +163,11 @@ class App:
     def __repr__(self) -> str:
         return f"app({str(self._target)!r})"
 
+    @property
+    def has_files(self) -> bool:
+        """True if the app has initial files."""
+        return bool(self._files)
+
     def source_files(self) -> set[Path]:
         """Return the app's Python files, for `Scenario.code_digest`."""
         return find_sources(self._target if isinstance(self._target, Path) else re.split("[.:]", self._target)[0])

@@ -73,10 +73,13 @@ class Process:
         self._packages: Container[str] = packages | world.reloaded if probed is None else probed
         self._modules = HostModules(self._packages, self._outside, hidden=probed is not None or bool(world.reloaded))
         self._is_outside = False
+        assert world.running is not None
+        files = files_of(world.running)
+        if files.sources is not None:  # an app that applies a schema sees the whole project
+            self._modules.folders = files.sources
+        files.sources = self._modules.folders
         if argv[0].startswith("/") and is_user_path(argv[0]):
             self._modules.folders.add(argv[0].rpartition("/")[0])
-        assert world.running is not None
-        files_of(world.running).sources = self._modules.folders
         variables = {os.fsencode(name): os.fsencode(value) for name, value in env.items()}
         self._identity: list[Swap] = [
             (vars(sys), "argv", list(argv)),

@@ -52,19 +52,20 @@ def _run_app(app: App, run_setup: _Setup) -> Snapshot:
         probe = Probe(shared)
         try:
             with probing(probe):
-                return run_setup(partial(_call_app, app))
+                return run_setup(partial(_call_app, app, str(Path.cwd())))
         except ServerError:
             if probe.failed <= shared:
                 raise
         shared |= probe.failed
 
 
-def _call_app(app: App, host: SimHost) -> object:
+def _call_app(app: App, folder: str, host: SimHost) -> object:
+    _show_project([folder], host, enter=not app.has_files)
     try:
         return app(host)
     except SystemExit as error:
         if error.code not in (None, 0):
-            raise
+            raise ServerError(f"{app} exited with {error.code!r}") from None
     return None
 
 
@@ -79,12 +80,17 @@ def _list_project_folders(function: Callable[..., object]) -> list[str]:
 
 
 def _call_function(function: Callable[[str], object], url: str, folders: list[str], host: SimHost) -> object:
-    project = files_of(host._machine).sources = _ProjectFolders(folders[0])
+    _show_project(folders, host, enter=True)
+    return function(url)
+
+
+def _show_project(folders: list[str], host: SimHost, *, enter: bool) -> None:
+    """Let a host read the real files in `folders`.  With `enter`, the first folder becomes its working directory."""
+    project = files_of(host._machine).sources = _ProjectFolders(folders[0] if enter else "/")
     for folder in folders:
         project.add(folder)
-    if project.find_deepest(folders[0]) is not None:
+    if enter and project.find_deepest(folders[0]) is not None:
         os.chdir(folders[0])
-    return function(url)
 
 
 class _ProjectFolders(SourceFolders):

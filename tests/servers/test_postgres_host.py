@@ -94,10 +94,11 @@ def test_an_app_can_migrate_and_end_with_exit(tmp_path):
         assert call(lambda: query("SELECT * FROM made")) == [[7]]
 
 
-def test_alembic_reads_the_files_of_the_project(tmp_path, monkeypatch):
+@pytest.mark.parametrize("as_command", [False, True])
+def test_alembic_reads_the_files_of_the_project(as_command, tmp_path, monkeypatch):
     command, config = pytest.importorskip("alembic.command"), pytest.importorskip("alembic.config")
     (tmp_path / "migrations/versions").mkdir(parents=True)
-    (tmp_path / "alembic.ini").write_text("[alembic]\nscript_location = migrations")
+    (tmp_path / "alembic.ini").write_text("[alembic]\nscript_location = migrations\nsqlalchemy.url = postgresql+pg8000://shop@db/shop")
     (tmp_path / "migrations/env.py").write_text(ALEMBIC_ENV)
     revision = "from alembic import op\nrevision, down_revision = 'a', None\ndef upgrade(): op.execute('CREATE TABLE made AS SELECT 7')"
     (tmp_path / "migrations/versions/a.py").write_text(revision)
@@ -108,9 +109,17 @@ def test_alembic_reads_the_files_of_the_project(tmp_path, monkeypatch):
         settings.set_main_option("sqlalchemy.url", url.replace("postgresql:", "postgresql+pg8000:"))
         command.upgrade(settings, "head")
 
-    cluster, call = open_cluster({"db": servers.postgres(upgrade)})
+    schema = app("alembic", args=["upgrade", "head"]) if as_command else upgrade
+    cluster, call = open_cluster({"db": servers.postgres(schema)})
     with cluster:
         assert call(lambda: query("SELECT * FROM made")) == [[7]]
+
+
+def test_a_failed_schema_command_is_reported_with_its_status_and_output(tmp_path):
+    script = tmp_path / "migrate.py"
+    script.write_text("import sys\nprint('no such revision')\nsys.exit(3)")
+    with pytest.raises(servers.ServerError, match=r"(?s)the schema of db failed: app\(.*\) exited with 3\nno such revision"):
+        open_cluster({"db": servers.postgres(app(script))})
 
 
 def test_an_edited_schema_file_is_read_again_and_its_error_has_a_line(tmp_path):
