@@ -17,6 +17,7 @@ from opcode import opname
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple, cast
 
+from ..explore.campaign.sampling_timer import is_sampling
 from ..report.formatting import clean, event_text, instant
 from ..report.segments import is_bare, segment_of
 from ..report.spacetime_data import evidence_items
@@ -29,6 +30,7 @@ from ..sim.rerun import Observer, rerun
 from ..sim.runtime.debugging import call_as_debugger, instrument
 from ..sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from ..sim.scenario import Scenario
+from ..sim.servers import find_servers
 from ..sim.threaded.carriers import RealCarrier
 from ..sim.world import World
 from .moment import short_path
@@ -95,7 +97,14 @@ def _no_such_host(name: str, world: World) -> str:
 
 def _runs_host_code(world: World, frame: FrameType) -> bool:
     """Return True if `frame` belongs to the program of a live host.  Dead hosts run their clean-up code only to be freed."""
-    return world.running is not None and world.running.alive and is_program(frame.f_code.co_filename)
+    if world.running is None or not world.running.alive:
+        return False
+    return is_program(frame.f_code.co_filename) and not is_sampling(frame)
+
+
+def _refuse_server(scenario: type[Scenario], host: str | None) -> None:
+    if host in dict(find_servers(scenario)):
+        raise NoStopError(f"{host} is a real server, which has no Python code to stop in: name a host that calls it")
 
 
 class _HostPdb(pdb.Pdb):
@@ -244,6 +253,7 @@ def break_at(record: Record, scenario: type[Scenario], time: float, host: str | 
         NoStopError: the host runs no code after that time.
         DebuggerQuit: the user quit the debugger.
     """
+    _refuse_server(scenario, host)
     observer = _TimeBreakpoint(time, host)
     with _restoring_trace(), host_breakpoints():
         again = rerun(record.schedule, scenario, observer)
@@ -346,6 +356,7 @@ def stop_at_failure(record: Record, scenario: type[Scenario], interact: Callable
     """
     if record.failure is None:
         raise NoStopError("no property fails in this run, so there is no failure to stop at")
+    _refuse_server(scenario, host)
     with _restoring_trace():
         return rerun(record.schedule, scenario, _FailureBreakpoint(record, host, interact))
 

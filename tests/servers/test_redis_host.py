@@ -9,6 +9,7 @@ from server_clients import open_cluster
 
 import killpoint
 from killpoint import Scenario, Unknown, faults, operation, servers, unique
+from killpoint.debugging.debugger import NoStopError, break_at
 from killpoint.explore.stale import strike_notes
 from killpoint.properties import Durable
 from killpoint.sim import codec
@@ -130,3 +131,9 @@ def test_a_replay_names_another_version_of_the_server(tmp_path):
     replayed = killpoint.load(path)
     assert replayed.changes == (f"cache ran Redis 1.0 then, {record.statistics.servers['cache']} now",)
     assert "another server" in replayed.stale
+
+
+def test_the_debugger_refuses_to_stop_in_a_server():
+    record = run(killpoint.Schedule("InMemory", 0), InMemory)
+    with pytest.raises(NoStopError, match="cache is a real server"):
+        break_at(record, InMemory, 0.0, "cache")
