@@ -29,7 +29,7 @@ from ..report.races import RaceReport, race_report_lines
 from ..report.shared_state import SharedStateCause, shared_cause_lines
 from ..report.statements import StatementReport, statement_report_lines
 from ..report.stats import Tally
-from ..report.text import conditions_text, failing_lines, run_lines, unusual_conditions_text
+from ..report.text import conditions_text, failing_lines, logged_error_lines, run_lines, unusual_conditions_text
 from ..report.verdicts import indent_lines
 from ..sim import codec
 from ..sim.fault import draw_from_mix
@@ -92,20 +92,20 @@ class Finding(msgspec.Struct, frozen=True):
     def lines(self, replay: str | None = None) -> list[str]:
         """Return the lines of the failure report.  `replay` overrides the default `killpoint replay` command."""
         command = f"killpoint replay {shlex.quote(str(self.path))}"
-        return [*self.summary_lines(), f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]
+        lines = self.summary_lines() + logged_error_lines(self.record)
+        if self.shrunk.spent or self.shrunk.stopped:
+            lines.append(f"Shrink:   killpoint shrink {shlex.quote(str(self.path))}")
+        return [*lines, f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]
 
     def summary_lines(self) -> list[str]:
         """Return the evidence, the result of shrinking and the schedule."""
         record, shrunk = self.record, self.shrunk
         lines = failing_lines(record)
         conditions = f"; {conditions_text(record, seed=False)}" if shrunk.before else unusual_conditions_text(record)
-        what = "time" if shrunk.late else "run"
         lines.append(
             f"{_describe_reduction(shrunk)} "
             f"({format_count(shrunk.runs, 'run')}, {self.seconds:.1f} s"
-            f"{'; ended early because the runs hang or flood the network' if shrunk.cut_short else ''}"
-            f"{f'; reached the {what} limit, continue with `killpoint shrink`' if shrunk.spent else ''}"
-            f"{'; interrupted, continue with `killpoint shrink`' if shrunk.stopped else ''}), "
+            f"{_describe_early_end(shrunk)}), "
             f"{self.confirmation.words}{conditions}:"
         )
         lines += run_lines(record) or indent_lines(["(no action is needed)"])
@@ -113,6 +113,19 @@ class Finding(msgspec.Struct, frozen=True):
         lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
         lines += shared_cause_lines(self.shared_cause)
         return lines
+
+
+def _describe_early_end(shrunk: Shrunk) -> str:
+    """Return a clause with the reason why shrinking did not finish, or an empty string."""
+    if shrunk.cut_short:
+        return "; ended early because the runs hang or flood the network"
+    if shrunk.stopped:
+        return "; interrupted, continue with `killpoint shrink`"
+    if shrunk.late:
+        return "; reached the time limit, continue with `killpoint shrink`"
+    if shrunk.spent:
+        return "; reached the run limit, continue with `killpoint shrink`"
+    return ""
 
 
 def _describe_reduction(shrunk: Shrunk) -> str:

@@ -19,7 +19,7 @@ import msgspec
 from ..properties.history import Complete, Invoke, Observe, Outcome
 from ..properties.judged import Judged
 from ..properties.verdict import Status, Verdict
-from ..sim.record import Record
+from ..sim.record import Handling, Record
 from ..sim.recording.last_output import list_last_output
 from ..sim.schedule import Action, Inject
 from .checked import describe_idle, describe_unmet
@@ -159,8 +159,8 @@ class Tally(msgspec.Struct):
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
         self.observed = sorted(observed)
         self._add_judged(record.judged)
-        if record.failure is None:  # in a failing run, a refusal may be what ended it
-            for error in record.errors:
+        for error in record.errors:
+            if record.failure is None or error.handling is not Handling.REFUSED:  # in a failing run, a refusal may be what ended it
                 _count(self.errors.setdefault(error.handling.value, {}), label_error(error), error.times)
         for function in pending.values():
             _count(self.operations.setdefault(function, {}), Outcome.INFO.value)

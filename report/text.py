@@ -14,7 +14,7 @@ from ..properties.verdict import Status
 from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
-from ..sim.record import Record, Strike
+from ..sim.record import Handling, Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
     Action,
@@ -120,6 +120,17 @@ def output_lines(record: Record) -> list[str]:
     if len(shown) < len(record.logs):
         heading = f"Output of the hosts (the last {len(shown)} of {len(record.logs):,} lines; `killpoint replay --all` shows all):"
     return [heading, *indent_lines(columns(rows))]
+
+
+def logged_error_lines(record: Record) -> list[str]:
+    """Return the last error that a host logged, if hosts logged exceptions.  A framework hides the cause of a failed request there."""
+    if not any(error.handling is Handling.LOGGED for error in record.errors):
+        return []
+    for log in reversed(record.logs):
+        if log.level in ("error", "critical"):
+            rows = [clean(line, 300) for line in log.text.split("\n")[:_OUTPUT_ROWS]]
+            return [f"Last error in the log, from {clean(log.host, 40)} at {seconds(log.time)}:", *indent_lines(rows)]
+    return []
 
 
 def conditions_text(record: Record, *, seed: bool = True) -> str:

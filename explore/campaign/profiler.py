@@ -29,7 +29,7 @@ _PARTS = {
     "properties": "the checkers",
     "sim": SIMULATION,
     "model": "",
-    **dict.fromkeys(("checking", "cli", "explore", "killpoint", "real", "report"), "the search itself"),
+    **dict.fromkeys(("checking", "cli", "explore", "killpoint", "real", "report"), "Killpoint's search"),
 }
 
 

@@ -52,7 +52,8 @@ def compare(
         old, new = written.get(path), left.get(path)
         nodes = [entry.node for entry in (old, new) if entry is not None]
         state = _describe(path, old, new)
-        if state.difference or path not in parents:
+        is_source_folder = any(isinstance(node, Directory) and node.holds_code for node in nodes)
+        if state.difference or not (path in parents or is_source_folder):
             rank = min(ranks.get(node, len(ranks)) for node in nodes)
             rows.append(((not any(node in first for node in nodes), not state.difference, rank, new is None, path), state))
     return [state for _, state in sorted(rows, key=lambda row: row[0])]

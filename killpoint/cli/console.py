@@ -125,13 +125,13 @@ class ProgressLog:
         self._clock = clock
         self._due = clock() + seconds / 2  # the first line comes early, since start-up was silent
 
-    def tell(self, what: str, done: int, total: int, told: str) -> None:
+    def tell(self, what: str, done: int, total: int, told: str, *, unit: str = "") -> None:
         """Write a line such as `exploring 120/300: STATUS` if one is due."""
         now = self._clock()
         if self._stream is None or now < self._due:
             return
         self._due = now + self._seconds
-        self._stream.write(f"{what} {done:,}/{total:,}{f': {told}' if told else ''}\n")
+        self._stream.write(f"{what} {done:,}/{total:,}{unit}{f': {told}' if told else ''}\n")
         self._stream.flush()
 
 

@@ -172,7 +172,7 @@ class _Campaign:
         if self._timed:
             told = f"{format_count(self.tally.schedules, 'schedule')}, {told}"
             self._progress.update(self._task, completed=min(passed, MINUTE), told=told)
-            self._pulse.tell("seconds of exploring", round(min(passed, MINUTE)), round(MINUTE), told)
+            self._pulse.tell("exploring", round(min(passed, MINUTE)), round(MINUTE), told, unit=" s")
         else:
             self._progress.update(self._task, advance=1, told=told)
             self._pulse.tell("exploring", self.tally.schedules, self.examples - self.options.start, told)

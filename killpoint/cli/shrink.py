@@ -85,7 +85,7 @@ def shrinker_with_progress(
         passed = min(time.monotonic() - started, seconds)
         told = f"{format_count(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
         progress.update(task, completed=passed, told=told)
-        pulse.tell("seconds of shrinking", round(passed), round(seconds), told)
+        pulse.tell("shrinking", round(passed), round(seconds), told, unit=" s")
         heartbeat.begin(f"shrinking, after {format_count(shrinker.runs, 'run')},")  # covers the final confirmation too
 
     shrinker = Shrinker(scenario, record, budget=shrink.BUDGET if runs is None else runs, each=each, stop=stop, first=first)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterable, Iterator
 from importlib.machinery import SourceFileLoader
 from types import FunctionType
 from typing import Any
+from weakref import ref
 
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
@@ -80,7 +81,8 @@ def _is_unavoidable(change: Change) -> bool:
     package = change.path.partition(".")[0]
     is_counter = type(change.holder) is Value or {type(change.old), type(change.new)} <= {int, float}
     is_tracked = type(change.holder.owner) is set and find_module(change.key).partition(".")[0] == package
-    return (is_counter or is_tracked) and package in _packages and not can_reload(package)
+    is_registered = type(change.key) is int and any(issubclass(type(value), ref) for value in (change.old, change.new))
+    return (is_counter or is_tracked or is_registered) and package in _packages and not can_reload(package)
 
 
 class SharedState:

@@ -165,6 +165,7 @@ def test_shrinking_reports_reaching_its_time_limit(tmp_path: Path, monkeypatch: 
     assert done.shrunk.runs == 0
     assert done.record is record
     assert "reached the time limit, continue with `killpoint shrink`" in "".join(done.lines())
+    assert f"Shrink:   killpoint shrink {done.path}" in done.lines()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "soon")
     with pytest.raises(ValueError, match="KILLPOINT_SHRINKING is 'soon': give the seconds"):
         read_shrink_limit()

@@ -128,6 +128,15 @@ def test_a_package_whose_extension_imports_modules_stays_shared_and_is_named(wri
     assert run(RESTART, scenario).statistics.shared_state == ("native.items",)
 
 
+@pytest.mark.parametrize(("package", "key", "names"), [("numbered", 1, ()), ("named", "main", ("named.sessions.data",))])
+def test_a_weak_table_of_a_package_is_named_unless_it_only_numbers_objects(write, monkeypatch, package, key, names):
+    write(f"site-packages/{package}/__init__.py", "import weakref\nclass Session: ...\nsessions = weakref.WeakValueDictionary()")
+    write(f"site-packages/{package}/core{EXTENSION_SUFFIXES[0]}", "PyImport_ImportModule")
+    monkeypatch.setattr(sys, "kept", None, raising=False)  # keeps the entry beyond the run
+    source = f"import sys, {package}\nsys.kept = {package}.sessions[{key!r}] = {package}.Session()"
+    assert run(RESTART, with_apps(write("script.py", source))).statistics.shared_state == names
+
+
 def test_a_package_that_cannot_be_imported_in_a_host_stays_shared_and_the_others_are_still_found(write):
     write("site-packages/picky.py", "import os\nif os.getenv('HOSTNAME') in ('a', 'b'): raise RuntimeError('not here')")
     write("site-packages/vendor.py", STATE["flag"])

@@ -12,7 +12,8 @@ from itertools import count
 import pytest
 import trio
 
-from killpoint.sim.interpose.id_sites import find_id_sites
+from killpoint.sim.interpose import object_ids
+from killpoint.sim.interpose.id_sites import find_id_sites, may_write_out
 from killpoint.sim.world import World
 
 NUMBERS = count()
@@ -131,6 +132,23 @@ def test_a_result_is_followed_to_its_uses(body, is_output):
     tree = ast.parse(f"def use(x):\n    {body}\ndef label(key, number):\n    return table[key] + str(number)")
     sites = find_id_sites(tree, follow_attributes=True)
     assert (len(sites.output), sites.unknown) == ((1, ()) if is_output else (0, (2,)))
+    if find_id_sites(tree, follow_attributes=False).output:
+        assert may_write_out(ast.parse(f"def use(x):\n    {body}"))
+
+
+def test_only_the_files_of_a_package_that_write_an_id_out_are_parsed(tmp_path, monkeypatch):
+    folder = tmp_path / "site-packages"
+    folder.mkdir()
+    (folder / "id_keys.py").write_text("class Table:\n    @staticmethod\n    def key(x):\n        return id(x)")
+    (folder / "id_names.py").write_text("def label(number):\n    return f'q{number}'\ndef name(x):\n    return label(id(x))")
+    monkeypatch.syspath_prepend(folder)
+    keys, names = importlib.import_module("id_keys"), importlib.import_module("id_names")
+    del sys.modules["id_keys"], sys.modules["id_names"]
+    results = []
+    run({"a": lambda _host: results.extend([keys.Table.key(keys), names.name(keys)])}, loop="asyncio")
+    assert results[0] == id(keys)
+    assert results[1] != names.name(keys)
+    assert keys.__file__ not in object_ids._sites
 
 
 GENERATORS = """
@@ -234,8 +252,6 @@ def test_the_repeatable_hash_hides_no_other_and_lasts_after_the_run():
 
 def test_ids_that_only_order_two_objects_are_repeatable():
     import ast
-
-    from killpoint.sim.interpose.id_sites import find_id_sites
 
     sites = find_id_sites(ast.parse("def before(a, b):\n    return id(a) < id(b)\n"), follow_attributes=False)
     assert (len(sites.output), sites.unknown) == (2, ())
