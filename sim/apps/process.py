@@ -6,14 +6,17 @@ of the user's modules.
 
 from __future__ import annotations
 
+import multiprocessing.util
 import os
 import sys
 import traceback
+import typing
 from collections.abc import Container, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from importlib import import_module
 from types import ModuleType
 from typing import TYPE_CHECKING
+from weakref import WeakValueDictionary
 
 from ..base.frames import ADVICE, is_installed, is_program
 from ..interpose import current as running
@@ -46,6 +49,12 @@ def _ignore(*_: object) -> None:
     """Stand in for `os.putenv` and `os.unsetenv`, which only matter to child processes and C code."""
 
 
+def _clear_typing_caches() -> None:
+    """Empty the caches of subscripted types.  Each class in them keeps a dead incarnation's copy of a whole package alive."""
+    for clear in vars(typing)["_cleanups"]:
+        clear()
+
+
 def _exchange(swaps: list[Swap]) -> None:
     """Exchange each value with the one in its namespace.  A second call undoes the first, and keeps what the program has assigned."""
     for place, (namespace, name, value) in enumerate(swaps):
@@ -68,6 +77,8 @@ class Process:
         self, world: MachineWorld, argv: Sequence[str], env: Mapping[str, str], path: Sequence[str], packages: frozenset[str]
     ) -> None:
         self._world = world
+        if world.reloaded:
+            _clear_typing_caches()
         probe = active_probe()
         probed = None if probe is None else probe.start(packages)
         self._packages: Container[str] = packages | world.reloaded if probed is None else probed
@@ -87,6 +98,7 @@ class Process:
             (vars(os.environb), "_data", variables),
             (vars(os), "putenv", _ignore),
             (vars(os), "unsetenv", _ignore),
+            (vars(multiprocessing.util), "_afterfork_registry", WeakValueDictionary()),  # its keys would keep the app's modules alive
         ]
         self._hooks: list[Swap] = [(namespace, name, namespace[name]) for namespace, name in _HOOKS]
         self._imports: list[Swap] = [

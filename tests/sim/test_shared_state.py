@@ -2,8 +2,10 @@
 
 from __future__ import annotations
 
+import gc
 import importlib
 import sys
+import weakref
 from importlib.machinery import EXTENSION_SUFFIXES
 from textwrap import dedent
 
@@ -161,6 +163,24 @@ def test_the_import_hook_of_a_reloaded_package_does_not_pile_up(write, monkeypat
     write("site-packages/vendor.py", "import sys\nclass Hook:\n  def find_spec(*_): pass\nsys.meta_path.append(Hook())")
     run(RESTART.replace(reload=("vendor",)), with_apps(write("script.py", "import vendor")))
     assert len(sys.meta_path) == before + 1
+
+
+HOLDERS = {
+    "typing": "import typing\nalias = typing.List[Pool]",
+    "multiprocessing": "import multiprocessing.util\npool = Pool()\nmultiprocessing.util.register_after_fork(pool, Pool.reset)",
+}
+
+
+@pytest.mark.parametrize("holder", HOLDERS)
+def test_the_standard_library_does_not_keep_the_copies_of_a_reloaded_package(write, monkeypatch, holder):
+    copies = weakref.WeakSet()
+    monkeypatch.setattr(sys, "copies", copies, raising=False)
+    write("site-packages/pooling.py", f"import sys\nclass Pool:\n  def reset(self): ...\nsys.copies.add(Pool)\n{HOLDERS[holder]}")
+    scenario = with_apps(write("script.py", "import pooling"))
+    for _ in range(3):
+        assert run(RESTART.replace(reload=("pooling",)), scenario).failure is None
+    gc.collect()
+    assert len(copies) <= 1
 
 
 def test_a_schedule_cannot_reload_the_standard_library(write):
