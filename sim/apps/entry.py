@@ -75,7 +75,7 @@ def app(
             raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
     caller = sys._getframe(1).f_globals.get("__file__")
     folder = Path(caller).resolve().parent if caller else Path.cwd()
-    return App(_resolve_target(target, folder), tuple(args), _check_env(env or {}), _check_files(files or {}), frozenset(reload))
+    return App(_resolve_target(target, folder), tuple(args), _check_env(env or {}), _check_files(files or {}), frozenset(reload), folder)
 
 
 def _resolve_target(target: object, folder: Path) -> str | Path:
@@ -149,11 +149,18 @@ class AppRunner(Protocol):
 
 
 class App:
-    """The program that `app` returns."""
+    """The program that `app` returns.  `folder` has the file that called `app`."""
 
     def __init__(
-        self, target: str | Path, args: tuple[str, ...], env: dict[str, str], files: dict[str, bytes | None], reload: frozenset[str]
+        self,
+        target: str | Path,
+        args: tuple[str, ...],
+        env: dict[str, str],
+        files: dict[str, bytes | None],
+        reload: frozenset[str],
+        folder: Path,
     ) -> None:
+        self.folder = folder
         self._target, self._args, self._env, self._files = target, args, env, files
         self._packages = reload
         if isinstance(target, str):

@@ -6,6 +6,7 @@ import inspect
 import os
 import re
 from collections.abc import Callable
+from contextlib import chdir
 from functools import partial
 from os import stat as _real_stat
 from pathlib import Path
@@ -28,6 +29,8 @@ __all__ = ["apply_schema"]
 _Setup = Callable[[Callable[[Any], object]], Snapshot]
 """A function that runs a host program against an empty database, and returns the database's files."""
 
+_PROJECT_FILES = ("alembic.ini", "manage.py", "pyproject.toml", "setup.py", "requirements.txt", ".git")
+
 _DUMP_GUARD = re.compile(r"(?m)^\\(un)?restrict \w+$")
 """The commands for psql that pg_dump puts around its output."""
 
@@ -36,23 +39,41 @@ def apply_schema(schema: str | Callable[[Any], object], host: str, port: int, ru
     """Return the files of the database at `host` and `port` after SQL, an app or a function of a URL has run."""
     if isinstance(schema, str):
         return run_setup(lambda _host: run_sql(host, port, _DUMP_GUARD.sub("", schema)))
+    place = f"It ran in {_find_start_folder(schema)}, with the database at the host name {host}, port {port}"
     try:
         if isinstance(schema, App):
             return _run_app(schema, run_setup)
         url = f"postgresql://postgres:postgres@{host}:{port}/postgres"
         return run_setup(partial(_call_function, schema, url, _list_project_folders(schema)))
     except ServerError as error:
-        raise ServerError(f"{error}\nIf it could not connect: the database is at the host name {host}, port {port}") from None
+        raise ServerError(f"{error}\n{place}") from None
+
+
+def _find_start_folder(schema: Callable[[Any], object]) -> Path:
+    if not isinstance(schema, App):
+        return Path.cwd()
+    if schema.has_files:
+        return Path("/")
+    return _find_project(schema)
+
+
+def _find_project(app: App) -> Path:
+    """Return the top folder of the app's project.  It does not depend on the working directory, so that a replay works from anywhere."""
+    for folder in (app.folder, *app.folder.parents):
+        if any((folder / name).exists() for name in _PROJECT_FILES):
+            return folder
+    return app.folder
 
 
 def _run_app(app: App, run_setup: _Setup) -> Snapshot:
     """Run an app with its own copy of every package that allows it, so that it leaves no state for the scenario's hosts."""
+    project = _find_project(app)
     shared: frozenset[str] = frozenset()
     while True:
         probe = Probe(shared)
         try:
-            with probing(probe):
-                return run_setup(partial(_call_app, app, str(Path.cwd())))
+            with probing(probe), chdir(project):  # relative paths of real files start at the real working directory
+                return run_setup(partial(_call_app, app, str(project)))
         except ServerError:
             if probe.failed <= shared:
                 raise

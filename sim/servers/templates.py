@@ -6,12 +6,14 @@ calls `now()` or `random()`.
 
 from __future__ import annotations
 
+import traceback
 from collections.abc import Callable
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from ...properties.history import Incident
 from ..apps.probe import Probe, probing
+from ..base.frames import is_installed, is_program
 from ..base.user_errors import describe_user_error
 from ..devices.clock import EPOCH
 from ..runtime.debugging import ignoring_breakpoints
@@ -79,7 +81,13 @@ def run_setup(
 def _describe(error: BaseException) -> str:
     if isinstance(error, ServerError):
         return str(error)
-    return describe_user_error(error) if isinstance(error, Exception) else repr(error)
+    if not isinstance(error, Exception):
+        return repr(error)
+    frames = [frame for frame in traceback.extract_tb(error.__traceback__) if is_program(frame.filename)]
+    own = [frame for frame in frames if not is_installed(frame.filename)]
+    if own and own[-1] is not frames[-1]:  # a driver has raised the error, so name the migration too
+        return f"{describe_user_error(error)}, called from {own[-1].filename}:{own[-1].lineno}"
+    return describe_user_error(error)
 
 
 def _await_end(world: World, machine: Machine, failures: list[str], purpose: str) -> None:

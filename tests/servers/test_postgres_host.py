@@ -1,6 +1,7 @@
 """A real PostgreSQL as a host: logins, schemas, time, noise and faults."""
 # ruff: noqa: RUF012  # scenarios are declared as users do
 
+import runpy
 import socket
 import threading
 import time
@@ -109,10 +110,23 @@ def test_alembic_reads_the_files_of_the_project(as_command, tmp_path, monkeypatc
         settings.set_main_option("sqlalchemy.url", url.replace("postgresql:", "postgresql+pg8000:"))
         command.upgrade(settings, "head")
 
-    schema = app("alembic", args=["upgrade", "head"]) if as_command else upgrade
+    schema = upgrade
+    if as_command:
+        (tmp_path / "tests").mkdir()
+        (tmp_path / "tests/scenario.py").write_text("from killpoint import app\nschema = app('alembic', args=['upgrade', 'head'])")
+        schema = runpy.run_path(str(tmp_path / "tests/scenario.py"))["schema"]
+        monkeypatch.chdir(tmp_path / "migrations")
     cluster, call = open_cluster({"db": servers.postgres(schema)})
     with cluster:
         assert call(lambda: query("SELECT * FROM made")) == [[7]]
+
+
+def test_an_error_of_the_driver_names_the_line_of_the_schema():
+    def create(_url):
+        query("CREATE TABEL item ()")
+
+    with pytest.raises(servers.ServerError, match=rf"(?s)called from {__file__}:.*It ran in .*host name db, port 5432"):
+        open_cluster({"db": servers.postgres(create)})
 
 
 def test_a_failed_schema_command_is_reported_with_its_status_and_output(tmp_path):
