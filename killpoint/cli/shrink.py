@@ -86,7 +86,7 @@ def shrinker_with_progress(
         told = f"{format_count(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
         progress.update(task, completed=passed, told=told)
         pulse.tell("shrinking", round(passed), round(seconds), told, unit=" s")
-        heartbeat.begin(f"shrinking, after {format_count(shrinker.runs, 'run')},")  # covers the final confirmation too
+        heartbeat.begin(f"shrinking or confirming the failure, after {format_count(shrinker.runs, 'run')},")
 
     shrinker = Shrinker(scenario, record, budget=shrink.BUDGET if runs is None else runs, each=each, stop=stop, first=first)
     return shrinker

@@ -127,7 +127,7 @@ def _describe_result(exchange: Exchange) -> str:
 def _describe_silence(connection: Connection, exchange: Exchange, connections: Sequence[Connection]) -> str:
     """Describe a statement without a reply.  An open transaction may be the cause, but the trace cannot prove that."""
     if exchange.started is None:
-        return "does not reach the server"
+        return "has not arrived when the run ends"
     if exchange.sleeps:
         return "blocks, and gets no reply"
     for other in connections:

@@ -15,6 +15,7 @@ from itertools import chain
 from operator import is_
 from types import CellType, FunctionType, GetSetDescriptorType, MemberDescriptorType, ModuleType
 from typing import Any, NamedTuple
+from weakref import ref
 
 from .holders import MISSING, SCALARS, Attribute, Attributes, FunctionCache, Holder, Value, attributes_of, create_holders, globals_of
 
@@ -160,6 +161,8 @@ class StateWatch:
         if depth >= _DEPTH or type(holder) is FunctionCache:
             return
         for key, value in holder.saved if depth == 0 else holder.saved[:_WIDTH]:
+            if type(key) is ref and not issubclass(type(key()), type):
+                continue  # the entry belongs to one object, such as a host's event loop
             if type(value) not in _STATELESS and _may_hold_state(value) and id(value) not in self._seen and not holder.is_hidden(key):
                 for part in self._enter(value, holder.name(key), module):
                     yield part, module, depth + 1

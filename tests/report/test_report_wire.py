@@ -242,7 +242,7 @@ def test_lost_segments_are_decoded_once_and_placed_where_they_arrive():
         ("b", "INCR b", "1 (the reply does not arrive)"),
         ("a", "INCR a", "gets no reply"),
         ("db", "is killed", ""),
-        ("c", "INCR c", "does not reach the server"),
+        ("c", "INCR c", "has not arrived when the run ends"),
     ]
     assert wire.labels().count("INCR a") == 4
 

@@ -22,6 +22,7 @@ from killpoint.sim.faults import Kill
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import UNLIMITED, Inject, Schedule
 from killpoint.sim.session import run
+from killpoint.sim.state.watch import StateWatch
 
 RESTART = Schedule("restart", 0, (Inject(0.5, Kill(target="a", duration=0.1)),), budget=UNLIMITED)
 
@@ -137,6 +138,17 @@ def test_a_weak_table_of_a_package_is_named_unless_it_only_numbers_objects(write
     monkeypatch.setattr(sys, "kept", None, raising=False)  # keeps the entry beyond the run
     source = f"import sys, {package}\nsys.kept = {package}.sessions[{key!r}] = {package}.Session()"
     assert run(RESTART, with_apps(write("script.py", source))).statistics.shared_state == names
+
+
+def test_the_entry_of_one_object_in_a_weak_dictionary_is_not_watched(write):
+    write("loops.py", "import weakref\nclass Loop: ...\nloop = Loop()\nvariables = weakref.WeakKeyDictionary({loop: {}, Loop: {}})")
+    loops = importlib.import_module("loops")
+    watch = StateWatch("loops".__eq__, {})
+    watch.add_module(loops)
+    loops.variables[loops.loop]["stopped"] = True
+    assert not list(watch.find_changes())
+    loops.variables[loops.Loop]["stopped"] = True
+    assert [change.key for change in watch.find_changes()] == ["stopped"]
 
 
 def test_a_package_that_cannot_be_imported_in_a_host_stays_shared_and_the_others_are_still_found(write):
