@@ -9,9 +9,12 @@ from typing import TYPE_CHECKING, Any, Self
 
 from ..fs.nodes import Directory, Inode, Node, Symlink
 from ..fs.paths import fail
+from ..threaded.context import as_real_thread
+from . import current as running
 from .files import is_real
 from .host_files import HostFiles, files_of
 from .metadata import status
+from .system_info import is_metadata_search
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -42,6 +45,9 @@ def _argument(path: Any) -> Any:
 def _listdir(machine: Machine, real: Real, path: Any = None) -> list[Any]:
     if is_real(machine, path):
         return sorted(real(path))
+    if machine.world.event_log.repeatable and is_metadata_search():
+        with as_real_thread(), running.outside():
+            return sorted(real(path))
     files, path = files_of(machine), _argument(path)
     names = _read(files, path)[1]
     names += _list_sources(files, path, names)

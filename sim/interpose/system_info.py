@@ -9,14 +9,17 @@ from __future__ import annotations
 import ctypes.util
 import importlib.metadata
 import platform
+import sys
 from collections.abc import Callable
 from functools import cache
+from types import FrameType
 from typing import Any
 
+from ..base.frames import is_simulator
 from ..threaded.context import as_real_thread
 from . import current as running
 
-__all__ = ["REPLACED"]
+__all__ = ["REPLACED", "is_metadata_search"]
 
 
 def _from_outside(real: Callable[..., Any], *, cached: bool = True) -> Callable[..., Any]:
@@ -30,6 +33,17 @@ def _from_outside(real: Callable[..., Any], *, cached: bool = True) -> Callable[
             return for_hosts(*args, **kwargs)
 
     return either
+
+
+def is_metadata_search() -> bool:
+    """Return True if the simulator's caller is the package `importlib_metadata`.
+
+    It is the backport of `importlib.metadata`, and has the same cache.  Each app may have its own copy, so it cannot be patched once.
+    """
+    frame: FrameType | None = sys._getframe()
+    while frame is not None and is_simulator(frame.f_code.co_filename):
+        frame = frame.f_back
+    return frame is not None and frame.f_globals.get("__name__") == "importlib_metadata"
 
 
 _PROCESSOR = platform._Processor  # type: ignore[attr-defined]

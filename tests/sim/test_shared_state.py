@@ -195,6 +195,18 @@ def test_the_standard_library_does_not_keep_the_copies_of_a_reloaded_package(wri
     assert len(copies) <= 1
 
 
+@pytest.mark.parametrize("reload", [(), ("importlib_metadata",)])
+def test_the_backport_of_importlib_metadata_finds_the_same_in_every_run(write, monkeypatch, reload):
+    monkeypatch.delitem(sys.modules, "importlib_metadata", raising=False)
+    write("site-packages/importlib_metadata.py", "import functools, os\nlist_folder = functools.cache(lambda path: os.listdir(path))")
+    write("plugin-1.dist-info/METADATA", "")
+    source = "import os, importlib_metadata\nassert 'plugin-1.dist-info' in importlib_metadata.list_folder(os.path.dirname(__file__))"
+    scenario = with_apps(write("script.py", source))
+    first, second = (run(RESTART.replace(reload=reload), scenario) for _ in range(2))
+    assert first.failure is None
+    assert first.digest == second.digest
+
+
 def test_a_schedule_cannot_reload_the_standard_library(write):
     with pytest.raises(ScenarioError, match="`reload` has 'os'"):
         run(RESTART.replace(reload=("os",)), with_apps(write("script.py", "")))
