@@ -13,6 +13,8 @@ import pytest
 pytestmark = pytest.mark.slow
 
 SPINNING = """
+import signal
+signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts a background job with SIGINT ignored
 from killpoint import Scenario, Session, servers
 from killpoint.sim.servers.postgres_protocol import run_sql
 
