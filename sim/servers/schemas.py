@@ -30,6 +30,7 @@ _Setup = Callable[[Callable[[Any], object]], Snapshot]
 """A function that runs a host program against an empty database, and returns the database's files."""
 
 _PROJECT_FILES = ("alembic.ini", "manage.py", "pyproject.toml", "setup.py", "requirements.txt", ".git")
+"""The names that mark the top folder of a project."""
 
 _DUMP_GUARD = re.compile(r"(?m)^\\(un)?restrict \w+$")
 """The commands for psql that pg_dump puts around its output."""
