@@ -23,12 +23,12 @@ __all__ = ["add_contacted_hosts"]
 def add_contacted_hosts(record: Record, scenario: type[Scenario]) -> Record:
     """Return a copy of `record` whose `asked` field lists the hosts that each call contacted.
 
-    `scenario` is the class without the mutant.  The record is returned unchanged if the system has one host, the schedule has no calls, or
-    the second run differs from the first.  Cost: one run.
+    `scenario` is the class without the mutant.  The record is returned unchanged if it has them, the system has one host, the schedule
+    has no calls, or the second run differs from the first.  Cost: one run.
     """
     schedule = record.schedule
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
-    if len(kind.hosts) + len(kind.spares) < 2 or not any(isinstance(action, Call) for action in schedule.actions):
+    if record.asked or len(kind.hosts) + len(kind.spares) < 2 or not any(isinstance(action, Call) for action in schedule.actions):
         return record
     with suppress(AuthorError), ignoring_breakpoints():
         again = run(schedule, scenario, trace_to=ClientSendTrace())

@@ -96,7 +96,9 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.episodes": ("explore.nemeses.fault_pairs", {"Episodes": "FaultPairs"}),
     "explore.exchange": ("explore.shrink.swap", {"redrawn": "redraw_action", "reorderings": "_retired_candidates:reorderings"}),
     "explore.finding": ("explore.finding", {
-        "being_shrunk": "format_saved_notice", "expected": "make_empty_tally", "found": "shrink_and_save", "limit": "read_shrink_limit",
+        "being_shrunk": "format_saved_notice", "found": "shrink_and_save", "limit": "read_shrink_limit",
+        "expected": "explore.campaign.coverage:make_empty_tally", "next_step": "explore.schedule_files:next_step",
+        "STEP": "explore.schedule_files:STEP", "UNSHRUNK": "UNSHRUNK", "file_name": "file_name", "save": "save",
     }),
     "explore.generate": ("explore.generate", {
         "crossings": "find_injection_points",
@@ -129,7 +131,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.retold": ("explore.annotated_run", {"retold": "add_contacted_hosts"}),
     "explore.rivals": ("explore.nemeses.stale_leader", {"Rivals": "StaleLeader", "DEPOSING": ("partition", "pause", "kill", "power-loss")}),
     "explore.sampling": ("explore.campaign.profiler", {}),
-    "explore.saved": ("explore.campaign.regressions", {"Saved": "SavedFailure"}),
+    "explore.saved": ("explore.regressions", {"Saved": "SavedFailure"}),
     "explore.simpler": ("explore.shrink.simplify", {
         "lulls": "_retired_candidates:gaps_between_events", "moved": "move_action", "pinned": "arm_at_injection",
         "renumbered": "renumber_unique", "stretched": "scale_duration", "without_life": "without_crash",

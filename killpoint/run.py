@@ -21,6 +21,7 @@ from .debugging.moment import FileState, HostState, Moment, UnknownHostError, ca
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.explain.races import explain_races
 from .explore.graph_confirm import confirm_on_graph
+from .explore.schedule_files import encode_run
 from .explore.stale import list_server_changes, stale_warning, variant_warning
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
@@ -30,6 +31,7 @@ from .properties.history import History
 from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
 from .report.causal_past import fault_events, past_lines
+from .report.notes import note_lines
 from .report.races import RaceReport, race_report_lines
 from .report.spacetime import spacetime_fragment, spacetime_html
 from .report.statements import StatementReport, statement_report_lines
@@ -121,7 +123,7 @@ class Explanation:
 
     def __str__(self) -> str:
         verdict = verdict_lines(self.verdict, self._record.history)
-        tables = [*statement_report_lines(self.statements), *race_report_lines(self.races)]
+        tables = [*statement_report_lines(self.statements), *race_report_lines(self.races), *note_lines(self._record)]
         return "\n".join([*verdict, *tables, "Causal past:", *self._lines])
 
     def __repr__(self) -> str:
@@ -299,8 +301,6 @@ class Run:
         Raises:
             OSError: The file cannot be written.
         """
-        from .explore.finding import encode_run  # noqa: PLC0415  # imports the shrinker
-
         write_atomically(path, [encode_run(self.record, self.scenario).encode()])
 
     # -- inspection -------------------------------------------------------------------------------

@@ -14,7 +14,7 @@ from ..properties.verdict import Status
 from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
-from ..sim.record import Handling, Record, Strike
+from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
     Action,
@@ -56,6 +56,7 @@ __all__ = [
     "timeline_lines",
     "unusual_conditions_text",
     "verdict_lines",
+    "verdict_summary_lines",
 ]
 
 RECOVERY_LABEL = "all faults end"
@@ -100,6 +101,21 @@ def failing_lines(record: Record) -> list[str]:
     return [line for lines in dict.fromkeys(texts) for line in lines]
 
 
+def verdict_summary_lines(record: Record) -> list[str]:
+    """Return the properties that hold in a run, and those that are undecided."""
+    # Deduplicate by name: a property may be listed twice, and NoCrash is always added.
+    held = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.VALID}
+    lines = [f"Holds: {', '.join(held)}."] if held else []
+    unknown = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN}
+    if record.failure is None:
+        for verdict in unknown.values():
+            lines += verdict_lines(verdict, record.history)
+    elif unknown:
+        # The first violation stops a run, so the other properties' reasons add nothing.
+        lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
+    return lines
+
+
 def failure_lines(record: Record) -> list[str]:
     """Return the report of a failed run: the invalid verdicts, then the schedule with the effect of each action."""
     return [*failing_lines(record), f"Schedule ({conditions_text(record)}):", *run_lines(record)]
@@ -120,17 +136,6 @@ def output_lines(record: Record) -> list[str]:
     if len(shown) < len(record.logs):
         heading = f"Output of the hosts (the last {len(shown)} of {len(record.logs):,} lines; `killpoint replay --all` shows all):"
     return [heading, *indent_lines(columns(rows))]
-
-
-def logged_error_lines(record: Record) -> list[str]:
-    """Return the last error that a host logged, if hosts logged exceptions.  A framework hides the cause of a failed request there."""
-    if not any(error.handling is Handling.LOGGED for error in record.errors):
-        return []
-    for log in reversed(record.logs):
-        if log.level in ("error", "critical"):
-            rows = [clean(line, 300) for line in log.text.split("\n")[:_OUTPUT_ROWS]]
-            return [f"Last error in the log, from {clean(log.host, 40)} at {seconds(log.time)}:", *indent_lines(rows)]
-    return []
 
 
 def conditions_text(record: Record, *, seed: bool = True) -> str:

@@ -17,8 +17,9 @@ from ...report.stats import Tally
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..catalog import find_scenario, with_faults, with_persistence
-from ..finding import encode_run, make_empty_tally
+from ..schedule_files import encode_run
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
+from .coverage import make_empty_tally
 from .loop import search
 from .profiler import Sampler
 from .sampling_timer import sample_main_thread

@@ -1,4 +1,4 @@
-"""Measure whether a campaign still reaches new situations.
+"""List what a campaign should cover, and measure whether it still reaches new situations.
 
 "No failure in 300 schedules" means more if the later schedules reached nothing new.  This is only a hint, because runs that differ only in
 timing count as the same.
@@ -14,11 +14,35 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from itertools import combinations
+from random import Random
 
 from ...report.formatting import format_count
 from ...report.stats import Tally
+from ...sim.fault import draw_from_mix
+from ...sim.scenario import Scenario
+from ..conditions import declared_conditions
+from ..nemeses.base import NemesisLike
+from ..nemeses.selection import requested
 
-__all__ = ["Novelty", "situations"]
+__all__ = ["Novelty", "make_empty_tally", "situations"]
+
+
+def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesis: str | NemesisLike | None = None) -> Tally:
+    """Return an empty tally that lists the faults, operations, injection points and conditions that a campaign should cover."""
+    tally = Tally()
+    # The name of an entry in a fault mix may differ from the kind of its faults, so draw one fault to find out.
+    kinds = [draw_from_mix(kind, Random(0), scenario.cast()).kind() for kind in scenario.faults]
+    functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
+    aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
+    named = [f"{what} {name}" for what, names in aims.items() for name in names]
+    serves_clients = scenario._serves_clients and scenario.mutant(mutant)._draws_calls()
+    hosts = scenario.hosts if serves_clients else ()
+    tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
+    tally.liveness = [prop.name for prop in scenario.mutant(mutant).liveness]
+    tally.needs_calls = serves_clients
+    tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
+    tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
+    return tally
 
 
 def situations(tally: Tally) -> Iterator[tuple[object, ...]]:

@@ -15,7 +15,7 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..campaign.sources import LoadedSources, ModuleSource
 from ..catalog import find_scenario
-from ..finding import encode_run
+from ..schedule_files import encode_run
 from .points import KINDS, Crash, CrashOutcome
 from .sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
 from .workload import workload

@@ -26,8 +26,8 @@ from subprocess import DEVNULL
 import msgspec
 
 from ..calibration import InjectionPoint
+from ..campaign.coverage import make_empty_tally
 from ..catalog import find_scenario, with_faults
-from ..finding import make_empty_tally
 from ..generate import find_injection_points
 from ..workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment

@@ -65,7 +65,7 @@ def confirm(path: Path, record: Record) -> Confirmation:
 @contextmanager
 def start_replay(path: Path) -> Iterator[subprocess.Popen[str]]:
     """Replay a schedule file in a fresh process, while the block runs.  The process is killed at the end of the block."""
-    command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json"]
+    command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json", "--unexplained"]
     environment = fresh_environment(other_hash_seed())
     with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:  # noqa: S603
         try:

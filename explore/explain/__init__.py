@@ -1,1 +1,1 @@
-"""Explain a failure that follows a kill or a power loss, by running its schedule again with an observer."""
+"""Explain a failure by running its schedule again with observers.  `failure.py` collects the explanations into one report."""

@@ -21,7 +21,9 @@ from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
-from ..explore.finding import UNSHRUNK, Finding, file_name, sanitize_name, save, shrink_and_save
+from ..explore.explain.failure import command_lines
+from ..explore.finding import Finding, shrink_and_save
+from ..explore.schedule_files import UNSHRUNK, file_name, sanitize_name, save
 from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
@@ -356,7 +358,7 @@ class _Sweep:
             if (path := self._unshrunk.get(violation.crashes)) is not None:
                 lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]
                 lines += ["Confirmed in a fresh process.  Not shrunk: runs in one process differ, probably through state in a module."]
-                lines += [f"Replay:   killpoint replay {shlex.quote(str(path))}"]
+                lines += command_lines(path)
         lines += self._describe_drafts()
         lines += self._other_reasons()
         if stopped:
@@ -416,7 +418,7 @@ class _Sweep:
             plain = msgspec.to_builtins(violation)
             if finding is not None and finding.record.failure is not None:
                 plain |= {**verdict_to_dict(finding.record.failure), "file": str(finding.path), "actions": finding.shrunk.actions}
-                plain |= {"confirmed": finding.confirmation.same, "ext4": finding.ext4, "crash_report": finding.crash_report}
+                plain |= {"confirmed": finding.confirmation.same, **finding.report.to_dict()}
             elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)

@@ -20,15 +20,15 @@ from pathlib import Path
 from rich.progress import Progress
 
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
-from ..explore.campaign.coverage import Novelty
+from ..explore.campaign.coverage import Novelty, make_empty_tally
 from ..explore.campaign.loop import search
 from ..explore.campaign.preflight import preflight_warnings
 from ..explore.campaign.profiler import why_slow
-from ..explore.campaign.regressions import SavedFailure, saved_failures
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED
-from ..explore.finding import Finding, format_saved_notice, make_empty_tally, shrink_and_save
+from ..explore.finding import Finding, format_saved_notice, shrink_and_save
 from ..explore.generate import check_nemesis
+from ..explore.regressions import SavedFailure, saved_failures
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
 from ..report.formatting import format_count
@@ -293,7 +293,7 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
     options = campaign.options
     show(campaign.stale, console)
     if isinstance(finding, SavedFailure):
-        show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {finding.path}"], console)
+        show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {shlex.quote(str(finding.path))}"], console)
         return
     if campaign.fixed:
         show([f"{format_count(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
@@ -339,10 +339,7 @@ def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict
     verdict = record.failure
     assert verdict is not None
     common = {**verdict_to_dict(verdict), "file": str(finding.path), "actions": len(record.schedule.actions), "digest": record.digest}
-    common["ext4"] = finding.ext4
-    common["crash_report"] = finding.crash_report
-    common["race_report"] = finding.race_report
-    common["statement_report"] = finding.statement_report
+    common |= finding.report.to_dict()
     if isinstance(finding, SavedFailure):
         return {**common, "found_at": None}
     return {
@@ -353,5 +350,4 @@ def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict
         "shrinking_seconds": finding.seconds,
         "confirmed": finding.confirmation.same,
         "confirmation": finding.confirmation.words,
-        "graph_check": None if finding.graph_check is None else finding.graph_check.status,
     }

@@ -7,16 +7,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
-from ..explore.explain.crashes import explain_crashes
-from ..explore.explain.shared_state import explain_shared_state
-from ..properties.verdict import Status
-from ..report.crash_report import crash_report_lines
+from ..explore.explain.failure import FailureReport, explain_failure
 from ..report.formatting import instant
-from ..report.races import race_report_lines
-from ..report.shared_state import shared_cause_lines
-from ..report.statements import statement_report_lines
-from ..report.text import conditions_text, failing_lines, run_lines, state_lines, states_at, timeline_lines, verdict_lines
-from ..run import Run, end_of, parse_time, read, reference_from
+from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
+from ..run import Run, Timeline, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
@@ -48,14 +42,16 @@ def run(options: Namespace) -> int:
     for option, path in (("--html", options.html), ("--save", options.save)):
         if path is not None:
             refuse_unwritable(path, options.file, option=f"{option}: ")
+    report = FailureReport(replayed.record) if options.unexplained else explain_failure(replayed.record, replayed.scenario)
     if options.html is not None:
-        _write("--html", options.html, replayed.timeline(until).save)
+        timeline = Timeline(replayed.record, None if until is None else end_of(until), lambda: report.race_report)
+        _write("--html", options.html, timeline.save)
     if options.save is not None:
         _write("--save", options.save, replayed.save)
     if options.json:
-        print_json(_document(replayed))
+        print_json(_document(replayed, report))
     else:
-        show(_format_report(replayed, until, everything=options.all, variant=asks_for_variant(options)))
+        show(_format_report(replayed, report, until, everything=options.all, variant=asks_for_variant(options)))
         for what, path in (("diagram", options.html), ("schedule", options.save)):
             show(["", f"The {what} is in {path}"] if path is not None else [])
     if debugs:
@@ -112,7 +108,7 @@ def _debug(replayed: Run, break_at: float | None, host: str | None) -> None:
             show([f"The debugged run was another run, probably because a command changed a host; digest {debugged.digest}."])
 
 
-def _format_report(replayed: Run, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
+def _format_report(replayed: Run, report: FailureReport, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
     """Return the timeline, the host states at time `asked`, the schedule, the verdicts and the comparison, in that order."""
     record = replayed.record
     until = None if asked is None else end_of(asked)
@@ -122,23 +118,7 @@ def _format_report(replayed: Run, asked: float | None, *, everything: bool, vari
         lines += ["", f"At {instant(asked)}:", *(f"    {line}" for line in states)]
     lines += ["", f"Schedule ({conditions_text(record)}):"]
     lines += [*run_lines(record), ""]
-    # Deduplicate by name: a property may be listed twice, and NoCrash is always added.
-    held = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.VALID}
-    lines += [f"Holds: {', '.join(held)}."] if held else []
-    unknown = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN}
-    if record.failure is None:
-        for verdict in unknown.values():
-            lines += verdict_lines(verdict, record.history)
-    elif unknown:
-        # The first violation stops a run, so the other properties' reasons add nothing.
-        lines += [f"Undecided, because the run ends with the violation: {', '.join(unknown)}."]
-    lines += [
-        *failing_lines(record),
-        *statement_report_lines(replayed.statement_report),
-        *race_report_lines(replayed.race_report),
-        *crash_report_lines(explain_crashes(record, replayed.scenario)),
-        *shared_cause_lines(explain_shared_state(record, replayed.scenario)),
-    ]
+    lines += verdict_summary_lines(record) + report.lines(None)
     return [*lines, _describe_comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
 
 
@@ -153,7 +133,7 @@ def _describe_comparison(replayed: Run, *, variant: bool) -> str:
     return f"{words}{changes}; digest {replayed.digest}."
 
 
-def _document(replayed: Run) -> dict[str, object]:
+def _document(replayed: Run, report: FailureReport) -> dict[str, object]:
     failure = replayed.failure
     return {
         "scenario": replayed.schedule.scenario,
@@ -166,9 +146,7 @@ def _document(replayed: Run) -> dict[str, object]:
         "digest": replayed.digest,
         "ended": replayed.record.ended,
         "failure": None if failure is None else verdict_to_dict(failure),
-        "crash_report": explain_crashes(replayed.record, replayed.scenario),
-        "statement_report": replayed.statement_report,
-        "race_report": replayed.race_report,
+        **report.to_dict(),
         "verdicts": [verdict_to_dict(verdict) for verdict in replayed.verdicts],
         "strikes": replayed.record.strikes,
         "operations": list(replayed.operations),

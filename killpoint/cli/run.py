@@ -7,20 +7,19 @@ from argparse import Namespace
 from collections import Counter
 from pathlib import Path
 
+from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import find_scenario
-from ..explore.explain.shared_state import explain_shared_state
-from ..explore.finding import make_empty_tally
+from ..explore.explain.failure import FailureReport, explain_failure
 from ..explore.generate import check_nemesis, generate
 from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
-from ..properties.verdict import Status
 from ..real.run import SCHEDULE, run_for_real
 from ..report.formatting import format_count
-from ..report.shared_state import describe_shared_state, shared_cause_lines
+from ..report.shared_state import describe_shared_state
 from ..report.spacetime import spacetime_html
 from ..report.stats import as_json
-from ..report.text import failing_lines, run_lines, verdict_lines
+from ..report.text import run_lines, verdict_summary_lines
 from ..run import reference_from, scenario_of
 from ..sim import codec
 from ..sim.execution.call_targets import ClientSendTrace
@@ -48,15 +47,17 @@ def run(options: Namespace) -> int:
         drawn = options.html is not None
         options.heartbeat.begin("the run")
         record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else ClientSendTrace())
+        report = explain_failure(record, scenario)
     else:
         record, interrupted = _run_on_processes(options, scenario, schedule)
+        report = FailureReport(record)  # a real run cannot be repeated
     if options.json:
-        print_json(_document(record, options.real))
+        print_json(_document(record, options.real) | report.to_dict())
     else:
-        show(_format_report(record, options.real, scenario))
+        show(_format_report(report, options.real, scenario))
         show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
     if options.html is not None:
-        write_atomically(options.html, [spacetime_html(record).encode()])
+        write_atomically(options.html, [spacetime_html(record, races=report.race_report).encode()])
         show([f"The diagram is in {options.html}"] if not options.json else [])
     return INTERRUPTED if interrupted and record.failure is None else exit_code_for(record.status)
 
@@ -98,8 +99,9 @@ def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Sc
     return record, bool(interrupt)
 
 
-def _format_report(record: Record, folder: Path | None, scenario: type[Scenario]) -> list[str]:
+def _format_report(report: FailureReport, folder: Path | None, scenario: type[Scenario]) -> list[str]:
     """Return the report: a summary, the schedule with the effect of each fault, and the verdicts."""
+    record = report.record
     schedule, counts = record.schedule, record.statistics
     where = "simulated" if folder is None else f"on {format_count(len(scenario.hosts) + len(scenario.outsiders), 'real host')}"
     mutant = f" with {schedule.mutant}" if schedule.mutant else ""
@@ -111,13 +113,9 @@ def _format_report(record: Record, folder: Path | None, scenario: type[Scenario]
         told = ", ".join(f"{ends[function, outcome]} {outcome.value}" for outcome in Outcome if ends[function, outcome])
         lines += [f"    {function}: {told}"] if told else []
     lines += ["", f"Schedule ({schedule.budget}; seed {schedule.seed}):", *run_lines(record), ""]
-    held = {verdict.name: verdict for verdict in record.verdicts if verdict.status is Status.VALID}
-    lines += [f"Holds: {', '.join(held)}."] if held else []
-    for verdict in record.verdicts:
-        lines += verdict_lines(verdict, record.history) if verdict.status is Status.UNKNOWN else []
-    lines += failing_lines(record)
-    if folder is None:
-        lines += shared_cause_lines(explain_shared_state(record, scenario)) or describe_shared_state(counts.shared_state)
+    lines += verdict_summary_lines(record) + report.lines(None)
+    if report.shared_cause is None:
+        lines += describe_shared_state(counts.shared_state)
     if folder is not None:
         quoted = shlex.quote(str(folder / SCHEDULE))
         lines += ["", f"In {folder}: {HISTORY}, {SCHEDULE}, and each host's disk and output"]

@@ -11,7 +11,8 @@ from rich.progress import Progress
 
 from ..explore import shrink
 from ..explore.campaign.abandon import abandon_runs
-from ..explore.finding import next_step, read_shrink_limit, shrink_and_save
+from ..explore.finding import read_shrink_limit, shrink_and_save
+from ..explore.schedule_files import next_step
 from ..explore.shrink.shrinker import Shrinker
 from ..report.formatting import format_count
 from ..report.text import action_text

@@ -16,11 +16,11 @@ import pytest
 import trio
 
 from ..errors import UsageError
-from ..explore.finding import sanitize_name
 from ..explore.marked.body import Body, PerRunFixture, is_async
 from ..explore.marked.loading import PLUGIN_NAME
 from ..explore.marked.scenario import MarkedTest, make_scenario
 from ..explore.options import ExploreOptions, current, use
+from ..explore.schedule_files import sanitize_name
 from ..sim.base.frames import is_installed
 from ..testing.errors import PropertyFailedError
 from ..testing.marked import MarkedSearch, NotExploredError

@@ -21,8 +21,9 @@ from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
 from .progress import Progress
 from .regressions import Regressions
-from .reports import report_steps, shrink_and_report
+from .reports import Reporter
 from .stateful import StepsFailure, explore_stateful
+from .step_reports import report_steps
 
 if TYPE_CHECKING:
     from .machine import BaseMachine
@@ -83,11 +84,15 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         raise
     progress.write_notes(failed=found is not None)
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
+    reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
     if isinstance(found, StepsFailure):
-        return report_steps(kind, config, found, progress.again, tried=tally.schedules)
+        return report_steps(reporter, found)
     if found is not None:
         try:
-            failed = shrink_and_report(kind, config, found, progress.again, tried=tally.schedules)
+            if config.has_phase(Phase.shrink):
+                failed = reporter.report_shrunk(found)
+            else:
+                failed = reporter.report_unshrunk(found, "Not shrunk, because the settings leave out Phase.shrink")
         except AuthorError as error:
             which = f"Raised while shrinking schedule {tally.schedules} of {config.name}"
             raise AuthorError(f"{error}.  {which}; {progress.again} reproduces it") from error
@@ -96,8 +101,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     if tally.dead is not None:
         return NothingSucceededError(tally.dead)
     if tally.is_untested:
-        tried = f"Tried:    {format_count(tally.schedules, 'schedule')}"
-        return UntestedError("\n".join([*tally.unmet, tried, f"Seed:     {progress.again}"]))
+        return UntestedError("\n".join([*tally.unmet, f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"]))
     if "unknown" in config.options.notes and (kind.fail_on_unknown or config.options.fail_on_unknown):
         return UndecidedError(f"Some verdicts were unknown.  {config.options.notes['unknown']}\nSeed:     {progress.again}")
     if tally.never_held and (kind.require_sometimes or config.options.require_sometimes):

@@ -16,19 +16,12 @@ from types import TracebackType
 from typing import Any, Self
 
 from ..explore.catalog import reference_to
-from ..explore.explain.crashes import explain_crashes
-from ..explore.explain.races import explain_races
-from ..explore.explain.shared_state import explain_shared_state
-from ..explore.explain.statements import explain_statements
+from ..explore.explain.failure import FailureReport, command_lines, explain_failure
 from ..explore.options import current
 from ..explore.reloading import find_reloaded
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
-from ..report.crash_report import crash_report_lines
-from ..report.races import race_report_lines
-from ..report.shared_state import shared_cause_lines
-from ..report.statements import statement_report_lines
-from ..report.text import failing_lines, output_lines, run_lines, strike_text
+from ..report.text import strike_text
 from ..run import Run
 from ..sim.execution.schedule_validation import find_unknown_names, find_unknown_names_in
 from ..sim.fault import Fault
@@ -572,7 +565,7 @@ class Cluster:
             if error is None:
                 self._conclude()
             elif is_failure(error) and self._saves and is_final_attempt():
-                error.add_note("\n".join(_commands(self._options.portable(self.save(script_path(self._options, self.scenario))))))
+                error.add_note("\n".join(command_lines(self._options.portable(self.save(script_path(self._options, self.scenario))))))
         finally:
             self.close()
 
@@ -646,14 +639,11 @@ class Cluster:
         if record.failure is not None:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))
-            report, races, statements, cause = None, None, None, None
+            report = FailureReport(record)
             if self._saves and is_final_attempt():
                 self.save(path)
-                report, races = explain_crashes(record, self.scenario), explain_races(record, self.scenario)
-                statements, cause = explain_statements(record, self.scenario), explain_shared_state(record, self.scenario)
-            lines = [*failing_lines(record), "Schedule:", *run_lines(record), *statement_report_lines(statements)]
-            lines += [*race_report_lines(races), *crash_report_lines(report), *shared_cause_lines(cause)]
-            lines += [*output_lines(record), *_commands(path)]
+                report = explain_failure(record, self.scenario)
+            lines = [*report.lines("Schedule"), *command_lines(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 
@@ -665,8 +655,3 @@ def _duration(seconds: float) -> float:
     if not (isfinite(seconds) and seconds >= 0):
         raise ValueError(f"{seconds!r} is not a duration: give virtual seconds from 0 up")
     return seconds
-
-
-def _commands(path: Path) -> list[str]:
-    replay = f"killpoint replay {shlex.quote(str(path))}"
-    return [f"Replay:   {replay}", f"Look:     {replay} --html run.html"]

@@ -14,8 +14,8 @@ from hypothesis import currently_in_test_context, event, reject
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
+from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import reference_to
-from ..explore.finding import make_empty_tally
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current

@@ -2,34 +2,26 @@
 
 from __future__ import annotations
 
-import shlex
 import time
 import unittest
 import warnings
-from collections.abc import Iterator, Mapping
-from contextlib import suppress
-from functools import partial
+from collections.abc import Mapping
 from pathlib import Path
 
 import pytest
 
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
-from ..explore.explain.races import explain_races
-from ..explore.explain.statements import explain_statements
-from ..explore.finding import format_saved_notice, sanitize_name, save, shrink_and_save
 from ..explore.generate import generate
 from ..explore.marked.scenario import CONCURRENT, TIMED_OUT, MarkedTest
 from ..explore.options import PROFILES, ExploreOptions
-from ..explore.shrink.shrinker import Shrinker
-from ..explore.stale import stale_warning
+from ..explore.regressions import SavedFailure, saved_failures
+from ..explore.schedule_files import sanitize_name
 from ..properties._support.gc_control import gc_frozen
 from ..properties.verdict import Status
 from ..report.formatting import clean, format_count
-from ..report.races import race_report_lines
-from ..report.statements import statement_report_lines
 from ..report.stats import Tally
-from ..report.text import failing_lines, output_lines, run_lines, unusual_conditions_text
+from ..report.text import failing_lines
 from ..sim import codec
 from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
@@ -40,6 +32,7 @@ from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session, run
 from .errors import KillpointWarning, NotDeterministicError, PropertyFailedError, UndecidedError
 from .leaks import find_changes, take_snapshot
+from .reports import Reporter
 
 __all__ = ["MarkedSearch", "NotExploredError"]
 
@@ -93,7 +86,8 @@ class MarkedSearch:
         self._options = options
         self._shared = shared
         self._explicit = explicit
-        self._name = sanitize_name(scenario.label())[:100] or "test"
+        name = sanitize_name(scenario.label())[:100] or "test"
+        self._reporter = Reporter(scenario, options, name, flags="" if explicit else " --killpoint-all")
         self._examples = options.examples or examples
         if self._examples is None and options.profile != "default":
             self._examples = PROFILES[options.profile]
@@ -150,11 +144,12 @@ class MarkedSearch:
         self._tally.add(record)
         if record.failure is not None:
             self._refuse_unmarked(record)
-            path = save(record, self._scenario, self._options.folder, self._name)
-            return self._describe(record, path, f"It {_classify(record)}")
+            return self._reporter.report_unshrunk(record, f"It {_classify(record)}", evidence=self.error is None)
         self._leaks = find_changes(before, take_snapshot(self._shared))
         self._require_independent_runs()
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
+        if self._leaks:
+            self._reporter.notes.append(f"The test {self._describe_leaks()}")
         if self._leaks and self._explicit:
             _warn(f"{self._scenario.label()} {self._describe_leaks()}")
         return None
@@ -187,43 +182,38 @@ class MarkedSearch:
     # -- saved schedules --------------------------------------------------------------------------
 
     def _replay_requested(self, path: Path) -> PropertyFailedError | None:
-        if not self._owns(path):
-            raise codec.ScheduleError(f"{path} is a schedule of {codec.header(path).scenario}, and not of {self._scenario.reference}")
-        failed = self._replay(path, "Replayed")
-        if failed is None and "stale" in self._options.notes:
+        reference = codec.header(path).scenario
+        if not self._owns(reference, path):
+            raise codec.ScheduleError(f"{path} is a schedule of {reference}, and not of {self._scenario.reference}")
+        saved = SavedFailure(path, self._scenario, execute=self._run_and_catch)
+        failed = self._replay(saved)
+        if failed is None and saved.stale is not None:
+            self._options.add_note("stale", f"{path}: {saved.stale}")
             raise unittest.SkipTest(self._options.notes["stale"])
         return failed
 
     def _replay_known(self) -> PropertyFailedError | None:
-        for path, heading in self._list_known():
-            if (failed := self._replay(path, heading)) is not None:
+        folder, corpus, names = self._options.folder, self._options.corpus, [self._reporter.name]
+        for saved in saved_failures(self._scenario, folder, corpus=corpus, names=names, owns=self._owns, execute=self._run_and_catch):
+            if (failed := self._replay(saved)) is not None:
                 return failed
         return None
 
-    def _list_known(self) -> Iterator[tuple[Path, str]]:
-        if self._options.corpus is not None:
-            for path in filter(self._owns, sorted(self._options.corpus.glob("*.json"))):
-                yield path, "A schedule of the regression corpus"
-        for path in sorted(self._options.folder.glob(f"{self._name}-*.json")):
-            with suppress(codec.ScheduleError):  # not a schedule
-                if self._owns(path):
-                    yield path, "Has failed before"
-
-    def _owns(self, path: Path) -> bool:
-        """Return True if a file names this test.  Its folder does not count, because the file may come from another checkout."""
-        file, _, name = codec.header(path).scenario.partition("::")
+    def _owns(self, reference: str, _path: Path) -> bool:
+        """Return True if a reference names this test.  Its folder does not count, because the file may come from another checkout."""
+        file, _, name = reference.partition("::")
         return (Path(file).name, name) == (self._scenario.file.name, self._scenario.label())
 
-    def _replay(self, path: Path, heading: str) -> PropertyFailedError | None:
-        filed = codec.read(path, self._scenario)
-        record = self._run_and_catch(filed.schedule)
-        self._options.notes["summary"] = f"replayed {path}"
-        if record.failure is not None:
-            return self._describe(record, path, heading)
-        stale = stale_warning(filed, record, self._scenario)
-        if stale is not None and self._options.replay is not None:
-            self._options.add_note("stale", f"{path}: {stale}")
-        return None
+    def _replay(self, saved: SavedFailure) -> PropertyFailedError | None:
+        """Replay a file.  If it still fails and has not been shrunk, shrink it now."""
+        self._options.notes["summary"] = f"replayed {saved.path}"
+        if saved.record.failure is None:
+            return None
+        if saved.shrunk:
+            return self._reporter.report_saved(saved, evidence=self.error is None)
+        failed = self._shrink(saved.record)
+        saved.path.unlink(missing_ok=True)
+        return failed
 
     # -- with noise -------------------------------------------------------------------------------
 
@@ -239,52 +229,30 @@ class MarkedSearch:
             record = run(self._draw(number), self._scenario)
             self._tally.add(record)
             if record.failure is not None:
+                self._note_search()
                 return self._shrink(record)
         self._write_notes()
         self._check_determinism()
         return None
 
+    def _note_search(self) -> None:
+        """Let the report say how many runs the search took, and how to repeat it."""
+        runs = self._tally.schedules
+        self._reporter.tried = format_count(runs, "run")
+        self._reporter.again = f"--killpoint-seed={self._options.seed}"
+        if runs > LEAST and self._examples is None:
+            self._reporter.again += f" --killpoint-examples={runs}"
+
     def _shrink(self, record: Record) -> PropertyFailedError:
-        scenario, options = self._scenario, self._options
         self._require_independent_runs()
         with ignoring_breakpoints():
             quiet = self._run_and_catch(record.schedule.replace(noise=Noise(), overrides=()))
             if quiet.failure is not None:  # it depends on random numbers or on the clock
                 self._refuse_unmarked(quiet)
-            finding = shrink_and_save(
-                scenario, Shrinker(scenario, record), folder=options.folder, name=self._name, saved=partial(self._announce_saved, record)
-            )
+            is_slow = time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules  # otherwise the report follows at once
+            finding = self._reporter.shrink(record, announce=is_slow)
             self._run_and_catch(finding.record.schedule)
-        tried = f"Tried:    {format_count(self._tally.schedules, 'run')}"
-        seed = f"Seed:     --killpoint-seed={options.seed}"
-        if self._tally.schedules > LEAST and self._examples is None:
-            seed += f" --killpoint-examples={self._tally.schedules}"
-        lines = finding.summary_lines()[len(failing_lines(finding.record)) :]
-        return self._make_report(finding.record, finding.path, [*lines, *output_lines(finding.record), tried], seed)
-
-    def _announce_saved(self, record: Record, path: Path) -> None:
-        if time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules:  # otherwise the report follows at once
-            self._options.tell(format_saved_notice(path, record))
-
-    def _describe(self, record: Record, path: Path, heading: str) -> PropertyFailedError:
-        lines = [f"{heading}: {path}{unusual_conditions_text(record)}", *run_lines(record)]
-        with ignoring_breakpoints():
-            lines += statement_report_lines(explain_statements(record, self._scenario))
-            lines += [*race_report_lines(explain_races(record, self._scenario)), *output_lines(record)]
-        return self._make_report(record, path, lines)
-
-    def _make_report(self, record: Record, path: Path, lines: list[str], *last: str) -> PropertyFailedError:
-        """Return the failure with its commands.  The evidence comes first, unless pytest shows the test's own exception."""
-        options = self._options
-        replay = options.replay_command(path)
-        if not self._explicit:
-            replay += " --killpoint-all"
-        if self.error is None:
-            lines = [*failing_lines(record), *lines]
-        if self._leaks:
-            lines.append(f"The test {self._describe_leaks()}")
-        lines += [f"Replay:   {replay}", f"Look:     killpoint replay {shlex.quote(str(options.portable(path)))} --html run.html", *last]
-        return PropertyFailedError(lines, path, replay, self._scenario, record)
+        return self._reporter.make_error(finding.summary_lines(evidence=self.error is None), finding.path, finding.record)
 
     def _write_notes(self) -> None:
         tally, options = self._tally, self._options

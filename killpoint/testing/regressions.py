@@ -9,17 +9,16 @@ from typing import TYPE_CHECKING
 
 from hypothesis import Phase
 
-from ..explore.campaign.regressions import applies_under
 from ..explore.catalog import refers_to
-from ..explore.finding import UNSHRUNK, save
-from ..explore.stale import stale_warning
+from ..explore.regressions import SavedFailure, saved_failures
 from ..sim import codec
 from ..sim.fs.models import EXT4
 from ..sim.session import run
 from .config import Config
 from .errors import PropertyFailedError
-from .reports import report_run, report_steps, shrink_and_report
+from .reports import Reporter
 from .stateful import STEPS, StepsFailure, replay_steps
+from .step_reports import report_steps
 
 if TYPE_CHECKING:
     from .machine import BaseMachine
@@ -36,6 +35,7 @@ class Regressions:
         self._kind = kind
         self._config = config
         self._options = config.options
+        self._reporter = Reporter(kind.scenario, config.options, config.name)
         self._key = f"{codec.FORMAT} {kind.__module__} {config.name} {kind.scenario.label()} {kind.mutant} {kind.budget}".encode()
         self._key += b" ext4" if kind.scenario.persistence == EXT4 else b""
         self.replayed = 0
@@ -53,7 +53,7 @@ class Regressions:
         if not (schedule.scenario in (kind.reference, kind.scenario.label()) or same_class) or schedule.mutant != kind.mutant:
             wanted = f"{kind.scenario.label()} with {kind.mutant}" if kind.mutant else kind.scenario.label()
             raise codec.ScheduleError(f"{path} is not a schedule of {wanted}, which {self._config.name} explores")
-        failed = self._replay(path, "Replayed")
+        failed = self._replay(SavedFailure(path, kind.scenario))
         if failed is None and "stale" in self._options.notes:
             raise unittest.SkipTest(self._options.notes["stale"])
         return failed
@@ -64,20 +64,15 @@ class Regressions:
         Raises:
             ScheduleError: a file of the corpus is not a schedule.  Skipping it would silently lose a regression test.
         """
-        config, corpus = self._config, self._options.corpus
-        if corpus is not None and config.has_phase(Phase.explicit):
-            for path in sorted(corpus.glob("*.json")):
-                if self._belongs(path) and (failed := self._replay(path, "A schedule of the regression corpus")) is not None:
-                    return failed
-        if not config.has_phase(Phase.reuse):
-            return None
-        owners = (config.name, self._kind.scenario.label())
-        for path in sorted({path for owner in owners for path in self._options.folder.glob(f"{owner}-*.json")}):
-            with suppress(codec.ScheduleError):  # it is of an earlier form of the scenario, or not a schedule at all
-                header = codec.header(path)
-                meant = self._belongs(path) and self._kind.budget in (None, header.budget) and applies_under(header, self._kind.scenario)
-                if meant and (failed := self._replay_saved(path)) is not None:
-                    return failed
+        kind, config = self._kind, self._config
+        corpus = self._options.corpus if config.has_phase(Phase.explicit) else None
+        folder = self._options.folder if config.has_phase(Phase.reuse) else None
+        names = (config.name, kind.scenario.label())
+        for saved in saved_failures(
+            kind.scenario, folder, mutant=kind.mutant, budget=kind.budget, corpus=corpus, names=names, owns=self._owns
+        ):
+            if (failed := self._replay(saved)) is not None:
+                return failed
         return self._replay_database()
 
     def remember(self, failed: PropertyFailedError) -> None:
@@ -85,44 +80,31 @@ class Regressions:
         if self._config.database is not None:
             self._config.database.save(self._key, failed.path.read_bytes())
 
-    def _belongs(self, path: Path) -> bool:
-        """Return True if a file names this very scenario and mutant.  Two test files may have scenarios of the same name."""
-        kind, schedule = self._kind, codec.header(path)
-        return schedule.mutant == kind.mutant and (schedule.scenario == kind.reference or refers_to(schedule.scenario, kind.scenario, path))
+    def _owns(self, reference: str, path: Path) -> bool:
+        """Return True if a file names this very scenario.  Two test files may have scenarios of the same name."""
+        return reference == self._kind.reference or refers_to(reference, self._kind.scenario, path)
 
-    def _replay(self, path: Path, heading: str) -> BaseException | None:
-        kind, config = self._kind, self._config
-        filed = codec.read(path, kind.scenario)
+    def _replay(self, saved: SavedFailure) -> BaseException | None:
+        """Replay a file.  If it still fails and has not been shrunk, shrink it now."""
+        kind, filed = self._kind, saved.filed
         self.replayed += 1
-        self._options.notes["summary"] = f"replayed {path}"
+        self._options.notes["summary"] = f"replayed {saved.path}"
         stale = None
         if STEPS in filed.made_by and kind.is_stateful():
-            outcome = replay_steps(kind, config, filed.made_by[STEPS])
+            outcome = replay_steps(kind, self._config, filed.made_by[STEPS])
             if isinstance(outcome, StepsFailure):
-                return report_steps(kind, config, outcome, path=path)
+                return report_steps(self._reporter, outcome, saved.path)
             if outcome is not None and filed.failure is None:  # a rule or invariant failed, which the schedule alone cannot show
                 stale = f"its steps cannot be repeated, because {outcome}, so it no longer tests anything."
-        record = run(filed.schedule, kind.scenario)
-        if record.failure is None:
-            stale = stale or stale_warning(filed, record, kind.scenario)
+        if saved.record.failure is None:
+            stale = stale or saved.stale
             if stale is not None:
-                self._options.add_note("stale", f"{path}: {stale}")
+                self._options.add_note("stale", f"{saved.path}: {stale}")
             return None
-        if filed.failure is not None and (filed.failure.property, filed.failure.kind) != record.failure.signature:
-            heading += f" (it failed differently when it was saved: {filed.failure.property})"
-        return report_run(kind, config, record, path, heading)
-
-    def _replay_saved(self, path: Path) -> BaseException | None:
-        """Replay a saved failure.  If its shrinking was interrupted and it still fails, shrink it now."""
-        if not path.name.endswith(UNSHRUNK):
-            return self._replay(path, "Has failed before")
-        record = run(codec.read(path, self._kind.scenario).schedule, self._kind.scenario)
-        self.replayed += 1
-        if record.failure is None:
-            return None
-        self._options.notes["summary"] = f"replayed {path}"
-        failed = shrink_and_report(self._kind, self._config, record)
-        path.unlink(missing_ok=True)
+        if saved.shrunk or not self._config.has_phase(Phase.shrink):
+            return self._reporter.report_saved(saved)
+        failed = self._reporter.report_shrunk(saved.record)
+        saved.path.unlink(missing_ok=True)
         return failed
 
     def _replay_database(self) -> PropertyFailedError | None:
@@ -136,7 +118,6 @@ class Regressions:
                 record = run(schedule.replace(scenario=kind.reference), kind.scenario)
                 self.replayed += 1
                 if record.failure is not None:
-                    path = save(record, kind.scenario, self._options.folder, config.name)
-                    return report_run(kind, config, record, path, "Found in Hypothesis's example database")
+                    return self._reporter.report_unshrunk(record, "Found in Hypothesis's example database")
             database.delete(self._key, entry)
         return None

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import re
 import sys
 from binascii import crc32
 from collections.abc import Mapping
 from pathlib import Path
 
-from ..explore.finding import encode_run
 from ..explore.options import ExploreOptions
+from ..explore.schedule_files import encode_run, sanitize_name
 from ..properties._support.atomic_write import write_atomically
 from ..sim import codec
 from ..sim.record import Record
@@ -24,7 +23,7 @@ def script_path(options: ExploreOptions, scenario: type[Scenario]) -> Path:
 
     It is in a subfolder, because the tests that explore the same scenario replay the files in `.killpoint/` itself.
     """
-    name = re.sub(r"[^A-Za-z0-9_.-]+", "-", options.test or scenario.label()).strip(".-")[:100] or "script"
+    name = sanitize_name(options.test or scenario.label())[:100] or "script"
     suffix = f"-{crc32(options.node.encode()):08x}" if options.node else ""
     return options.folder / "scripts" / f"{name}{suffix}.json"
 

@@ -10,8 +10,8 @@ import pytest
 import trio
 
 from killpoint import Cluster, Scenario, faults, operation
+from killpoint.explore.campaign.coverage import make_empty_tally
 from killpoint.explore.campaign.preflight import preflight_warnings
-from killpoint.explore.finding import make_empty_tally
 from killpoint.explore.generate import generate
 from killpoint.properties import Linearizable, Register
 from killpoint.properties.history import Incident

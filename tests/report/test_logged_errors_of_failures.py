@@ -5,8 +5,8 @@ from typing import ClassVar
 
 from killpoint import Scenario, Schedule
 from killpoint.report.handled import describe_errors
+from killpoint.report.notes import logged_error_lines
 from killpoint.report.stats import Tally
-from killpoint.report.text import logged_error_lines
 from killpoint.sim.session import run
 
 

@@ -6,8 +6,7 @@ import pytest
 from explore_scenarios import OneServer
 
 from killpoint.explore.campaign import search
-from killpoint.explore.campaign.coverage import Novelty, situations
-from killpoint.explore.finding import make_empty_tally
+from killpoint.explore.campaign.coverage import Novelty, make_empty_tally, situations
 from killpoint.report.stats import Tally
 from killpoint.sim.record import Record
 

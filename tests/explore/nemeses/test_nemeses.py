@@ -11,8 +11,8 @@ from replicated_register import ReplicatedRegister
 from killpoint import Call, Inject, faults, nemeses
 from killpoint.cli import main
 from killpoint.explore.campaign import search
+from killpoint.explore.campaign.coverage import make_empty_tally
 from killpoint.explore.catalog import reference_to, with_faults
-from killpoint.explore.finding import make_empty_tally
 from killpoint.explore.generate import MAX_ACTIONS, check_nemesis, generate, generate_named
 from killpoint.explore.nemeses.selection import available
 from killpoint.model.civictrust.scenario import CivicTrust

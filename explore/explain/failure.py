@@ -1,0 +1,92 @@
+"""Build the report of a failing run.  pytest, the marker, `Cluster` and the commands all print this report."""
+
+from __future__ import annotations
+
+import shlex
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from ...properties.graph_check import GraphCheck
+from ...report.crash_report import CrashReport, crash_report_lines
+from ...report.notes import note_lines
+from ...report.races import RaceReport, race_report_lines
+from ...report.shared_state import SharedStateCause, shared_cause_lines
+from ...report.statements import StatementReport, statement_report_lines
+from ...report.text import failing_lines, output_lines, run_lines
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ..annotated_run import add_contacted_hosts
+from ..ext4_check import Ext4Check, check_on_ext4, ext4_lines
+from ..graph_confirm import confirm_on_graph, graph_lines
+from .crashes import explain_crashes
+from .races import explain_races
+from .shared_state import explain_shared_state
+from .statements import explain_statements
+
+__all__ = ["FailureReport", "command_lines", "explain_failure"]
+
+EXT4_LIMIT = 30.0
+"""Seconds of real time that checking one failure under ext4 may take."""
+
+
+class FailureReport(msgspec.Struct, frozen=True):
+    """A run and the explanations that took further runs.  An explanation is None if it does not apply or was not tried."""
+
+    record: Record
+    statement_report: StatementReport | None = None
+    race_report: RaceReport | None = None
+    graph_check: GraphCheck | None = None
+    crash_report: CrashReport | None = None
+    ext4: Ext4Check | None = None
+    shared_cause: SharedStateCause | None = None
+
+    def lines(self, heading: str | None, *, evidence: bool = True) -> list[str]:
+        """Return the evidence, the schedule, the explanations and the notes.
+
+        Args:
+            heading: Introduces the schedule.  None leaves the schedule out, for a caller that has shown it.
+            evidence: False leaves the evidence out, for a caller that shows the program's own exception.
+        """
+        record = self.record
+        lines = failing_lines(record) if evidence else []
+        if heading is not None:
+            lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
+        lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report)
+        lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
+        if record.failure is not None:
+            lines += output_lines(record)
+        return lines + note_lines(record) + shared_cause_lines(self.shared_cause)
+
+    def to_dict(self) -> dict[str, object]:
+        """Return the explanations and the notes for a JSON document."""
+        fields = {name: value for name, value in msgspec.structs.asdict(self).items() if name != "record"}
+        return {**fields, "graph_check": None if self.graph_check is None else self.graph_check.status, "notes": note_lines(self.record)}
+
+
+def explain_failure(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> FailureReport:
+    """Run a failing schedule again for each explanation that applies to it.  A run that did not fail gets none.
+
+    `scenario` is the class without the mutant.  `stop` is called before each run, and ends the work if it returns True.
+    """
+    if record.failure is None:
+        return FailureReport(record)
+    record = add_contacted_hosts(record, scenario)
+    due = time.monotonic() + EXT4_LIMIT
+    return FailureReport(
+        record,
+        ext4=check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due),
+        crash_report=explain_crashes(record, scenario, stop),
+        race_report=None if stop() else explain_races(record, scenario),
+        statement_report=None if stop() else explain_statements(record, scenario),
+        graph_check=confirm_on_graph(record, scenario),
+        shared_cause=explain_shared_state(record, scenario, stop),
+    )
+
+
+def command_lines(path: Path, replay: str | None = None) -> list[str]:
+    """Return the commands that end a report.  `replay` overrides the default `killpoint replay` command."""
+    command = f"killpoint replay {shlex.quote(str(path))}"
+    return [f"Replay:   {replay or command}", f"Look:     {command} --html run.html"]

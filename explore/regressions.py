@@ -1,0 +1,149 @@
+"""Find the saved failures that a command or a test replays before it explores, so that the user learns first whether they are fixed.
+
+These runs are separate from the campaign and do not change the numbers of its schedules.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import suppress
+from functools import cached_property
+from pathlib import Path
+
+from ..report.formatting import clean, format_count
+from ..report.text import conditions_text
+from ..sim import codec
+from ..sim.fs.models import EXT4
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from ..sim.schedule import Inject, Schedule
+from ..sim.session import run
+from .catalog import refers_to
+from .explain.failure import FailureReport, command_lines, explain_failure
+from .schedule_files import UNSHRUNK, sanitize_name
+from .stale import stale_warning
+
+__all__ = ["SavedFailure", "saved_failures"]
+
+
+class SavedFailure:
+    """A schedule file, which is replayed on the first use of `record`.
+
+    Args:
+        path: The file.
+        scenario: The scenario class, without the mutant applied.
+        origin: The words that introduce the file in a report.
+        shrunk: False if the failure should be shrunk, and the file then deleted.
+        execute: Runs the schedule, instead of `run`.
+
+    Raises:
+        ScheduleError: The file is not a schedule of the scenario.
+    """
+
+    def __init__(
+        self,
+        path: Path,
+        scenario: type[Scenario],
+        origin: str = "Replayed",
+        *,
+        shrunk: bool = True,
+        execute: Callable[[Schedule], Record] | None = None,
+    ) -> None:
+        self.path = path
+        self.filed = codec.read(path, scenario)
+        self.shrunk = shrunk
+        self._scenario = scenario
+        self._origin = origin
+        self._execute = execute or (lambda schedule: run(schedule, scenario))
+
+    @cached_property
+    def record(self) -> Record:
+        """The run of the schedule with the current code."""
+        return self._execute(self.filed.schedule)
+
+    @cached_property
+    def stale(self) -> str | None:
+        """The result of `stale_warning`."""
+        return stale_warning(self.filed, self.record, self._scenario)
+
+    @cached_property
+    def report(self) -> FailureReport:
+        """The result of `explain_failure`."""
+        return explain_failure(self.record, self._scenario)
+
+    def lines(self) -> list[str]:
+        """Return the report of a saved failure that still fails, as the command line prints it."""
+        size = format_count(len(self.record.schedule.actions), "action")
+        heading = f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}"
+        return [*self.report.lines(heading), *command_lines(self.path)]
+
+    @property
+    def heading(self) -> str:
+        """The heading of the schedule in the report of a test."""
+        then, now = self.filed.failure, self.record.failure
+        change = ""
+        if then is not None and now is not None and (then.property, then.kind) != now.signature:
+            change = f" (it failed differently when it was saved: {clean(then.property, 100)})"
+        return f"{self._origin}{change}: {self.path}; {conditions_text(self.record, seed=False)}"
+
+
+def saved_failures(
+    scenario: type[Scenario],
+    folder: Path | None,
+    *,
+    mutant: str | None = None,
+    budget: str | None = None,
+    stop: Callable[[], bool] = lambda: False,
+    corpus: Path | None = None,
+    names: Sequence[str] = (),
+    owns: Callable[[str, Path], bool] | None = None,
+    execute: Callable[[Schedule], Record] | None = None,
+) -> Iterator[SavedFailure]:
+    """Yield the schedules of the scenario and mutant in `corpus`, and then those in `folder`, in order of file name.
+
+    A file in `folder` is skipped if it is not a schedule, no longer fits the scenario, or needs faults that the search would not inject.
+
+    Args:
+        stop: Called before each file.  The search ends if it returns True.
+        names: If given, only the files in `folder` that were saved under one of these names count.
+        owns: Decides whether the scenario reference in a file means this scenario, instead of `refers_to`.
+
+    Raises:
+        ScheduleError: A file of the corpus is not a schedule.  Skipping it would silently lose a regression test.
+    """
+
+    def belongs(path: Path) -> bool:
+        header = codec.header(path)
+        if header.mutant != mutant:
+            return False
+        return refers_to(header.scenario, scenario, path) if owns is None else owns(header.scenario, path)
+
+    for path in filter(belongs, _list_files(corpus)):
+        yield SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute)
+    for path in _list_files(folder, names):
+        if stop():
+            return
+        with suppress(codec.ScheduleError):
+            if belongs(path):
+                saved = SavedFailure(path, scenario, "Has failed before", shrunk=not path.name.endswith(UNSHRUNK), execute=execute)
+                if _is_in_scope(saved.filed.schedule, scenario, budget):
+                    yield saved
+
+
+def _list_files(folder: Path | None, names: Sequence[str] = ()) -> list[Path]:
+    if folder is None:
+        return []
+    patterns = [f"{sanitize_name(name)}-*.json" for name in names] or ["*.json"]
+    return sorted({path for pattern in patterns for path in folder.glob(pattern)})
+
+
+def _is_in_scope(schedule: Schedule, scenario: type[Scenario], budget: str | None) -> bool:
+    """Return False if a schedule has another budget, a weaker persistence model, or only fault kinds that the user has left out."""
+    if budget not in (None, schedule.budget):
+        return False
+    if scenario.persistence == EXT4 and schedule.persistence != EXT4:
+        return False
+    faults = {action.fault.kind() for action in schedule.actions if isinstance(action, Inject)}
+    if faults and getattr(scenario, "chosen_faults", False):
+        return any(kind in faults for kind, _ in scenario.faults)
+    return True

@@ -1,0 +1,75 @@
+"""Name and write the files of schedules."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from pathlib import Path
+from types import MappingProxyType
+
+from ..properties._support.atomic_write import write_atomically
+from ..sim import codec
+from ..sim.record import Record
+from ..sim.scenario import Scenario
+from .stale import strike_notes
+
+__all__ = ["UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
+
+UNSHRUNK = ".unshrunk.json"
+"""The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
+
+STEP = "next step of shrinking"
+"""The key of the note in a schedule file that records the step at which shrinking resumes."""
+
+
+def sanitize_name(name: str) -> str:
+    """Return `name` with only the characters that are safe in a file name.  The result may be empty."""
+    return re.sub(r"[^A-Za-z0-9_.-]+", "-", name).strip(".-")
+
+
+def file_name(name: str, record: Record | str, suffix: str = ".json") -> str:
+    """Return a safe file name made of `name` and the start of the run's digest, such as `TestRegister-3fa91c02.json`."""
+    digest = record if isinstance(record, str) else record.digest
+    return f"{sanitize_name(name) or 'schedule'}-{digest[:8]}{suffix}"
+
+
+def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0) -> Path:
+    """Write the schedule and failure of a run to a file in `folder`, and return its path.
+
+    `upcoming` is the step at which shrinking should resume.
+
+    Raises:
+        OSError: The folder is not writable.
+    """
+    path = folder / file_name(name, record)
+    write_failure(path, record, scenario, {STEP: str(upcoming)} if upcoming else {})
+    return path
+
+
+def next_step(filed: codec.Filed, record: Record) -> int:
+    """Return the step at which to resume shrinking a saved schedule.  Return 0 if the file records none or the run has changed."""
+    noted = filed.made_by.get(STEP, "")
+    same = filed.failure is not None and filed.failure.digest == record.digest
+    return int(noted) if same and noted.isascii() and noted.isdigit() and len(noted) < 10 else 0
+
+
+def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> str:
+    """Return the content of a run's schedule file: the schedule, any failure, the injected faults, and the digest of the code."""
+    verdict = record.failure
+    failure = None if verdict is None else codec.Failure(*verdict.signature, verdict.reason, record.digest)
+    code = scenario.mutant(record.schedule.mutant).code_digest()
+    return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **notes})
+
+
+def write_failure(path: Path, record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> None:
+    """Write a schedule file, and sync its folder so that the file survives a power loss."""
+    assert record.failure is not None, "only a failing run is worth keeping"
+    write_atomically(path, [encode_run(record, scenario, notes).encode()])
+    with suppress(OSError):  # some file systems cannot sync folders
+        folder = os.open(path.parent, os.O_RDONLY)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
