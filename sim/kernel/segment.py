@@ -37,6 +37,7 @@ class Segment(msgspec.Struct):
         origin: The connection that sent the segment.
         about: The peer's connection that the segment answers.  With `origin` it replaces the initial sequence numbers by which real TCP
             recognizes segments of an earlier connection.
+        answers: The segment whose sender waits for this one, and retransmits if it is lost.
     """
 
     kind: str
@@ -50,6 +51,7 @@ class Segment(msgspec.Struct):
     sent: float = 0.0
     origin: TcpConnection | None = None
     about: TcpConnection | None = None
+    answers: Segment | None = None
 
     def recorded(self) -> bytes:
         """Return the bytes that enter the digest."""

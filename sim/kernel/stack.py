@@ -14,7 +14,7 @@ from .descriptors import FIRST_DESCRIPTOR, DescriptorTable
 from .errors import check_socket_timeout, raise_errno
 from .options import DATAGRAM_BUFFER
 from .ports import conflict, share_port
-from .segment import ACK, DATAGRAM, RST, SYN, UNREACHABLE, Segment
+from .segment import ACK, DATAGRAM, RST, SYN, SYN_ACK, UNREACHABLE, Segment
 from .tcp import TcpConnection, TcpListener
 
 if TYPE_CHECKING:
@@ -195,7 +195,8 @@ class NetworkStack:
 
     def refuse(self, segment: Segment) -> None:
         """Answer a segment with a reset."""
-        self.transmit(Segment(RST, segment.target, segment.source, self, about=segment.origin))
+        answers = None if segment.kind == ACK else segment  # TCP never retransmits a bare acknowledgement
+        self.transmit(Segment(RST, segment.target, segment.source, self, about=segment.origin, answers=answers))
 
     def _is_time_wait(self, segment: Segment) -> bool:
         """Return True for a late or duplicate segment of a cleanly closed connection, which TIME_WAIT would absorb."""
@@ -218,7 +219,7 @@ class NetworkStack:
                 self._handshake(segment)
         elif connection.other is not caller and caller.attempting:
             # The peer has rebooted and reused its port.  It will answer this ACK with a reset and then retry.
-            self.transmit(Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other))
+            self.transmit(Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other, answers=segment))
 
     def _handshake(self, segment: Segment) -> None:
         listener = self._find_listener(segment.target, segment.source)
@@ -265,8 +266,10 @@ class NetworkStack:
         return share_port(dual_stack, source)
 
     def lost(self, segment: Segment) -> None:
-        """Report a dropped segment to its sender, which will retransmit it."""
-        if segment.origin is not None and segment.stack.powered:
+        """Report a dropped segment to its sender, which will retransmit it.  If it is an answer, the segment that it answers is lost."""
+        if segment.answers is not None:
+            self.lost(segment.answers)
+        elif segment.origin is not None and (segment.stack.powered or segment.kind == SYN_ACK):
             segment.origin.lost(segment)
 
     def catch_up(self, *, at_once: bool) -> None:

@@ -5,8 +5,8 @@ on Linux.  For data it starts at 0.2 s, with at most 15 retries, or 8 after the 
 at most 6 retries, so an unanswered `connect` fails after 127 s.
 
 The only acknowledgement that is sent as a segment is the one that completes the handshake.  The simulator knows which segments were lost,
-so it retransmits exactly those.  A sender sees directly how much its peer has read.  If the return link is cut, it keeps its last value and
-probes.  At most `CAPACITY` bytes can be in flight or unread, which provides back-pressure.
+so it retransmits exactly those, and those whose acknowledgement or reset was lost.  A sender sees directly how much its peer has read.  If
+the return link is cut, it keeps its last value and probes.  At most `CAPACITY` bytes can be in flight or unread, which provides back-pressure.
 
 A connection outlives its socket and its process: the kernel still delivers the sent data and the FIN.  It resets the connection instead if
 received data was unread, or if more arrives.  Data that arrived before a reset can still be read.
@@ -279,6 +279,8 @@ class TcpConnection:
                 self._transmit(self._segment(ACK))
             elif kind in (DATA, FIN):
                 self._take(segment)
+                if not self.reset and not segment.stack.hears(self.stack):  # the acknowledgement is lost
+                    self.stack.lost(segment)
 
     def _on_syn_reply(self, segment: Segment) -> None:
         """Handle a segment that arrives while this end waits for the answer to its SYN."""

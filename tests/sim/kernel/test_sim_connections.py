@@ -414,3 +414,57 @@ def test_invalid_polling_raises_the_same_errors_as_linux():
     with open_world(program, idle) as world:
         world.advance(1)
         assert world.machines["n1"].observed == {"errno": errno.EAGAIN, "closed": True}
+
+
+# -- lost answers -------------------------------------------------------------------------------------
+
+
+def test_a_syn_is_sent_again_if_its_reset_is_lost():
+    async def client(host):
+        host.observe(error=await attempt(connected))
+
+    with open_world(idle, client, trace=True) as world:
+        world.network.cut([("n1", "n2")])
+        world.advance(2)
+        world.network.heal_all()
+        world.advance(10)
+        assert world.machines["n2"].observed == {"error": "ECONNREFUSED"}
+        assert sent(world, "syn", "n2") == pytest.approx([0.01, 1.01, 3.01])
+
+
+async def asks_late(host):
+    sock = await connected()
+    await trio.sleep(1)
+    await sock.send(b"?")
+    host.observe(error=await attempt(sock.recv, 100))
+
+
+async def only_listens(host):
+    with await listening():
+        await trio.sleep_forever()
+
+
+@pytest.mark.parametrize("power_lost_at", [0.5, 1.5], ids=["its reset", "its acknowledgement"])
+def test_data_is_sent_again_if_the_answer_is_lost(power_lost_at):
+    with open_world(only_listens, asks_late) as world:
+        world.advance(0.4)
+        world.network.cut([("n1", "n2")])
+        world.advance_before(power_lost_at)
+        world.kill(world.machines["n1"], keep="none")
+        world.restart(world.machines["n1"])
+        world.advance(2)
+        world.network.heal_all()
+        world.advance(10)
+        assert world.machines["n2"].observed == {"error": "ECONNRESET"}
+
+
+def test_a_syn_is_sent_again_if_the_answering_machine_loses_power_and_its_answer():
+    async def client(host):
+        host.observe(error=await attempt(connected))
+
+    with open_world(only_listens, client) as world:
+        world.advance(0.0115)
+        world.network.cut([("n1", "n2")])
+        world.kill(world.machines["n1"], keep="none")
+        world.advance(200)
+        assert world.machines["n2"].observed == {"error": "ETIMEDOUT"}
