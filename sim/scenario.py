@@ -252,10 +252,13 @@ class Scenario:
     minimal: ClassVar[int] = 0
 
     def __init_subclass__(cls) -> None:
-        """Reject a subclass that assigns a mapping to `mutant`.  Planted bugs belong in `mutants`."""
+        """Reject a subclass that uses a name of `Scenario` for something else."""
         super().__init_subclass__()
         if isinstance(cls.mutant, Mapping):
             raise ScenarioError(f"{cls.__name__}: `mutant` is a method of Scenario: did you mean `mutants`?")
+        for base in cls.__mro__:
+            for name, member in vars(base).items():
+                _check_name(cls, name, member)
 
     @classmethod
     def operations(cls) -> dict[str, OperationSpec]:
@@ -462,6 +465,17 @@ class Scenario:
 
     def removed(self, world: World, host: str) -> None:
         """Handle the permanent removal of a host, for example by announcing it to the system."""
+
+
+def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
+    """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
+    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "minimal", "drills"):
+        return
+    unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]
+    if hasattr(member, "__killpoint_operation__") and name not in unused_hooks:
+        raise ScenarioError(f"{scenario.__name__}: an operation cannot be called `{name}`, which Scenario uses: rename it")
+    if isinstance(vars(Scenario)[name], classmethod) and not isinstance(member, classmethod | staticmethod):
+        raise ScenarioError(f"{scenario.__name__}: `{name}` is a class method of Scenario: rename yours, or override it with @classmethod")
 
 
 @cache

@@ -160,3 +160,20 @@ def test_a_program_that_is_not_async_runs_in_a_thread() -> None:
     record = run(Schedule("plain", seed=1), variant(hosts={"n1": lambda host: host.sometimes("ran")}))
     assert record.failure is None
     assert record.statistics.conditions == {"ran": True}
+
+
+@pytest.mark.parametrize("name", ["cast", "label", "operations", "keys", "settings", "name"])
+def test_an_operation_with_a_name_of_scenario_is_refused_by_that_name(name):
+    with pytest.raises(ScenarioError, match=f"an operation cannot be called `{name}`"):
+        variant(**{name: Sound.read})
+
+
+def test_a_helper_cannot_replace_a_class_method():
+    with pytest.raises(ScenarioError, match="`label` is a class method of Scenario"):
+        variant(label=lambda self, text: text)
+
+
+def test_an_operation_may_have_the_name_of_a_hook_that_is_never_called():
+    assert "added" in variant(added=Sound.read).operations()
+    with pytest.raises(ScenarioError, match="`added`"):
+        variant(added=Sound.read, spares={"n2": node})
