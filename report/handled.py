@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping, Sequence
 
 from ..sim.record import HandledError, Handling
 from .formatting import clean, format_count
 
-__all__ = ["describe_errors", "describe_refusals", "label_error"]
+__all__ = ["describe_errors", "describe_refusals", "file_lines", "label_error"]
 
 _SHOWN = 5
 """The most source lines that are shown for one kind of handling."""
+
+_SHOWN_FILES = 20
+_SYSTEM = ("/etc/", "/usr/", "/lib/", "/bin/", "/sbin/", "/proc/", "/sys/", "/dev/", "/run/", "/var/run/")
 
 _HEADINGS = {
     Handling.LOGGED: "Logged",
@@ -25,17 +28,51 @@ def label_error(error: HandledError) -> str:
 
 
 def describe_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return a line for each of the most frequent exceptions that hosts logged, ignored or tolerated."""
+    """Return a line for each of the most frequent exceptions that hosts logged, ignored or tolerated, and for hidden files."""
     lines = []
     for handling, heading in _HEADINGS.items():
         ordered = sorted(errors.get(handling, {}).items(), key=lambda item: (-item[1], item[0]))
         lines += [f"{heading}: {clean(label, 300)} ({format_count(times, 'time')})" for label, times in ordered[:_SHOWN]]
         if len(ordered) > _SHOWN:
             lines.append(f"{heading}: exceptions at {format_count(len(ordered) - _SHOWN, 'more line')}")
-    return lines
+    return lines + _describe_hidden(errors)
 
 
 def describe_refusals(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
     """Return a sentence for each line at which the program caught the refusal of a call."""
     labels = sorted(errors.get(Handling.REFUSED, {}))
     return [f"A call cannot be simulated, and the program went on without it: {clean(label, 300)}." for label in labels]
+
+
+def _describe_hidden(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
+    """Return the lines of a summary about hidden files.  Those of the system are left out, because libraries try many in vain."""
+    return _list_hidden([label for label in sorted(errors.get(Handling.HIDDEN, {})) if not label.startswith(_SYSTEM)])
+
+
+def file_lines(errors: Iterable[HandledError]) -> list[str]:
+    """Return the lines of a failure report about the real files that hosts did not get, or got and changed."""
+    labels: dict[Handling, dict[str, str]] = {Handling.HIDDEN: {}, Handling.CHANGED: {}}
+    for error in errors:
+        if error.handling in labels:
+            labels[error.handling].setdefault(error.error, label_error(error))
+    lines = _list_hidden(sorted(labels[Handling.HIDDEN].values(), key=lambda label: label.startswith(_SYSTEM)))
+    if labels[Handling.CHANGED]:
+        lines.append("An app began with these real files and changed its copy.  If they are left from a real run, name them in its `hide`:")
+        lines += _list_labels(list(labels[Handling.CHANGED].values()))
+    return lines
+
+
+def _list_hidden(labels: Sequence[str]) -> list[str]:
+    if not labels:
+        return []
+    heading = (
+        "Hidden files: hosts asked for these real files, which their disks lack.  To provide one, give it in `files` of killpoint.app:"
+    )
+    return [heading, *_list_labels(labels)]
+
+
+def _list_labels(labels: Sequence[str]) -> list[str]:
+    lines = [f"    {clean(label, 400)}" for label in labels[:_SHOWN_FILES]]
+    if len(labels) > _SHOWN_FILES:
+        lines.append(f"    and {len(labels) - _SHOWN_FILES:,} more")
+    return lines

@@ -14,6 +14,8 @@ import trio
 
 from ...sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from ...sim.injecting.membership import REMOVED
+from ...sim.interpose.host_files import files_of
+from ...sim.interpose.project_files import ProjectFiles
 from ...sim.runtime.host_errors import unwrap_group
 from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario
@@ -135,14 +137,15 @@ def _run_briefly(world: World) -> None:
 
 def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str, object]) -> type[MarkedTest]:
     """Return the scenario of a test.  `settings` are attributes of `Scenario`, and must include `loop`."""
+    folder = str(Path.cwd())
 
     async def run_on_trio(host: SimHost) -> None:
         host.sometimes(CONCURRENT)
         with _own_environment():
-            await _begin(body, host).run(trio.CancelScope())
+            await _begin(body, host, folder).run(trio.CancelScope())
 
     def run_on_threads(host: SimHost) -> None:
-        run = _begin(body, host)
+        run = _begin(body, host, folder)
         with _own_environment():
             if is_async(body.function):
                 run.run_on_asyncio()
@@ -160,9 +163,12 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
     return type("MarkedTest", (MarkedTest,), {**members, "name": reference.partition("::")[2], "__module__": __name__})
 
 
-def _begin(body: Body, host: SimHost) -> BodyRun:
+def _begin(body: Body, host: SimHost, folder: str) -> BodyRun:
     scenario = host.world.scenario
     assert isinstance(scenario, MarkedTest)
+    project = files_of(host._machine).project = ProjectFiles(hide=None)
+    project.add_working(folder)
+    project.add(str(scenario.file.parent))
     scenario.body_run = BodyRun(body, partial(_report, host))
     return scenario.body_run
 

@@ -20,7 +20,8 @@ from ...sim.apps.imports import is_user_path
 from ...sim.fs.filesystem import DEVICES
 from ...sim.fs.paths import decode, fail
 from ...sim.interpose.files import is_code
-from .folders import ProcessSourceFolders
+from ...sim.interpose.project_files import ProjectFiles
+from .folders import ProjectMirror
 
 __all__ = ["REAL_DEVICES", "HostRoot", "resolve_real"]
 
@@ -35,13 +36,14 @@ class HostRoot:
     Args:
         folder: The host's disk, as an absolute path.
         packages: Installed top-level packages that count as the user's.
+        project: The real files that the app sees.
     """
 
-    def __init__(self, folder: Path, packages: Container[str]) -> None:
+    def __init__(self, folder: Path, packages: Container[str], project: ProjectFiles) -> None:
         self.path = str(folder.resolve())
         self._prefixes = f"{self.path}/", f"{folder}/"
         self._packages = packages
-        self.sources = ProcessSourceFolders(self.path)
+        self.sources = ProjectMirror(self.path, project)
 
     def contains(self, real: str) -> bool:
         """Return True if a real path starts with the folder."""
@@ -72,11 +74,10 @@ class HostRoot:
         text = decode(path)
         if not text:
             fail(errno.ENOENT, path)
-        if text.startswith("/") and not self.contains(text):
-            self.sources.create_along_path(text)
         absolute = _make_absolute(text, dir_fd)
         if not text.startswith("/") and not self.contains(absolute):
             return absolute  # relative to a directory of the code, where the guard refuses writes
+        self.sources.create_along(self.to_app(absolute), is_relative=not text.startswith("/"), reading=reading)
         try:
             real = _resolve_under_root(self.path, self.to_app(absolute), follow=follow)
         except OSError as error:

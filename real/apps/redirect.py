@@ -154,22 +154,27 @@ class _RedirectedCalls:
         return _match_path_type(folder, self._root.to_app(os.fsdecode(folder)))
 
     def scandir(self, real: Function, /, path: Any = None) -> Any:
+        sources = self._list_sources(path)
         entries = self.call_with_one_path({"reading": True}, real, path)
         if path is None or isinstance(path, int):
             return entries
-        sources = self._list_sources(path)
-        more = [entry for entry in real(path) if entry.name in sources] if sources else []
+        more = [entry for entry in real(self._to_app(path)) if os.fsdecode(entry.name) in sources] if sources else []
         return _AppScandirIterator(entries, os.fspath(path), more)
 
     def listdir(self, real: Function, /, path: Any = None) -> list[Any]:
-        names = self.call_with_one_path({"reading": True}, real, path)
-        return [*names, *(() if path is None or isinstance(path, int) else self._list_sources(path))]
+        sources = [_match_path_type(path, name) for name in self._list_sources(path)]
+        return [*self.call_with_one_path({"reading": True}, real, path), *sources]
 
-    def _list_sources(self, path: Any) -> list[str | bytes]:
-        """Return the names of the real source files and folders in a directory, except those that the host has."""
-        sources = self._root.sources.list_sources(os.fsdecode(path))
+    def _to_app(self, path: Any) -> str:
+        return self._root.to_app(self._root.to_real(path, reading=True))
+
+    def _list_sources(self, path: Any) -> list[str]:
+        """Return the names of the project's real entries in a directory, except those that the host has."""
+        if path is None or isinstance(path, int):
+            return []
+        sources = self._root.sources.list_names(self._to_app(path))
         known = posix.listdir(self._root.to_real(path)) if sources else ()
-        return [_match_path_type(path, name) for name in sources if name not in known]
+        return [name for name in sources if name not in known]
 
     def open_descriptor(self, real: Function, /, path: Any, flags: int, mode: int = 0o777, *, dir_fd: int | None = None) -> int:
         follow = not flags & os.O_NOFOLLOW and not (flags & os.O_CREAT and flags & os.O_EXCL)

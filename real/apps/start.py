@@ -43,7 +43,7 @@ class AppStarter:
         sys.path = [*launch.path, *added, *self._path]
         _replace_environment(launch.env)
         folder = self._identity.root
-        root = HostRoot(folder, launch.packages)
+        root = HostRoot(folder, launch.packages, launch.project)
         with (folder.parent / INSTALLED).open("a+", encoding="ascii") as record:
             record.seek(0)
             installed = record.read().split()
@@ -54,7 +54,7 @@ class AppStarter:
                 _write_files(Path(root.path), dict.fromkeys((*PRESENT, *TEMPORARY)) | launch.files)
                 record.write(f"{launch.digest}\n")  # last, so that the next start completes the files after a kill
         # The scenario may have imported the app's modules, with the real environment.
-        HostModules(launch.packages, nullcontext).install()
+        HostModules(launch.packages, nullcontext, launch.project).install()
         sys.modules["__main__"] = ModuleType("__main__")
 
 

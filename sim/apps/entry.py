@@ -15,12 +15,15 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
-from ..interpose.current import machine_of
+from ..interpose import current as running
+from ..interpose.host_files import files_of
+from ..interpose.project_files import ProjectFiles
 from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
+from ..threaded.context import as_real_thread
 from ..threaded.engine import ThreadEngine
 from .process import Process
-from .sources import find_sources
+from .sources import find_sources, find_start_folder
 
 __all__ = ["App", "AppRunner", "Launch", "app"]
 
@@ -40,6 +43,7 @@ def app(
     env: Mapping[str, str] | None = None,
     files: Mapping[str, str | bytes] | None = None,
     reload: Sequence[str] = (),
+    hide: Sequence[str] = (),
 ) -> App:
     """Return a host program that runs an existing entry point as if it had its own process.
 
@@ -55,6 +59,7 @@ def app(
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
             `/` is an empty directory.
         reload: More installed top-level packages to execute again at each start.  The package of the target always is.
+        hide: Names or glob patterns of real files and folders of the project that the app must not see, such as data from a real run.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -66,7 +71,7 @@ def app(
         >>> app("orders.server:main", args=["--port", "8000"], env={"ORDERS_DB": "/var/lib/orders.db"})
         app('orders.server:main')
     """
-    for name, strings in (("args", args), ("reload", reload)):
+    for name, strings in (("args", args), ("reload", reload), ("hide", hide)):
         is_list = isinstance(strings, Sequence) and not isinstance(strings, str)
         if not is_list or not all(isinstance(each, str) for each in strings):
             raise ScenarioError(f"app(): `{name}` must be a list of strings, not {strings!r}")
@@ -75,7 +80,15 @@ def app(
             raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
     caller = sys._getframe(1).f_globals.get("__file__")
     folder = Path(caller).resolve().parent if caller else Path.cwd()
-    return App(_resolve_target(target, folder), tuple(args), _check_env(env or {}), _check_files(files or {}), frozenset(reload), folder)
+    return App(
+        _resolve_target(target, folder),
+        tuple(args),
+        _check_env(env or {}),
+        _check_files(files or {}),
+        frozenset(reload),
+        folder,
+        tuple(hide),
+    )
 
 
 def _resolve_target(target: object, folder: Path) -> str | Path:
@@ -128,6 +141,7 @@ class Launch(NamedTuple):
         packages: Installed top-level packages that are executed anew, like the user's modules.
         files: The content of each initial file by its path from the root.  A directory has None.
         digest: Identifies the app across restarts, even if each start calls `app` again.
+        project: The real files that the process sees.
     """
 
     argv: tuple[str, ...]
@@ -136,6 +150,7 @@ class Launch(NamedTuple):
     packages: frozenset[str]
     files: dict[str, bytes | None]
     digest: str
+    project: ProjectFiles
 
 
 class AppRunner(Protocol):
@@ -159,8 +174,10 @@ class App:
         files: dict[str, bytes | None],
         reload: frozenset[str],
         folder: Path,
+        hide: tuple[str, ...] = (),
     ) -> None:
         self.folder = folder
+        self._hide = hide
         self._target, self._args, self._env, self._files = target, args, env, files
         self._packages = reload
         if isinstance(target, str):
@@ -196,16 +213,27 @@ class App:
         env = _ENVIRONMENT | {"HOSTNAME": host} | inherited | self._env
         path = (str(self._target.parent),) if isinstance(self._target, Path) else ()
         program = str(self._target).partition(":")[0]
-        return Launch((program, *self._args), env, path, self._packages, self._files, self._digest)
+        return Launch((program, *self._args), env, path, self._packages, self._files, self._digest, self._show_project())
+
+    def _show_project(self) -> ProjectFiles:
+        project = ProjectFiles(self._hide)
+        with as_real_thread(), running.outside():
+            folder = find_start_folder(self._target)
+        project.add_working(str(self.folder) if folder is None else folder)
+        return project
 
     def _start_simulated(self, engine: ThreadEngine, launch: Launch) -> None:
-        machine = machine_of(engine)
+        machine = running.machine_of(engine)
         engine.may_be_trio = False
         installed = _installed.setdefault(machine, set())
         if launch.digest not in installed:
             installed.add(launch.digest)
             self._write_files(machine)
-        engine.process = Process(machine.world, launch.argv, launch.env, [*launch.path, *sys.path], launch.packages)
+        files = files_of(machine)
+        files.is_app = True
+        if files.project is None:  # an app that applies a schema has one already
+            files.project = launch.project
+        engine.process = Process(machine.world, launch.argv, launch.env, [*launch.path, *sys.path], launch.packages, files.project)
         engine.process.enter()  # the engine calls `leave` when this thread first waits
 
     def _write_files(self, machine: Machine) -> None:

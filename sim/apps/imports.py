@@ -22,8 +22,9 @@ from itertools import takewhile
 from types import CodeType, ModuleType, SimpleNamespace
 from typing import Any
 
+from ..base.frames import part_of_importlib
 from ..interpose import current as running
-from ..interpose.source_folders import SourceFolders
+from ..interpose.project_files import ProjectFiles
 from ..state.holders import globals_of
 from ..state.packages import is_library, is_user_path
 from ..state.watch import find_module
@@ -89,18 +90,20 @@ class HostModules:
         packages: Top-level packages that count as the user's, even if they are installed.
         outside: Returns a context in which code runs outside the simulation.
         hidden: Whether a shared package is imported without this incarnation's modules, so that it never keeps one of them.
+        project: Receives the folders of the user's modules that the host imports.
 
     Attributes:
         swaps: The parts of the import system that must be replaced while the host runs.
-        folders: The folders of the user's modules that the host has imported.
     """
 
-    def __init__(self, packages: Container[str], outside: Callable[[], AbstractContextManager[None]], *, hidden: bool = False) -> None:
+    def __init__(
+        self, packages: Container[str], outside: Callable[[], AbstractContextManager[None]], project: ProjectFiles, *, hidden: bool = False
+    ) -> None:
         self._packages, self._outside = packages, outside
         self._hides = hidden
         self._is_hidden = False
         self._finders = len(sys.meta_path)
-        self.folders = SourceFolders()
+        self._project = project
         self._own: dict[str, ModuleType] = {}
         self._others: dict[str, ModuleType] = {}
         self._other_names: list[str] = []
@@ -159,6 +162,7 @@ class HostModules:
         # A namespace package computes its path from its parent, which may be hidden now.  `_path` is the last result.
         return any(map(is_user_path, getattr(names.get("__path__"), "_path", ())))
 
+    @part_of_importlib
     def _find(self, name: str, *args: Any) -> Any:
         """Search the real disk for a module.  Import hooks, such as pytest's, use `os` and `pathlib` for that."""
         if name in self._found:
@@ -172,9 +176,10 @@ class HostModules:
             spec.loader = _CachingLoader(loader.name, loader.path)
         for location in _locations(spec):
             if is_user_path(location) and name.partition(".")[0] not in _SHARED:
-                self.folders.add(os.path.dirname(location) if spec.has_location else location)  # noqa: PTH120
+                self._project.add(os.path.dirname(location) if spec.has_location else location)  # noqa: PTH120
         return spec
 
+    @part_of_importlib
     def _import(self, name: str, import_: Callable[..., Any]) -> Any:
         if name in sys.modules or self._is_hidden:
             return _load(name, import_)
@@ -206,6 +211,7 @@ class HostModules:
         real = _real_ident()
         return self._importers.get(real, real)
 
+    @part_of_importlib
     def _import_hidden(self, name: str, import_: Callable[..., Any]) -> Any:
         """Import a shared module, and give it the shared copy of every package that it imports."""
         self.uninstall()
@@ -216,6 +222,7 @@ class HostModules:
             self._is_hidden = False
             self.install()
 
+    @part_of_importlib
     def _load_found(self, name: str, spec: Any, import_: Callable[..., Any]) -> Any:
         """Import a module without searching for it again."""
         self._found[name] = spec

@@ -16,6 +16,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
+from ..base.frames import part_of_importlib
 from ..interpose import current as running
 from ..state.caches import is_state
 from ..state.holders import SCALARS, Holder
@@ -141,14 +142,21 @@ class ProbedStart:
         package = module.partition(".")[0]
         return package in self.named or package in self._own
 
+    @part_of_importlib
     def _note_import(self, name: str, globals: Any = None, locals: Any = None, fromlist: Any = (), level: int = 0) -> Any:  # noqa: A002
-        module = self._import(name, globals, locals, fromlist, level)
+        try:
+            module = self._import(name, globals, locals, fromlist, level)
+        except ImportError as error:
+            # Python has already removed the frames of importlib, but not this one.
+            error.__traceback__ = getattr(error.__traceback__, "tb_next", None)
+            raise
         if level == 0 and globals is not None and globals is locals:
             importer = str(globals.get("__name__")).partition(".")[0]
             if importer in self._probe.executed:
                 self._probe.importers.setdefault(name.partition(".")[0], set()).add(importer)
         return module
 
+    @part_of_importlib
     def _execute(self, spec: Any) -> Any:
         """Execute a module, and accept what that does to the packages."""
         package = spec.name.partition(".")[0]

@@ -20,9 +20,9 @@ from weakref import WeakValueDictionary
 
 from ..base.frames import ADVICE, is_installed, is_program
 from ..interpose import current as running
-from ..interpose.host_files import files_of
+from ..interpose.project_files import ProjectFiles
 from ..threaded.context import here
-from .imports import HostModules, Swap, is_user_path
+from .imports import HostModules, Swap
 from .probe import active_probe
 
 __all__ = ["Process"]
@@ -71,10 +71,17 @@ class Process:
         env: The initial `os.environ`.
         path: The initial `sys.path`.
         packages: Installed top-level packages that are executed anew, like the user's modules and those in `world.reloaded`.
+        project: The real files that the process sees.
     """
 
     def __init__(
-        self, world: MachineWorld, argv: Sequence[str], env: Mapping[str, str], path: Sequence[str], packages: frozenset[str]
+        self,
+        world: MachineWorld,
+        argv: Sequence[str],
+        env: Mapping[str, str],
+        path: Sequence[str],
+        packages: frozenset[str],
+        project: ProjectFiles,
     ) -> None:
         self._world = world
         if world.reloaded:
@@ -82,15 +89,8 @@ class Process:
         probe = active_probe()
         probed = None if probe is None else probe.start(packages)
         self._packages: Container[str] = packages | world.reloaded if probed is None else probed
-        self._modules = HostModules(self._packages, self._outside, hidden=probed is not None or bool(world.reloaded))
+        self._modules = HostModules(self._packages, self._outside, project, hidden=probed is not None or bool(world.reloaded))
         self._is_outside = False
-        assert world.running is not None
-        files = files_of(world.running)
-        if files.sources is not None:  # an app that applies a schema sees the whole project
-            self._modules.folders = files.sources
-        files.sources = self._modules.folders
-        if argv[0].startswith("/") and is_user_path(argv[0]):
-            self._modules.folders.add(argv[0].rpartition("/")[0])
         variables = {os.fsencode(name): os.fsencode(value) for name, value in env.items()}
         self._identity: list[Swap] = [
             (vars(sys), "argv", list(argv)),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import ast
+import re
 import sys
 from collections.abc import Iterator, Sequence
 from importlib.machinery import PathFinder
@@ -11,7 +12,7 @@ from pathlib import Path
 
 from .imports import is_user_path
 
-__all__ = ["find_sources"]
+__all__ = ["find_sources", "find_start_folder"]
 
 
 def find_sources(target: str | Path) -> set[Path]:
@@ -28,6 +29,17 @@ def find_sources(target: str | Path) -> set[Path]:
                     seen.add(name)
                     pending += _files_of(name, folders, only_users=True)
     return found
+
+
+def find_start_folder(target: str | Path) -> str | None:
+    """Return the folder from which a script or module is usually started, or None if it is installed, like `uvicorn`."""
+    if isinstance(target, Path):
+        return str(target.parent) if is_user_path(str(target)) else None
+    spec = PathFinder.find_spec(re.split("[.:]", target)[0])
+    if spec is None:
+        return None
+    place = next(iter(spec.submodule_search_locations or [spec.origin or ""]))
+    return str(Path(place).parent) if is_user_path(place) else None
 
 
 def _files_of(name: str, folders: Sequence[str], *, only_users: bool = False) -> list[Path]:

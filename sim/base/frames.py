@@ -9,21 +9,23 @@ from __future__ import annotations
 import inspect
 import os
 import traceback
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from functools import cache
 from itertools import takewhile
 from pathlib import Path
 from types import CodeType, FrameType
-from typing import Any
+from typing import Any, TypeVar
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
-__all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "locate_own_code", "locate_own_line"]
+__all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "locate_own_code", "locate_own_line", "part_of_importlib"]
 
 ADVICE = "_killpoint_advice"
 """The attribute of an exception that holds advice for the crash report."""
 
 FOREIGN = "_killpoint_foreign"
 """The attribute that marks an exception of a real signal handler.  Such an exception is never the fault of a host."""
+
+_Function = TypeVar("_Function", bound=Callable[..., Any])
 
 _HERE = Path(__file__)
 _TOPS = _HERE.parents[2], _HERE.resolve().parents[2]
@@ -42,6 +44,12 @@ def is_program(filename: str) -> bool:
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False
     return not (name.startswith((*_OURS, "<")) or "/trio/" in name or name.endswith(("/outcome/_impl.py", "/outcome/_util.py")))
+
+
+def part_of_importlib(function: _Function) -> _Function:
+    """Give an import hook the file name of importlib, whose frames Python leaves out of tracebacks and of a warning's `stacklevel`."""
+    function.__code__ = function.__code__.replace(co_filename="<frozen importlib._bootstrap>")
+    return function
 
 
 def is_simulator(filename: str) -> bool:

@@ -40,6 +40,7 @@ class FileSystem:
         boundary: The ordinal of that operation.  The caller sets it.
         version: A number that grows with every change and every sync.
         dropped: The operations that each power loss so far has undone.
+        mirrored: The paths at which real files and folders of the project were created.
     """
 
     def __init__(self, persistence: str = POSIX) -> None:
@@ -51,6 +52,7 @@ class FileSystem:
         self.now = EPOCH
         self.boundary = self.version = 0
         self.dropped: list[list[Dropped]] = []
+        self.mirrored: set[str] = set()
         self._ext4 = persistence == EXT4
         self._changes = self._nodes = self._used = 0
         self._implied = _FIRST_IMPLIED
@@ -109,6 +111,14 @@ class FileSystem:
         inode = Inode(self._number_node(), mode, self.now)
         _inherit_group(directory, inode)
         inode.created = self._record("create", inode, {(directory, name): inode}, ordered=ordered).number
+        return inode
+
+    def preload(self, directory: Directory, name: str, content: bytes, mode: int) -> Inode:
+        """Add a durable file, as if it had been there before the run."""
+        inode = directory.entries[name] = directory.durable[name] = Inode(self._number_node(), mode)
+        inode.cached, inode.durable, inode.links = bytearray(content), bytearray(content), 1
+        self._used += len(content)
+        self.version += 1
         return inode
 
     def create_symlink(self, directory: Directory, name: str, target: str) -> None:

@@ -50,6 +50,8 @@ class Node:
     """The number of failed write-backs, and how many of them were reported to a program."""
     generated = False
     """Whether the node belongs to `/proc`, which cannot be changed."""
+    origin = ""
+    """The real file of the project of which the node is a copy."""
     permanent = False
     """Whether `host.disk` has used the node, which then survives a reboot even in a temporary folder."""
 
@@ -133,7 +135,7 @@ class Directory(Node):
     temporary = False
     """Whether a reboot empties it."""
     holds_code = False
-    """Whether it is a source folder of an app, which a reboot keeps even if the code was checked out below a temporary folder."""
+    """Whether it is a folder of the host's project, which a reboot keeps even if the code was checked out below a temporary folder."""
     devices: Mapping[str, Device] = {}
 
     def __init__(self, number: int, mode: int = 0o755, now: float = EPOCH) -> None:

@@ -96,7 +96,7 @@ def _is_escape(machine: Machine, name: str, path: str, arguments: tuple[int, ...
     if set(ctypes.string_at(mode)) & set(b"wa+") if name.startswith("f") else mode & escapes.WRITING:
         return True
     try:
-        return files_of(machine).locate(path).node is not None
+        return files_of(machine).locate(path, copy=False).node is not None
     except OSError:
         return False
 

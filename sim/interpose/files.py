@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import io
 import os
+import posixpath
 import sys
 import zoneinfo
 from collections.abc import Callable, Iterator
@@ -45,24 +46,26 @@ Opener = Callable[[Any, int], int]
 
 
 def is_code(path: object, machine: Machine | None = None) -> bool:
-    """Return True for real files that belong to the code: sources, and everything below the interpreter or `site-packages`."""
+    """Return True for the real files of the code: modules, the host's project, and everything below the interpreter or `site-packages`."""
     if not isinstance(path, str | bytes | os.PathLike):
         return False
     name = os.fsdecode(path)
     if name.startswith(_CODE) or "/site-packages/" in name:
         return True
     files = machine.files if machine is not None else None
-    if files is not None and files.sources is not None and files.sources.has_file(name):
+    if files is not None and files.project is not None and files.project.has_file(name):
         return True
     return name.startswith("/") and (name.endswith((".py", ".pyc", "/site-packages")) or "/dist-packages/" in f"{name}/")
 
 
-def is_real(machine: Machine, path: object) -> bool:
+def is_real(machine: Machine, path: Any) -> bool:
     """Return True if reading a path goes to the real disk: it belongs to the code, and the simulated disk does not have it."""
     if not is_code(path, machine):
         return False
+    if posixpath.normpath(os.fsdecode(path)) in machine.disk.mirrored:
+        return False
     try:
-        return files_of(machine).locate(path).node is None
+        return files_of(machine).locate(path, copy=False).node is None
     except OSError:
         return True
 

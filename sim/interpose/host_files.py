@@ -18,11 +18,12 @@ from ..threaded import blocking as threads
 from .lock_table import FileLocks
 from .open_file import ACCESS, O_PATH, OpenFile
 from .procfs import create_proc
+from .project_overlay import mirror_project, note_changed, note_missing
 from .psutil_calls import adapt_psutil
 
 if TYPE_CHECKING:
     from ..machine import Machine
-    from .source_folders import SourceFolders
+    from .project_files import ProjectFiles
 
 __all__ = ["FIRST_DESCRIPTOR", "HostFiles", "files_of"]
 
@@ -59,8 +60,10 @@ class HostFiles:
         """SQLite's shared memory, by path."""
         self.sqlite: Any = None
         """The state of the `sqlite3` module, from the first connection on."""
-        self.sources: SourceFolders | None = None
-        """The folders of the code of a `killpoint.app`."""
+        self.project: ProjectFiles | None = None
+        """The real files that the process sees."""
+        self.is_app = False
+        """Whether the process is a `killpoint.app`, which has its own arguments and environment."""
         self._lowest = FIRST_DESCRIPTOR + 1
         """No lower descriptor is free."""
         self._ranks: dict[str, int] = {}
@@ -115,11 +118,12 @@ class HostFiles:
 
     # -- paths ------------------------------------------------------------------------------------
 
-    def locate(self, path: Any, dir_fd: int | None = None, *, follow: bool = False, creating: bool = False) -> Location:
-        """Resolve a path argument, whose last component need not exist; see `paths.locate`."""
+    def locate(self, path: Any, dir_fd: int | None = None, *, follow: bool = False, creating: bool = False, copy: bool = True) -> Location:
+        """Resolve a path argument, whose last component need not exist; see `paths.locate`.
+
+        Without `copy`, a real file of the project is not copied to the disk, and so is not found.
+        """
         text = decode(path)
-        if self.sources is not None:
-            self.sources.create(self, text)
         start: Node = self.directory
         if text.startswith("/proc") and self._leads_to_proc(text):
             adapt_psutil()
@@ -128,6 +132,8 @@ class HostFiles:
             start = (self.open.get(index(dir_fd)) or fail(errno.EBADF, path)).node
         if not isinstance(start, Directory):
             fail(errno.ENOTDIR, path)
+        if self.project is not None and not start.generated:
+            mirror_project(self.machine, self.project, start, text, copy=copy)
         try:
             return locate(self.image.root, start, text, follow=follow, creating=creating)
         except OSError as error:
@@ -142,11 +148,16 @@ class HostFiles:
     def _proc(self) -> Directory:
         return create_proc(self.machine)
 
-    def find(self, path: Any, dir_fd: int | None = None, *, follow: bool = True) -> tuple[Node, Location]:
-        """Resolve a path argument that must exist."""
-        found = self.locate(path, dir_fd, follow=follow or decode(path).endswith("/"))
-        if found.node is None:
-            fail(errno.ENOENT, path)
+    def find(self, path: Any, dir_fd: int | None = None, *, follow: bool = True, is_listed: bool = False) -> tuple[Node, Location]:
+        """Resolve a path argument that must exist.  `is_listed` is True if the program wants a folder's content."""
+        try:
+            found = self.locate(path, dir_fd, follow=follow or decode(path).endswith("/"))
+            if found.node is None:
+                fail(errno.ENOENT, path)
+        except FileNotFoundError:
+            if dir_fd is None:
+                note_missing(self.machine, self.project, self.directory, decode(path), is_folder=is_listed)
+            raise
         if found.slash and not isinstance(found.node, Directory):
             fail(errno.ENOTDIR, path)
         return found.node, found
@@ -188,6 +199,8 @@ class HostFiles:
             self.resize(node, name, 0)
         elif isinstance(node, Inode) and flags & os.O_TRUNC and not self.image.legacy:
             node.modified = node.changed = self.machine.clock.wall()  # an empty file gets new times too
+        if flags & ACCESS:
+            note_changed(self.machine, node)
         return self.install(OpenFile(self, node, name, flags))
 
     def set_owner(self, created: Location) -> None:

@@ -14,28 +14,27 @@ from . import current as running
 from .files import is_real
 from .host_files import HostFiles, files_of
 from .metadata import status
+from .project_overlay import list_project
 from .system_info import is_metadata_search
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["FUNCTIONS"]
+__all__ = ["FUNCTIONS", "list_real"]
 
 Real = Callable[..., Any]
 
 
 def _read(files: HostFiles, path: Any) -> tuple[Directory, list[str]]:
-    node = (files.open.get(path) or fail(errno.EBADF)).node if isinstance(path, int) else files.find(path)[0]
+    node = (files.open.get(path) or fail(errno.EBADF)).node if isinstance(path, int) else files.find(path, is_listed=True)[0]
     if not isinstance(node, Directory):
         fail(errno.ENOTDIR, path)
     return node, files.read_directory(node)
 
 
-def _list_sources(files: HostFiles, path: Any, known: list[str]) -> list[str]:
-    """Return the names of an app's real source files and folders in a directory, except the `known` names."""
-    if files.sources is None or isinstance(path, int):
-        return []
-    return [name for name in files.sources.list_sources(os.fsdecode(path)) if name not in known]
+def list_real(files: HostFiles, directory: Directory) -> list[str]:
+    """Return the names in a directory that only the real project has."""
+    return [] if files.project is None else list_project(files.machine, files.project, directory)
 
 
 def _argument(path: Any) -> Any:
@@ -49,8 +48,8 @@ def _listdir(machine: Machine, real: Real, path: Any = None) -> list[Any]:
         with as_real_thread(), running.outside():
             return sorted(real(path))
     files, path = files_of(machine), _argument(path)
-    names = _read(files, path)[1]
-    names += _list_sources(files, path, names)
+    directory, names = _read(files, path)
+    names += list_real(files, directory)
     return list(map(os.fsencode, names)) if isinstance(path, bytes) else names
 
 
@@ -136,8 +135,11 @@ def _scandir(machine: Machine, real: Real, path: Any = None) -> Any:
     files, path = files_of(machine), _argument(path)
     directory, names = _read(files, path)
     entries = [_Entry(files, path, name, directory.find(name)) for name in names]
-    if sources := _list_sources(files, path, names):
-        entries += sorted((entry for entry in real(path) if os.fsdecode(entry.name) in sources), key=os.fspath)
+    others = list_real(files, directory)
+    if others and files.project is not None and not isinstance(path, int) and files.project.covers(os.fsdecode(path)):
+        entries += sorted((entry for entry in real(path) if os.fsdecode(entry.name) in others), key=os.fspath)
+    else:
+        entries += [_Entry(files, path, name, files.locate(f"/{directory.path(name)}").node) for name in others]
     return _Scan(entries)
 
 

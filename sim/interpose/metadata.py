@@ -18,7 +18,7 @@ from .. import disk
 from ..fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ..fs.paths import NAME_MAX, PATH_MAX, decode, fail
 from .descriptors import file_of
-from .files import is_code
+from .files import is_real
 from .host_files import files_of
 
 if TYPE_CHECKING:
@@ -82,12 +82,9 @@ def _fstat(machine: Machine, real: Real, fd: int) -> Any:
 def _stat(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None, follow_symlinks: bool = True) -> Any:
     if isinstance(path, int):
         return _fstat(machine, real, path)
-    try:
-        return status(files_of(machine).find(path, dir_fd, follow=follow_symlinks)[0])
-    except FileNotFoundError:
-        if dir_fd is not None or not is_code(path, machine):
-            raise
-    return real(path)
+    if dir_fd is None and is_real(machine, path):
+        return real(path)
+    return status(files_of(machine).find(path, dir_fd, follow=follow_symlinks)[0])
 
 
 def _lstat(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None) -> Any:
@@ -112,12 +109,9 @@ def _access(
 
 
 def _readlink(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None) -> str | bytes:
-    try:
-        node = _node(machine, os.fspath(path), dir_fd, follow_symlinks=False)
-    except FileNotFoundError:
-        if dir_fd is not None or not is_code(path, machine):
-            raise
+    if dir_fd is None and is_real(machine, path):
         return real(path)  # type: ignore[no-any-return]
+    node = _node(machine, os.fspath(path), dir_fd, follow_symlinks=False)
     if not isinstance(node, Symlink):
         fail(errno.EINVAL, path)
     return os.fsencode(node.target) if isinstance(os.fspath(path), bytes) else node.target
@@ -163,12 +157,9 @@ def _umask(machine: Machine, real: Real, mask: int) -> int:
 
 
 def _listxattr(machine: Machine, real: Real, path: Any = None, *, follow_symlinks: bool = True) -> list[str]:
-    try:
-        return list(_node(machine, "." if path is None else path, None, follow_symlinks).extended)
-    except FileNotFoundError:
-        if not is_code(path, machine):
-            raise
-    return []
+    if is_real(machine, path):
+        return []
+    return list(_node(machine, "." if path is None else path, None, follow_symlinks).extended)
 
 
 def _getxattr(machine: Machine, real: Real, path: Any, attribute: Any, *, follow_symlinks: bool = True) -> bytes:

@@ -17,6 +17,7 @@ from ..fs.nodes import Device, Directory, Inode, Node
 from ..fs.paths import PATH_MAX, Location, decode, fail
 from . import credentials, descriptors, listing, metadata
 from .host_files import HostFiles, files_of
+from .project_overlay import note_changed
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -72,8 +73,10 @@ def _rmdir(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None
         fail({".": errno.EINVAL, "..": errno.ENOTEMPTY, "": errno.EBUSY}[found.name], path)
     if not isinstance(found.node, Directory):
         fail(errno.ENOENT if found.node is None else errno.ENOTDIR, path)
-    if found.node.names() or _is_built_in(found.node):
-        fail(errno.ENOTEMPTY if found.node.names() else errno.EBUSY, path)
+    if found.node.names() or listing.list_real(files, found.node):
+        fail(errno.ENOTEMPTY, path)
+    if _is_built_in(found.node):
+        fail(errno.EBUSY, path)
     files.at_once("rmdir", found.path)
     if not files.image.legacy:
         _keep_directory(found.parent)
@@ -89,6 +92,7 @@ def remove(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None
     if found.slash or _is_built_in(found.node):
         fail(errno.ENOTDIR if found.slash else errno.EBUSY, path)
     files.at_once("remove", found.path)
+    note_changed(machine, found.node)
     _keep_directory(found.parent)
     files.image.unlink(found.parent, found.name)
 
@@ -124,6 +128,7 @@ def _rename(machine: Machine, real: Real, src: Any, dst: Any, *, src_dir_fd: int
     if source.node is target.node and not (files.image.legacy and source.path == target.path):
         return
     files.at_once("rename", f"{source.path} -> {target.path}")
+    note_changed(machine, target.node)
     _keep_directory(source.parent)
     files.image.move(source.parent, source.name, target.parent, target.name)
 

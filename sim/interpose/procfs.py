@@ -87,8 +87,7 @@ def _list_process(machine: Machine, started: int) -> Tree:
 
 def _list_arguments(machine: Machine) -> list[str]:
     """Return the command line.  Only an app has its own `sys.argv`, and the real one depends on the command that runs the simulation."""
-    is_app = machine.files.sources is not None
-    return [_NAME, *sys.argv] if is_app else [_NAME]
+    return [_NAME, *sys.argv] if machine.files.is_app else [_NAME]
 
 
 def _count_threads() -> int:

@@ -1,102 +1,182 @@
-"""Show the folders of an app's source files on its simulated disk.
+"""Decide which real files of its project a host sees.
 
-Programs keep data next to their code, as in `Path(__file__).parent / "db.sqlite3"`, and find migrations and plugins by listing a package.
-A source folder is created on the disk when a path first names it, so the disks of other programs do not depend on where the code is.  The
-real modules, templates and other source files in it can be listed and read.  Other real files stay hidden, because they may be data from
-a developer's last run.
+A project appears at its real path.  Its entries also appear in `/`, the host's first working directory, so that relative paths work as in
+production.  Nothing is put on the host's disk before a path names it, so other runs do not depend on where the project is.
+
+An app does not see what a deployment would lack: dot files, the files that git ignores, and databases and logs, which may be left from
+a developer's last real run.  Source files are visible in any case, because some are generated.
 """
 
 from __future__ import annotations
 
 import posixpath
-from os import listdir as _real_listdir
-from pathlib import PurePosixPath
-from typing import TYPE_CHECKING
+import subprocess
+from collections.abc import Iterator, Sequence
+from contextlib import suppress
+from fnmatch import fnmatchcase
+from functools import cache
+from posix import listdir, stat
+from stat import S_ISDIR, S_ISREG
+from typing import NamedTuple
 
 from ..base.frames import is_installed
-from ..fs.filesystem import TEMPORARY
-from ..fs.nodes import Directory
+from ..fs.filesystem import PRESENT, TEMPORARY
+from ..threaded.context import as_real_thread
+from . import current as running
 
-if TYPE_CHECKING:
-    from .host_files import HostFiles
+__all__ = ["ProjectEntry", "ProjectFiles", "find_project", "read_mode"]
 
-__all__ = ["SourceFolders"]
+_MARKERS = ("alembic.ini", "manage.py", "pyproject.toml", "setup.py", "requirements.txt", ".git")
+"""The names that mark the top folder of a project."""
 
-_SUFFIXES = (".py", ".sql", ".html", ".jinja", ".jinja2", ".j2", ".mako", ".tmpl", ".tpl", ".css", ".js", ".mo", ".graphql", ".proto")
-_DEPTH = 4
-"""How many levels below a folder are searched for a source file.  The limit also ends cycles of symbolic links."""
+_SOURCES = (".py", ".sql", ".html", ".jinja", ".jinja2", ".j2", ".mako", ".tmpl", ".tpl", ".css", ".js", ".mo", ".graphql", ".proto")
+_DATA = (".db", ".sqlite", ".sqlite3", "-wal", "-shm", "-journal", ".log", ".pid", ".lock", "__pycache__")
 
-_NOT_SOURCES = ("", "/", *(f"/{name}" for name in TEMPORARY))
+_SYSTEM = frozenset({"/", *(f"/{name}" for name in (*PRESENT, *TEMPORARY))})
 """Folders that every simulated disk has, and whose real content has nothing to do with a script in them."""
 
 
-class SourceFolders:
-    """The folders of one incarnation's modules, and the folders below them that contain source files."""
+class ProjectEntry(NamedTuple):
+    """A real file or folder that the host sees at `path`."""
 
-    def __init__(self) -> None:
-        self._prefixes: tuple[str, ...] = ()
-        self._listings: dict[str, list[str]] = {}
+    path: str
+    real: str
+    is_folder: bool
+
+
+def read_mode(path: str) -> int:
+    """Return the mode of a real file, or 0 if there is none."""
+    try:
+        return stat(path).st_mode
+    except (OSError, ValueError):
+        return 0
+
+
+def find_project(folder: str) -> str:
+    """Return the top folder of the project that contains `folder`, or `folder` itself."""
+    top = folder
+    while top not in _SYSTEM and top.startswith("/"):
+        if any(read_mode(f"{top}/{name}") for name in _MARKERS):
+            return top
+        top = posixpath.dirname(top)
+    return folder
+
+
+@cache
+def _list_ignored(project: str) -> tuple[str, ...]:
+    """Return the paths in a project that git ignores, each with a final slash.  There are none without git or a repository."""
+    command = ["git", "-c", "core.fsmonitor=false", "-C", project, "ls-files", "-z", "--others", "--ignored", "--exclude-standard"]
+    with as_real_thread(), running.outside(), suppress(OSError):
+        listed = subprocess.run([*command, "--directory"], capture_output=True, check=False).stdout  # noqa: S603
+        names = [name.rstrip("/") for name in listed.decode(errors="surrogateescape").split("\0")]
+        return tuple(f"{project}/{name}/" for name in names if name not in ("", "."))
+    return ()
+
+
+class ProjectFiles:
+    """The real files that one process of a host sees.
+
+    Args:
+        hide: Patterns of further names and relative paths to hide.  With None, nothing is hidden, not even data.
+    """
+
+    def __init__(self, hide: Sequence[str] | None = ()) -> None:
+        self._hide = hide
+        self._roots: tuple[str, ...] = ()
+        self._added: set[str] = set()
+        self._working: list[str] = []
+        self._linked: dict[str, str] = {}
+        """For each name in `/` that a path has used, the real folder that has it."""
 
     def add(self, folder: str) -> None:
-        """Note the folder of a module that the host executes."""
-        if folder not in _NOT_SOURCES and not f"{folder}/".startswith(self._prefixes):
-            self._prefixes += (f"{folder}/",)
+        """Show the project that contains a real folder."""
+        if folder in self._added or folder in _SYSTEM:
+            return
+        self._added.add(folder)
+        root = f"{find_project(folder)}/"
+        if not root.startswith(self._roots):
+            self._roots += (root,)
 
-    def find_deepest(self, path: str) -> str | None:
-        """Return the innermost source folder along `path`, or None."""
-        if not self._covers(path):
-            return None
-        folder = posixpath.normpath(path)
-        while self._covers(folder) and not self._is_source(folder):
-            folder = posixpath.dirname(folder)
-        return folder if self._is_source(folder) else None
+    def add_working(self, folder: str) -> None:
+        """Like `add`, and show the entries of the folder and of its project's top folder in `/`."""
+        if folder not in _SYSTEM:
+            self.add(folder)
+            self._working += [folder, find_project(folder)]
 
-    def create(self, files: HostFiles, path: str) -> None:
-        """Create the source folders along `path` that are not on the disk yet.  Like `files` of an app, they are durable at once."""
-        folder = self.find_deepest(path)
-        if folder is not None:
-            directory = files.image.root
-            for name in PurePosixPath(folder).parts[1:]:
-                node = directory.find(name)
-                if node is None:
-                    node = files.image.imply(directory, name)
-                    node.explicit = True
-                if not isinstance(node, Directory):
-                    return
-                directory = node
-                directory.holds_code = self._covers(f"/{directory.path()}")
+    def covers(self, path: str) -> bool:
+        """Return True for a real path in a project, unless it is in a virtual environment's packages, which are read in full."""
+        return f"{path}/".startswith(self._roots) and not is_installed(f"{path}/")
 
     def has_file(self, path: str) -> bool:
-        """Return True if `path` has the place and the suffix of a source file."""
-        return path.endswith(_SUFFIXES) and posixpath.normpath(path).startswith(self._prefixes)
+        """Return True if an absolute path is the real path of a visible file."""
+        real = posixpath.normpath(path)
+        return self.covers(real) and S_ISREG(read_mode(real)) and self._is_visible(real)
 
-    def list_sources(self, path: str) -> list[str]:
-        """Return the names of the real source files and folders in `path`.  The list is empty unless `path` is a source folder."""
-        folder = posixpath.normpath(path)
-        if not self._is_source(folder):
+    def list_along(self, path: str, *, is_relative: bool) -> Iterator[ProjectEntry]:
+        """Yield the visible entries on the way to the host's absolute `path`, outermost first.
+
+        `is_relative` is True if the program has given a relative path.  Only such a path brings a folder into `/`, because `/data` is
+        usually not the project's `data`.
+        """
+        path = posixpath.normpath(path)
+        prefix = self._find_prefix(path, is_relative=is_relative)
+        if prefix is None:
+            return
+        step = ""
+        for name in filter(None, path.split("/")):
+            step += f"/{name}"
+            mode = read_mode(prefix + step)
+            if not (S_ISDIR(mode) or S_ISREG(mode)) or not self._is_visible(prefix + step, path_below=path):
+                return
+            yield ProjectEntry(step, prefix + step, S_ISDIR(mode))
+
+    def list_names(self, path: str) -> list[str]:
+        """Return the names of the visible real entries of the host's folder `path`, sorted."""
+        prefix = self._find_prefix(path, is_relative=False)
+        if prefix is None or not self.covers(prefix + path):
             return []
-        return [name for name in self._list_real(folder) if name.endswith(_SUFFIXES) or self._is_source(f"{folder}/{name}")]
+        try:
+            names = listdir(prefix + path)
+        except OSError:
+            return []
+        return sorted(name for name in names if self._is_visible(f"{prefix}{path}/{name}"))
 
-    def _covers(self, path: str) -> bool:
-        """Return True for a path in a module's folder, unless it is in a virtual environment's packages, which are read in full."""
-        return f"{path}/".startswith(self._prefixes) and not is_installed(f"{path}/")
+    def find_real(self, path: str) -> str | None:
+        """Return the real path that the host's absolute `path` would have if nothing were hidden, or None if it has no entry."""
+        places = [folder + path for folder in self._working]
+        return next((place for place in (*places, path) if read_mode(place)), None)
 
-    def _is_source(self, folder: str) -> bool:
-        if not self._covers(folder):
-            return False
-        return f"{folder}/" in self._prefixes or self._has_sources(folder, _DEPTH)
+    def _find_prefix(self, path: str, *, is_relative: bool) -> str | None:
+        """Return the string that turns the host's path into the real one, or None if the path does not concern a project."""
+        if self.covers(path) or self._is_above(path):
+            return ""
+        name, _, rest = path[1:].partition("/")
+        if name not in self._linked and f"/{name}" not in _SYSTEM:
+            for folder in self._working:
+                mode = read_mode(f"{folder}/{name}")
+                if (mode and is_relative) or (S_ISREG(mode) and not rest):
+                    self._linked[name] = folder
+                    break
+        return self._linked.get(name)
 
-    def _has_sources(self, folder: str, depth: int) -> bool:
-        names = self._list_real(folder)
-        if any(name.endswith(_SUFFIXES) for name in names):
+    def _is_above(self, path: str) -> bool:
+        return any(root.startswith(f"{path}/") for root in self._roots)
+
+    def _is_visible(self, real: str, path_below: str = "") -> bool:
+        """Return True if the host sees a real entry.  A folder on the way to the source file `path_below` is not subject to git."""
+        root = next((root for root in self._roots if real.startswith(root)), None)
+        if root is None or self._hide is None:
             return True
-        return depth > 0 and any(self._has_sources(f"{folder}/{name}", depth - 1) for name in names)
+        if any(f"{folder}/".startswith(f"{real}/") for folder in self._added):
+            return True
+        step = ""
+        for name in real.removeprefix(root).split("/"):
+            step += f"/{name}"
+            if name.startswith(".") or name.endswith(_DATA) or self._is_hidden_by_user(step):
+                return False
+        if real.endswith(_SOURCES) or path_below.endswith(_SOURCES):
+            return True
+        return not f"{real}/".startswith(_list_ignored(root[:-1]))
 
-    def _list_real(self, folder: str) -> list[str]:
-        if folder not in self._listings:
-            try:
-                names = _real_listdir(folder)  # noqa: PTH208  # `pathlib` would use the simulated disk
-            except OSError:
-                names = []
-            self._listings[folder] = sorted(name for name in names if not name.startswith("."))
-        return self._listings[folder]
+    def _is_hidden_by_user(self, path: str) -> bool:
+        return any(fnmatchcase(path, f"*/{pattern.strip('/')}") for pattern in self._hide or ())

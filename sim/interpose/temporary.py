@@ -22,8 +22,7 @@ def _get_folder() -> Any:
         return _MODULE._get_default_tempdir()  # not cached, because hosts would get it
     if tempfile.tempdir is not None:
         return tempfile.tempdir
-    is_app = machine.files is not None and machine.files.sources is not None
-    if is_app:  # other programs see the real environment, which must not affect a run
+    if machine.files is not None and machine.files.is_app:  # other programs see the real environment, which must not affect a run
         for variable in ("TMPDIR", "TEMP", "TMP"):
             folder = os.environ.get(variable)
             if folder and os.path.isdir(folder):  # noqa: PTH112

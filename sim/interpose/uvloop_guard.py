@@ -10,6 +10,7 @@ import importlib.util
 import sys
 from typing import Any, NoReturn
 
+from ..base.frames import part_of_importlib
 from ..runtime.refused_calls import note_refusal
 from .unsupported import describe_caller
 
@@ -32,6 +33,7 @@ def _find_spec(name: str, package: str | None = None) -> Any:
     return None if name == "uvloop" else _real_find_spec(name, package)
 
 
+@part_of_importlib
 def _load(name: str, import_: object) -> Any:
     if name == "uvloop":
         raise ModuleNotFoundError(_explain(), name=name)

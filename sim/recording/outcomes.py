@@ -93,6 +93,10 @@ class Handling(StrEnum):
     """The simulator raised it for a call that it cannot simulate."""
     ESCAPED = "escaped"
     """The simulator raised it for a call that would have reached the real system."""
+    HIDDEN = "hidden"
+    """A lookup failed although the real machine has the file.  The file's path takes the place of the exception's type."""
+    CHANGED = "changed"
+    """Not an exception: the program changed a file that came from its real project.  The path takes the place of the type."""
 
 
 class HandledError(msgspec.Struct, frozen=True):

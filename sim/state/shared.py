@@ -13,6 +13,7 @@ from types import FunctionType
 from typing import Any
 from weakref import ref
 
+from ..base.frames import part_of_importlib
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
 from .packages import can_reload, is_library, is_package_path, is_user_module
@@ -191,6 +192,7 @@ class SharedState:
         for package in self._packages.values():
             package.resets.restore()
 
+    @part_of_importlib
     def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
         """Import a module with `load`.  If it is a shared one, follow it, and accept the changes that its import makes."""
         name = spec.name.partition(".")[0]

@@ -8,52 +8,14 @@ import logging
 import os
 import platform
 import socket
+import subprocess
 import sys
-from pathlib import Path
-from textwrap import dedent
 
 import pytest
+from sim_apps import play
 
 from killpoint import Scenario, Session, app
 from killpoint.sim.scenario import ScenarioError
-
-
-@pytest.fixture
-def write(tmp_path, monkeypatch):
-    """Write a source file into a folder on the import path."""
-    monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.syspath_prepend(tmp_path / "site-packages")
-
-    def write(name: str, source: str) -> Path:
-        path = tmp_path / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(dedent(source))
-        importlib.invalidate_caches()
-        return path
-
-    yield write
-    for name, module in list(sys.modules.items()):
-        if str(getattr(module, "__dict__", {}).get("__file__")).startswith(str(tmp_path)):
-            del sys.modules[name]
-
-
-def play(hosts, *, restart_at=None, keep=None, loop="trio", reload=None):
-    """Run the hosts for ten seconds, restarting the first one once.  Return the lines and the crash of each host."""
-    session = Session(type("Apps", (Scenario,), {"hosts": hosts, "loop": loop, "clients": 1}), judge=False, reload=reload)
-    world = session.world
-    if restart_at is not None:
-        world.advance(restart_at)
-        first = world.machines[next(iter(hosts))]
-        world.kill(first, keep=keep)
-        world.restart(first)
-    world.advance(10)
-    lines = {name: [line.text for line in world.event_log.logs if line.host == name] for name in hosts}
-    for event in world.event_log.history:
-        if getattr(event, "kind", "") == "crash":
-            lines[event.host].append(f"{event.detail['error']}: {event.detail['message']}")
-    session.finish()
-    return lines
-
 
 COUNTER = """
     import importlib, time
@@ -313,26 +275,7 @@ def test_a_package_that_remembers_an_earlier_start_is_named_in_the_crash(write):
     assert play({"a": app(script), "b": app(script)}, reload=()) == {"a": [], "b": [f"ValueError: twice ({advice})"]}
 
 
-# -- source folders -----------------------------------------------------------------------------------
-
-
-def test_an_app_lists_and_reads_its_source_files_but_not_data_next_to_them(write):
-    for name in ("__init__.py", "migrations/__init__.py", "migrations/first.py", "old.db", "cache/old.json"):
-        write(f"shop/{name}", "")
-    write("shop/templates/shop/page.html", "hello")
-    source = """
-        import os, pkgutil
-        from pathlib import Path
-
-        def main():
-            here = Path(__file__).resolve().parent
-            print([module.name for module in pkgutil.iter_modules([str(here / "migrations")])])
-            print(sorted(os.listdir(here)), sorted(path.name for path in here.glob("*.py")))
-            print((here / "templates").is_dir(), (here / "templates/shop/page.html").read_text(), (here / "old.db").exists())
-    """
-    write("shop/cli.py", source)
-    names = "['__init__.py', 'cli.py', 'migrations', 'templates'] ['__init__.py', 'cli.py']"
-    assert play({"a": app("shop.cli:main")}) == {"a": ["['first']", names, "True hello False"]}
+# -- files --------------------------------------------------------------------------------------------
 
 
 def test_a_database_next_to_the_script_is_simulated_and_survives_a_power_loss(write, tmp_path):
@@ -553,3 +496,30 @@ def test_finalize_callbacks_do_not_keep_the_modules_of_a_finished_run_alive(writ
     play({"a": app("signals:main")})
     gc.collect()
     assert {reference() for reference in sys.modules["probe"].references} == {None}
+
+
+IMPORT_FRAMES = """
+    import traceback, warnings
+
+    for name in ("absent", "vendor.absent", "broken", "vendor.broken", "failing"):
+        try:
+            __import__(name)
+        except Exception as error:
+            print([frame.filename.rpartition("/")[2] for frame in traceback.extract_tb(error.__traceback__)])
+    with warnings.catch_warnings(record=True, action="always") as caught:
+        import old
+    print(caught[0].filename.rpartition("/")[2])
+"""
+
+
+@pytest.mark.parametrize("reload", [(), ("vendor",)])
+def test_the_traceback_of_an_import_has_the_same_frames_as_in_python(write, tmp_path, reload):
+    write("site-packages/vendor/__init__.py", "")
+    write("site-packages/vendor/broken.py", "import absent")
+    write("broken.py", "import absent")
+    write("failing.py", "1 / 0")
+    write("old.py", "import warnings; warnings.warn('old', stacklevel=2)")
+    script = write("script.py", IMPORT_FRAMES)
+    environment = {"PYTHONPATH": str(tmp_path / "site-packages")}
+    real = subprocess.run([sys.executable, "-B", script], env=environment, capture_output=True, text=True, check=True)
+    assert play({"a": app(script)}, reload=reload)["a"][:6] == real.stdout.splitlines()

@@ -27,7 +27,7 @@ _real_getitem = _ENVIRON.__getitem__
 
 
 def _has_own_environment(machine: Machine) -> bool:
-    return machine.files is not None and machine.files.sources is not None
+    return machine.files is not None and machine.files.is_app
 
 
 def _getenv(call: Call, name: int) -> int:
