@@ -8,10 +8,11 @@ should not pay for importing trio, Hypothesis and networkx.
 """
 
 import os
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
-from ._moved import install as _install_old_paths
+from . import _moved, _unpatched
 
 if TYPE_CHECKING:
     from . import nemeses, servers, strategies
@@ -115,7 +116,8 @@ _HOME = {name: module for module, names in _HOMES.items() for name in names}
 # `plots` is not in __all__, because `from killpoint import *` must work without matplotlib.
 _MODULES = {"faults": "sim.faults", "nemeses": "nemeses", "servers": "servers", "strategies": "strategies", "plots": "plots"}
 
-_install_old_paths()
+_unpatched.install()
+_moved.install()
 
 # A checkout without symbolic links has a text file in place of each linked folder, so the folders are looked up one level higher.
 if os.path.isfile(os.path.join(__path__[0], "sim")):  # noqa: PTH113, PTH118  # importing pathlib would take longer than this module
@@ -133,5 +135,7 @@ def __getattr__(name: str) -> object:
 
 
 def __dir__() -> list[str]:
-    """List every public name, including those that are not imported yet."""
+    """List the names that are not imported yet only at a prompt.  Libraries such as freezegun get every listed name of every module."""
+    if not hasattr(sys, "ps1"):
+        return sorted(globals())
     return sorted({*globals(), *__all__})

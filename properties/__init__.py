@@ -4,6 +4,7 @@ Public names are imported on first use.  Every host process of a real run import
 """
 
 import os
+import sys
 from importlib import import_module
 from typing import TYPE_CHECKING
 
@@ -186,5 +187,7 @@ def __getattr__(name: str) -> object:
 
 
 def __dir__() -> list[str]:
-    """List every public name, including those that are not imported yet."""
+    """List the names that are not imported yet only at a prompt.  Libraries such as freezegun get every listed name of every module."""
+    if not hasattr(sys, "ps1"):
+        return sorted(globals())
     return sorted({*globals(), *__all__})

@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
     from _pytest.terminal import TerminalReporter
 
-pytest_plugins = ["killpoint.pytest_plugin.marker", "killpoint.pytest_plugin.post_mortem"]
+pytest_plugins = [f"{__name__}.{name}" for name in ("marker", "post_mortem", "timeouts")]
 
 __tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 

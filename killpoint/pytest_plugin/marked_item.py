@@ -32,7 +32,7 @@ __tracebackhide__ = True
 _SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assume_gil")
 """The marker's arguments that are attributes of the scenario."""
 
-_ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "recwarn")
+_ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "recwarn", "time_machine", "freezer")
 _NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy")
 """The plugins of event loops read these fixtures themselves."""
 

@@ -77,6 +77,11 @@ class Native:
         ctypes.pythonapi.Py_IncRef(ctypes.py_object(dispatch))  # the function object's reference, kept even while unpatched
         self._ours = bytes(_Target(ctypes.addressof(self._definition), id(dispatch)))
 
+    @property
+    def is_applied(self) -> bool:
+        """True between `replace` and `restore`."""
+        return self._place == self._ours
+
     def replace(self) -> None:
         """Apply the patch."""
         self._place[:] = self._ours  # one write, so that no thread sees half of it
@@ -96,6 +101,11 @@ class TypeMethods:
         self._kind, self._ours = kind, methods
         self._namespace = next(each for each in gc.get_referents(vars(kind)) if isinstance(each, dict))
         self._real = {name: self._namespace[name] for name in methods}
+
+    @property
+    def is_applied(self) -> bool:
+        """True between `replace` and `restore`."""
+        return all(self._namespace[name] is method for name, method in self._ours.items())
 
     def replace(self) -> None:
         """Apply the patch."""

@@ -7,7 +7,6 @@ patched permanently.  Callers outside hosts still get the real time.  `date.toda
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import os
 import sys
@@ -22,7 +21,8 @@ from ..base.subclasses import list_subclasses
 from ..threaded import blocking as threads
 from ..threaded.timeouts import check_timeout
 from . import current as running
-from .native import Native
+from .native import Native, TypeMethods
+from .time_travel import list_originals, unless_travelling, watch_travels
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -92,10 +92,10 @@ def _strftime(machine: Machine, real: Real, form: str, *moment: Any) -> str:
 
 DATETIME = sys.modules[datetime.__module__]
 
-_methods: dict[str, Any] = next(thing for thing in gc.get_referents(vars(datetime)) if isinstance(thing, dict))
-_real = {name: _methods[name] for name in ("now", "utcnow")}
-_modified = ctypes.pythonapi.PyType_Modified
-_modified.argtypes = (ctypes.py_object,)
+_DATETIME_CLASS = (datetime,)
+"""The real class.  freezegun replaces every global of every module that refers to it directly."""
+
+_real = {name: vars(datetime)[name] for name in ("now", "utcnow")}
 
 
 def _now(machine: Any, kind: type[datetime], zone: tzinfo | None = None) -> datetime:
@@ -109,8 +109,8 @@ def _utcnow(machine: Any, kind: type[datetime]) -> datetime:
 _SIMULATED: dict[str, Callable[..., datetime]] = {"now": _now, "utcnow": _utcnow}
 
 
-class Dates:
-    """A patch for `datetime.now` and `datetime.utcnow`, with the same interface as `Native`."""
+class Dates(TypeMethods):
+    """A patch for `datetime.now` and `datetime.utcnow`."""
 
     def __init__(self, caller: Callable[[], Any] = running.machine) -> None:
         def now(cls: type[datetime], tz: tzinfo | None = None) -> Any:
@@ -123,26 +123,16 @@ class Dates:
             machine = caller()
             return _real["utcnow"].__get__(None, cls)() if machine is None else _utcnow(machine, cls)
 
-        self._ours = {"now": classmethod(now), "utcnow": classmethod(utcnow)}
-
-    def replace(self) -> None:
-        """Apply the patch."""
-        _methods.update(self._ours)
-        _modified(datetime)
-
-    def restore(self) -> None:
-        """Remove the patch."""
-        _methods.update(_real)
-        _modified(datetime)
+        super().__init__(*_DATETIME_CLASS, {"now": classmethod(now), "utcnow": classmethod(utcnow)})
 
 
 def rebind(caller: Callable[[], Any] = running.machine) -> None:
     """Patch all existing references to `datetime.now` and `datetime.utcnow`."""
-    for thing in gc.get_referrers(*list_subclasses(datetime)):
+    for thing in gc.get_referrers(*list_subclasses(*_DATETIME_CLASS)):
         if type(thing) is BuiltinFunctionType and thing.__name__ in _SIMULATED:
             kind = thing.__self__
-            if isinstance(kind, type) and issubclass(kind, datetime):
-                native = Native(thing, partial(_of_class, kind, _SIMULATED[thing.__name__]), caller)
+            if isinstance(kind, type) and issubclass(kind, _DATETIME_CLASS):
+                native = Native(thing, partial(_of_class, kind, _SIMULATED[thing.__name__]), unless_travelling(caller))
                 native.replace()
                 _kept.append(native)
 
@@ -157,22 +147,31 @@ _kept: list[Native] = []
 """Keeps the patches alive, because the function objects point into them."""
 
 
+_WALL_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "time": _wall,
+    "time_ns": _wall_ns,
+    "clock_gettime": _clock_gettime,
+    "clock_gettime_ns": _clock_gettime_ns,
+    "gmtime": _time_tuple,
+    "localtime": _time_tuple,
+    "strftime": _strftime,
+}
+"""The functions of `time` that time-machine patches too."""
+
+
 def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Dates, ...]:
     """Return patches for all wall-clock functions.  `caller` returns an object with a `clock`, or None for the real time."""
     return (
-        Native(time.time, _wall, caller),
-        Native(time.time_ns, _wall_ns, caller),
-        Native(time.clock_gettime, _clock_gettime, caller),
-        Native(time.clock_gettime_ns, _clock_gettime_ns, caller),
-        *(Native(function, _time_tuple, caller) for function in (time.gmtime, time.localtime, time.ctime)),
+        *(Native(getattr(time, name), simulated, unless_travelling(caller)) for name, simulated in _WALL_FUNCTIONS.items()),
+        Native(time.ctime, _time_tuple, caller),
         Native(time.asctime, _asctime, caller),
-        Native(time.strftime, _strftime, caller),
-        Dates(caller),
+        Dates(unless_travelling(caller)),
     )
 
 
 NATIVES = (
     *wall_clock(),
+    *list_originals(_WALL_FUNCTIONS | {name: partial(_of_class, datetime, simulated) for name, simulated in _SIMULATED.items()}),
     *(Native(function, _monotonic) for function in (time.monotonic, time.perf_counter)),
     *(Native(function, _monotonic_ns) for function in (time.monotonic_ns, time.perf_counter_ns)),
     *(Native(function, _processor) for function in (time.process_time, time.thread_time)),
@@ -180,6 +179,8 @@ NATIVES = (
     Native(time.sleep, _sleep),
 )
 """The replaced functions."""
+
+watch_travels(lambda: (*NATIVES, *_kept))
 
 
 class Zone:

@@ -1,0 +1,216 @@
+"""Test Killpoint beside libraries that patch clocks, sockets, tracing and signals.
+
+They are installed aside, or every pytest process of this suite would load them.  `.ci/run` shows how.
+"""
+
+import os
+import sys
+import textwrap
+
+import pytest
+
+pytest_plugins = ["pytester"]
+pytestmark = pytest.mark.slow
+
+PLUGINS = ("killpoint.pytest_entry", "time_machine", "pytest_django.plugin", "pytest_cov.plugin", "pytest_socket", "pytest_timeout")
+
+PRELUDE = """
+import asyncio, dataclasses, datetime, socket, sys, threading, time, unittest
+import freezegun, pytest, pytest_socket, time_machine
+
+@dataclasses.dataclass
+class Row:
+    created: object = dataclasses.field(default_factory=datetime.datetime.now)
+
+def in_two_threads(function):
+    threads = [threading.Thread(target=function) for _ in range(2)]
+    for thread in threads:
+        thread.start()
+    for thread in threads:
+        thread.join()
+
+def assert_year(year):
+    seen = []
+    in_two_threads(lambda: (time.sleep(0.01), seen.append(datetime.datetime.now().year)))
+    assert {*seen, datetime.date.today().year} == {year}
+
+def lose_an_update():
+    counts = {"calls": 0}
+    def count():
+        before = counts.get("calls")
+        counts.update(calls=before + 1)
+    in_two_threads(count)
+    assert counts["calls"] == 2
+"""
+
+
+@pytest.fixture
+def project(pytester, monkeypatch):
+    if "KILLPOINT_OTHER_PLUGINS" not in os.environ:
+        pytest.skip("set KILLPOINT_OTHER_PLUGINS to a folder with the packages that .ci/run installs there")
+    monkeypatch.setenv("PYTHONPATH", os.environ["KILLPOINT_OTHER_PLUGINS"], prepend=os.pathsep)
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    pytester.makeini(f"[pytest]\npythonpath = .\naddopts = {' '.join(f'-p {name}' for name in PLUGINS)}\n")
+    return pytester
+
+
+def run_tests(project, source, *options):
+    project.makepyfile(test_it=PRELUDE + textwrap.dedent(source))
+    return project.runpytest_subprocess("--killpoint-seed=1", *options, timeout=300)
+
+
+def test_a_session_without_marked_tests_never_imports_the_simulator(project):
+    source = """
+    @freezegun.freeze_time("2001-02-03")
+    def test_freezegun():
+        assert_year(2001)
+
+    @time_machine.travel("2002-02-03")
+    def test_time_machine():
+        assert_year(2002)
+
+    def test_sockets_are_blocked():
+        with pytest.raises(pytest_socket.SocketBlockedError):
+            socket.socket()
+
+    @pytest.mark.timeout(0.05)
+    @pytest.mark.xfail(raises=pytest.fail.Exception, strict=True)
+    def test_timeout():
+        time.sleep(30)
+
+    def test_modules():
+        assert "killpoint.pytest_plugin" in sys.modules
+        assert not {"killpoint.sim", "killpoint.properties", "trio", "msgspec"} & sys.modules.keys()
+    """
+    run_tests(project, source, "--disable-socket", "--cov=.").assert_outcomes(passed=4, xfailed=1)
+
+
+def test_marked_tests_see_moved_clocks_find_races_and_leave_the_clock_right(project):
+    source = """
+    marked = pytest.mark.killpoint(examples=4)
+    STARTED = time.time()
+
+    @pytest.fixture(scope="class")
+    def frozen():
+        with freezegun.freeze_time("2001-02-03"):
+            yield
+
+    class TestImportWhileFrozen:
+        def test_unmarked(self, frozen):
+            assert "killpoint.sim" not in sys.modules
+
+        @marked
+        def test_marked(self, frozen):
+            assert_year(2001)
+
+    @marked
+    @freezegun.freeze_time("2002-02-03")
+    def test_freezegun():
+        assert_year(2002)
+
+    @marked
+    @time_machine.travel("2003-01-01")
+    def test_time_machine_ticks_with_virtual_time():
+        began = time.time()
+        time.sleep(3600)
+        assert time.time() - began >= 3600
+        assert_year(2003)
+        assert Row().created.year == 2003
+
+    @marked
+    def test_fixture(time_machine):
+        assert time.time() > 1.7e9
+        time_machine.move_to("2004-02-03")
+        assert_year(2004)
+
+    @marked
+    @time_machine.travel("2005-01-01")
+    class TestTravelThatBeganOutside(unittest.TestCase):
+        def test_it(self):
+            assert_year(2005)
+
+    @marked
+    async def test_sockets_are_simulated():
+        async with await asyncio.start_server(lambda _, writer: writer.close(), "127.0.0.1", 0) as server:
+            reader, writer = await asyncio.open_connection(*server.sockets[0].getsockname())
+            assert await reader.read() == b""
+            writer.close()
+
+    @pytest.mark.killpoint(examples=60)
+    @pytest.mark.timeout(0.1)
+    @time_machine.travel("2006-02-03")
+    def test_race():
+        lose_an_update()
+
+    @time_machine.travel("2007-02-03")
+    def test_travel_afterwards():
+        assert_year(2007)
+        assert Row().created.year == 2007
+
+    def test_the_clock_is_true_afterwards():
+        assert STARTED < time.time() < STARTED + 1000
+        assert abs(Row().created.timestamp() - time.time()) < 100
+    """
+    result = run_tests(project, source, "--disable-socket", "--cov=.", "--timeout=60")
+    result.assert_outcomes(passed=9, failed=1)
+    result.stdout.fnmatch_lines(["*confirmed in a fresh process*", "test_it.py * *%", "FAILED test_it.py::test_race - assert 1 == 2"])
+
+
+PATCHES = {
+    "freezegun": "import freezegun; patch = freezegun.freeze_time('2001-02-03'); patch.start(); stop = patch.stop",
+    "time-machine": "import time_machine; patch = time_machine.travel('2001-02-03'); patch.start(); stop = patch.stop",
+    "pytest-socket": "import pytest_socket; pytest_socket.disable_socket(); stop = pytest_socket.enable_socket",
+    "mock": "from unittest.mock import patch\nstop = patch.stopall\n"
+    "for name in ('time.time', 'time.sleep', 'datetime.datetime', 'socket.socket', 'os.urandom', 'random.random'): patch(name).start()",
+}
+
+HOST_SEES_THE_SIMULATION = """
+import datetime, socket, time
+from time import time as early_time
+{patch}
+patched = time.time, datetime.datetime, socket.socket
+from killpoint import Cluster, Scenario
+assert patched == (time.time, datetime.datetime, socket.socket)
+stop()
+seen = []
+
+def main(host):
+    time.sleep(0.5)
+    with socket.create_server(("127.0.0.1", 80)) as server:
+        seen.extend([round(early_time() % 86400, 1), str(datetime.datetime.now().date()), server.getsockname()[1]])
+    time.sleep(100)
+
+class One(Scenario):
+    hosts = dict(one=main)
+
+with Cluster(One) as cluster:
+    cluster.advance(1)
+print(seen)
+"""
+
+
+@pytest.mark.parametrize("name", PATCHES)
+def test_the_simulator_works_after_an_import_under_another_patch(project, name):
+    script = project.makepyfile(script=HOST_SEES_THE_SIMULATION.format(patch=PATCHES[name]))
+    assert project.run(sys.executable, script).outlines == ["[0.5, '2026-01-01', 80]"]
+
+
+def test_a_timeout_ends_only_its_own_test_wherever_it_strikes(project):
+    source = """
+    import builtins, os
+    import killpoint.pytest_plugin.marked_item
+    killpoint.pytest_plugin.timeouts.ALLOWANCE = 0
+    REAL = builtins.open, os.stat, socket.socket, threading.Thread.start
+
+    @pytest.mark.parametrize("number", range(20))
+    @pytest.mark.timeout(0.1)
+    @pytest.mark.killpoint(examples=10**6)
+    def test_endless(number):
+        in_two_threads(int)
+
+    def test_afterwards():
+        assert REAL == (builtins.open, os.stat, socket.socket, threading.Thread.start)
+    """
+    result = run_tests(project, source, "--tb=no")
+    result.assert_outcomes(passed=1, failed=20)
+    assert sum(line.startswith("FAILED") and "Timeout" in line for line in result.outlines) == 20
