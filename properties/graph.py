@@ -45,12 +45,14 @@ __all__ = [
     "describe_event",
     "duplicates",
     "empty_graph",
+    "event_words",
     "events_of",
     "graph_of",
     "history_graph",
     "operations_of",
     "reads_from",
     "register_cycles",
+    "subgraph_of",
     "write_graphml",
 ]
 
@@ -372,6 +374,10 @@ HIDDEN = frozenset({"boundary", "traceback", "output", "incarnation", "segment",
 def describe_event(event: TraceEventLike) -> str:
     """Describe an event on one line, without its time and host."""
     return f"{event.kind} {_format_details(event)}".rstrip()
+
+
+event_words, subgraph_of = describe_event, copy_subgraph
+"""The released names of two functions."""
 
 
 def _format_details(event: TraceEventLike) -> str:

@@ -6,6 +6,7 @@ from typing import Self
 
 import msgspec
 
+from ...properties._support.renamed import keep_old_names
 from .framing import Scan, WalCorruptionError
 
 __all__ = ["Damage", "DamageError", "Report"]
@@ -33,6 +34,7 @@ class Damage(msgspec.Struct, frozen=True):
         return f"{self.file}, offset {self.offset}: {self.reason}; {lost}"
 
 
+@keep_old_names(of_file="from_file_scan")
 class DamageError(WalCorruptionError):
     """The log is damaged and was not opened.  `damaged` lists each damaged part."""
 

@@ -2,18 +2,27 @@
 
 `released_names.txt` has one line per module.  It is frozen: add nothing to it, and remove nothing from it.  A later name is public only if
 the manual documents it (see docs/reference/compatibility.md).
+
+`released_members.txt` has one line per class that a package exported or the manual documented in any release, with its public members.
+Each release adds to it.
 """
 
 import hashlib
+import inspect
 import pickle
+import re
 import subprocess
 import sys
 from importlib import import_module
 from pathlib import Path
+from pkgutil import resolve_name
 
 import pytest
 
 from killpoint.explore.nemeses.leader_pause import LeaderPause
+from killpoint.model.raft import Log, Raft
+from killpoint.properties import graph
+from killpoint.sim.disk import DiskImage
 
 LINES = Path(__file__).with_name("released_names.txt").read_text(encoding="utf-8").splitlines()
 RELEASED = {module: names.split() for module, _, names in (line.partition(":") for line in LINES)}
@@ -47,3 +56,54 @@ def test_a_name_that_was_in_no_all_imports_by_name_but_not_by_star():
 def test_an_old_path_works_as_the_first_import_and_raises_no_warning():
     code = "from killpoint.explore.machine import PropertyFailedError; from killpoint.explore.generate import LIMPING"
     assert subprocess.run([sys.executable, "-W", "error", "-c", code], check=False).returncode == 0
+
+
+def has_member(kind, name):
+    """Return True for a member of the class, a declared field, or an attribute that a method assigns."""
+    ours = [base for base in kind.__mro__ if base.__module__.startswith("killpoint.")]
+    if hasattr(kind, name) or any(name in inspect.get_annotations(base) for base in ours):
+        return True
+    return any(re.search(rf"self\.{name}\b[^=\n]* = ", inspect.getsource(base)) for base in ours)
+
+
+def test_every_released_member_of_an_exported_class_exists():
+    missing = []
+    for line in Path(__file__).with_name("released_members.txt").read_text(encoding="utf-8").splitlines():
+        path, _, members = line.partition(":")
+        missing += [f"{path}.{name}" for name in members.split() if not has_member(resolve_name(path), name)]
+    assert missing == []
+    assert not has_member(Raft, "count_votes")
+
+
+def test_overrides_under_the_old_and_the_new_name_all_run_once_for_callers_of_either():
+    class Old(Log):
+        def chain(self, index):
+            return "old " + super().chain(index)
+
+    class New(Old):
+        def chain_hash(self, index):
+            return "new " + super().chain_hash(index)
+
+    class Mixin:
+        def chain(self, index):
+            return "mixin " + super().chain(index)
+
+    class Both(Mixin, New):
+        pass
+
+    assert Both().chain(0) == Both().chain_hash(0) == "mixin new old " + Log().chain_hash(0)
+    assert Log().chain(0) == Log().chain_hash(0)
+
+
+def test_the_history_graph_keeps_its_renamed_functions():
+    assert (graph.subgraph_of, graph.event_words) == (graph.copy_subgraph, graph.describe_event)
+
+
+def test_a_disk_image_damages_a_numbered_place():
+    disk = DiskImage()
+    assert (disk.flip(3), disk.lose_tail(3)) == (None, None)
+    for path in "ab":
+        disk.write(path, 0, bytes(3))
+    assert disk.flip(48 + 25) == ("b", 1)
+    assert disk.lose_tail(3) == ("b", 2)
+    assert (disk.read("a"), disk.read("b")) == (bytes(3), b"\x02")
