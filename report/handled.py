@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 
-from ..sim.record import HandledError, Handling
+from ..sim.record import HandledError, Handling, Record
 from .formatting import clean, format_count
 
 __all__ = ["describe_errors", "describe_refusals", "file_lines", "label_error"]
@@ -49,10 +49,10 @@ def _describe_hidden(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
     return _list_hidden([label for label in sorted(errors.get(Handling.HIDDEN, {})) if not label.startswith(_SYSTEM)])
 
 
-def file_lines(errors: Iterable[HandledError]) -> list[str]:
+def file_lines(record: Record) -> list[str]:
     """Return the lines of a failure report about the real files that hosts did not get, or got and changed."""
     labels: dict[Handling, dict[str, str]] = {Handling.HIDDEN: {}, Handling.CHANGED: {}}
-    for error in errors:
+    for error in record.errors:
         if error.handling in labels:
             labels[error.handling].setdefault(error.error, label_error(error))
     lines = _list_hidden(sorted(labels[Handling.HIDDEN].values(), key=lambda label: label.startswith(_SYSTEM)))

@@ -154,7 +154,7 @@ def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
         if tally.status is not Status.INVALID
         or (failures if tally.properties[name].get("invalid") else not failures and tally.properties[name].get("unknown", 0) > 1)
     }
-    lines += [Text(f"{clean(name, 60)}: {clean(reason, 300)}", style=colour) for name, reason in told.items()]
+    lines += [Text(f"{clean(name, 60)}: {clean(reason, 600)}", style=colour) for name, reason in told.items()]
     return [*lines, Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_explain_verdict(tally)}")]
 
 

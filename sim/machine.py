@@ -78,6 +78,7 @@ class MachineWorld(KernelWorld, Protocol):
     uptime: int
     persistence: str
     reloaded: frozenset[str]
+    repeatable_ids: tuple[str, ...]
     settings: dict[str, Value]
     event_log: EventLog
     membership: Roster[Machine]

@@ -212,6 +212,10 @@ class Scenario:
         hash_seed: The `PYTHONHASHSEED` that runs need, for code that iterates over sets of strings.  The default, None, allows any.
         tolerated_errors: The exception types, or their names, that may end an asyncio task or callback without failing the run.  The
             default has connection errors, timeouts and cancellations.  Add `AssertionError` to let hosts log failed assertions.
+        tolerated_refusals: The calls, such as `subprocess.Popen`, that the program works without.  A failure after any other call that
+            Killpoint has refused is `unknown`.
+        repeatable_ids: The modules, classes or functions, by their dotted names, in which `id` returns a repeatable number instead of
+            the address.  Name only code whose results never meet those of other code.
         check_hangs: Whether a run without faults fails if the system stops answering for good.  The default is True.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
@@ -246,6 +250,8 @@ class Scenario:
     assume_gil: ClassVar[bool] = True
     hash_seed: ClassVar[int | None] = None
     tolerated_errors: ClassVar[tuple[type[BaseException] | str, ...]] = NETWORK_ERRORS
+    tolerated_refusals: ClassVar[Sequence[str]] = ()
+    repeatable_ids: ClassVar[Sequence[str]] = ()
     check_hangs: ClassVar[bool] = True
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()

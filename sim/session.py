@@ -52,6 +52,7 @@ from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
 from .servers import prepare_servers
+from .state.resets import Resets
 from .world import World
 
 __all__ = ["LINGER", "Session", "run"]
@@ -138,6 +139,7 @@ class Session:
         self.scenario = kind()
         prepare_servers(self.scenario)
         self._shared = shared_state_of(kind)
+        self._resets = Resets()
         self.operations = kind.operations()
         self._blocking = {name for name, spec in self.operations.items() if not inspect.iscoroutinefunction(spec.function)}
         noise = noise or Noise()
@@ -203,6 +205,8 @@ class Session:
         self.world.event_log.repeatable = repeatable
         self.world.exact_timers = kind._exact_timers
         self.world.reloaded = frozenset(reload)
+        self.world.repeatable_ids = tuple(kind.repeatable_ids)
+        self.world.errors.tolerated_refusals = kind.tolerated_refusals
         if self._shared is not None:
             self._shared.begin_run()
             self.world.drive.import_hook = self._shared.execute
@@ -517,8 +521,10 @@ class Session:
     def close(self) -> None:
         """Free the world without a verdict."""
         self._tear_down()
-        if self._shared is not None and self._release.alive:
-            self._shared.end_run()
+        if self._release.alive:
+            self._resets.restore()
+            if self._shared is not None:
+                self._shared.inspect()  # a run without a record has not done so
         self._release()
 
     def _tear_down(self) -> None:
@@ -605,7 +611,9 @@ class Session:
         if silence is None:
             return record
         verdict = Prober(self.world, self.operations, self._actions, self._call, self._has_open_call).check(silence)
-        return record if verdict is None else replace(record, verdicts=(*record.verdicts, verdict))
+        if verdict is None:
+            return record
+        return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(verdict)))
 
     def _check_deadlocks(self) -> None:
         for machine in self.world.machines.values():
@@ -641,10 +649,10 @@ class Session:
                 monitor = start_monitor(prop)
                 monitors.append((prop, monitor))
                 verdicts.append(replay_events(prop, monitor, world.event_log.history))
-        if self.properties and not cut_short and (escape := world.errors.check_escapes()) is not None:
-            verdicts.append(escape)
         if self.properties and not cut_short and self._unfinished is not None:
             verdicts.append(self._unfinished)
+        if self.properties:
+            verdicts = world.errors.check_refusals(verdicts)
         return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.event_log.history)
 
     def _make_record(self) -> Record:

@@ -131,6 +131,8 @@ class World:
         """See `Scenario._exact_timers`."""
         self.reloaded: frozenset[str] = frozenset()
         """See `Schedule.reload`."""
+        self.repeatable_ids: tuple[str, ...] = ()
+        """See `Scenario.repeatable_ids`."""
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.errors = ErrorLog()

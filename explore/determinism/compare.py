@@ -44,9 +44,6 @@ ENOUGH = 3
 CONTEXT = 3
 """The number of matching events to show before the first difference."""
 
-ADDRESS_LINES = 5
-"""The most calls of `id` to name."""
-
 
 class DeterminismWorkerError(RuntimeError):
     """A worker process failed.  The message is its exception, or else the last line of its standard error."""
@@ -233,7 +230,7 @@ _GARBAGE = "the runs before it in the same process, or what their garbage does w
 _SORT_STRINGS = "Sort the set, or set `hash_seed = 0` in the scenario if the set is in a library."
 _MOVE_STATE = "Create that state inside the host's program, or run the program through killpoint.app."
 _DEFINE_REPR = "The event contains a default repr, which shows an address.  Define __repr__ for that class, or send a name instead."
-_REPLACE_ID = "id() may be a key here, so it returns addresses in this file.  Number the objects with a counter instead."
+_REPLACE_ID = "If the event contains a result of id(), use a counter instead, or name the module in the scenario's `repeatable_ids`."
 _SEED_GENERATOR = "this generator was seeded or used before the run.  Create it in the host's program, or use the functions of `random`."
 _ORDER_OBJECTS = (
     "A set of objects follows their addresses if their class was defined outside the host.  Use a list, define __hash__, or run the "
@@ -321,6 +318,5 @@ def _suggest_remedies(cause: str, result: ScheduleResult, place: int) -> tuple[s
         return ()
     if any(" at 0x" in event.detail for event in result.events[place : place + 1]):
         return (_DEFINE_REPR,)
-    remedies = [f"{line}: {_REPLACE_ID}" for line in result.address_lines[:ADDRESS_LINES]]
-    remedies += [f"{name}: {_SEED_GENERATOR}" for name in result.generators]
-    return (*remedies, _ORDER_OBJECTS)
+    remedies = [f"{name}: {_SEED_GENERATOR}" for name in result.generators]
+    return (*remedies, _REPLACE_ID, _ORDER_OBJECTS)

@@ -18,7 +18,6 @@ import msgspec
 
 from ...sim.base.frames import is_program
 from ...sim.control.patching import rebind_imported_names
-from ...sim.interpose.object_ids import list_address_lines
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.session import run
@@ -68,8 +67,7 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
 
     `schedule` is a checksum of the schedule.  `struck` lists the injected fault kinds, and `crossed` the injection points that were
     reached.  Only the traced schedule has `events`, `leaked` (see `leaks.py`) and `stack`, which lists the user's frames at the requested
-    event, outermost first.  It also has `address_lines`, the calls of `id` that could not be made repeatable, and `generators`, the
-    shared random generators that the runs have drawn from.
+    event, outermost first.  It also has `generators`, the shared random generators that the runs have drawn from.
     """
 
     number: int
@@ -80,7 +78,6 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
     stack: tuple[str, ...] = ()
     struck: tuple[str, ...] = ()
     crossed: tuple[str, ...] = ()
-    address_lines: tuple[str, ...] = ()
     generators: tuple[str, ...] = ()
 
 
@@ -89,7 +86,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
     scenario = with_faults(find_scenario(request.scenario), request.faults)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
-    leaks = Leaks(scenario) if request.traced is not None else None
+    leaks = Leaks() if request.traced is not None else None
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
     gc.freeze()
@@ -103,7 +100,7 @@ def run_schedules(request: Request, parent: Connection) -> None:
         answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
         if traced and leaks is not None:
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.find_changes()))
-            answer = msgspec.structs.replace(answer, address_lines=tuple(list_address_lines()), generators=leaks.list_used_generators())
+            answer = msgspec.structs.replace(answer, generators=leaks.list_used_generators())
         parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()

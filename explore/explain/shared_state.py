@@ -21,7 +21,6 @@ from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.state.holders import Holder
-from ...sim.state.shared import SharedState
 from ...sim.state.watch import Change
 from ...sim.world import World
 from ..reloading import find_reloaded
@@ -39,7 +38,7 @@ def explain_shared_state(record: Record, scenario: type[Scenario], stop: Callabl
     if record.failure is None or shared is None or stop():
         return None
     with ignoring_breakpoints():
-        changes = _find_changes(schedule, scenario, shared)
+        changes = shared.find_changes()
         names = tuple(dict.fromkeys(change.path for change in changes))
         missing = tuple(package for package in find_reloaded(scenario, schedule.mutant) if package not in schedule.reload)
         if missing and _passes(schedule.replace(reload=(*schedule.reload, *missing)), scenario, ()):
@@ -52,24 +51,6 @@ def explain_shared_state(record: Record, scenario: type[Scenario], stop: Callabl
             if len(names) > 1 and not stop() and _passes(schedule, scenario, [change for change in changes if change.path == name]):
                 return SharedStateCause((name,))
     return SharedStateCause(names)
-
-
-class _Inspection(Observer):
-    def __init__(self, shared: SharedState) -> None:
-        self._shared = shared
-        self.changes: list[Change] = []
-
-    def end(self, world: World) -> None:  # noqa: ARG002
-        self.changes = self._shared.find_changes()
-
-
-def _find_changes(schedule: Schedule, scenario: type[Scenario], shared: SharedState) -> list[Change]:
-    """Return the changes of shared state.  Packages are reset after each run, so theirs are visible only during one."""
-    if not shared.has_packages:
-        return shared.find_changes()
-    inspection = _Inspection(shared)
-    rerun(schedule, scenario, inspection)
-    return inspection.changes
 
 
 def _passes(schedule: Schedule, scenario: type[Scenario], changes: Sequence[Change]) -> bool:

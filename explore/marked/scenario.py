@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import logging
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
@@ -166,6 +167,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
 def _begin(body: Body, host: SimHost, folder: str) -> BodyRun:
     scenario = host.world.scenario
     assert isinstance(scenario, MarkedTest)
+    logging.root.setLevel(host.world.drive.root_level)  # a test may assert what was logged
     project = files_of(host._machine).project = ProjectFiles(hide=None)
     project.add_working(folder)
     project.add(str(scenario.file.parent))

@@ -29,7 +29,7 @@ __all__ = ["MarkedItem"]
 
 __tracebackhide__ = True
 
-_SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assume_gil")
+_SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals")
 """The marker's arguments that are attributes of the scenario."""
 
 _ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "recwarn", "time_machine", "freezer")
@@ -163,8 +163,7 @@ class MarkedItem:
 
     def _list_shared(self) -> dict[str, object]:
         """Return the values that outlive a run, by name: the globals of the test's module, parameters, and the other fixtures."""
-        shared = {name: value for name, value in self._item.funcargs.items() if not isinstance(value, PerRunFixture)}
-        return {self._item.module.__name__: self._item.module, **shared}
+        return {name: value for name, value in self._item.funcargs.items() if not isinstance(value, PerRunFixture)}
 
 
 def _package_of(function: object) -> str:

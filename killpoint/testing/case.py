@@ -15,6 +15,7 @@ from ..explore.options import current
 from ..report.formatting import clean, format_count
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
+from ..sim.runtime.host_errors import NO_REFUSAL
 from .config import NO_SETTINGS, Config, configure
 from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError, UntestedError
 from .misplaced import refuse_misplaced_checks
@@ -102,7 +103,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         return NothingSucceededError(tally.dead)
     if tally.is_untested:
         return UntestedError("\n".join([*tally.unmet, f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"]))
-    if "unknown" in config.options.notes and (kind.fail_on_unknown or config.options.fail_on_unknown):
+    must_decide = kind.fail_on_unknown or config.options.fail_on_unknown or NO_REFUSAL in tally.reasons
+    if "unknown" in config.options.notes and must_decide:
         return UndecidedError(f"Some verdicts were unknown.  {config.options.notes['unknown']}\nSeed:     {progress.again}")
     if tally.never_held and (kind.require_sometimes or config.options.require_sometimes):
         names = ", ".join(f'"{clean(name, 80)}"' for name in tally.never_held)

@@ -29,6 +29,7 @@ from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Paus
 from ..sim.fs.models import MODELS
 from ..sim.record import Record, Strike
 from ..sim.runtime.debugging import ignoring_breakpoints
+from ..sim.runtime.host_errors import NO_REFUSAL
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule
 from ..sim.session import LINGER, Session, run
@@ -636,6 +637,9 @@ class Cluster:
         if not self._check or (self._record is None and not self._session.stopped):
             return
         record = self._finish()
+        for verdict in record.verdicts:
+            if verdict.name == NO_REFUSAL:
+                raise UndecidedError(str(verdict))
         if record.failure is not None:
             self._unreported = True
             path = self._options.portable(script_path(self._options, self.scenario))

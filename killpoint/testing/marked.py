@@ -28,10 +28,11 @@ from ..sim.base.user_errors import SimulatorError
 from ..sim.record import Record
 from ..sim.recording.outcomes import Handling
 from ..sim.runtime.debugging import ignoring_breakpoints
+from ..sim.runtime.host_errors import NO_REFUSAL
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session, run
 from .errors import KillpointWarning, NotDeterministicError, PropertyFailedError, UndecidedError
-from .leaks import find_changes, take_snapshot
+from .leaks import finding_leaks
 from .reports import Reporter
 
 __all__ = ["MarkedSearch", "NotExploredError"]
@@ -139,13 +140,15 @@ class MarkedSearch:
     def _run_quietly(self) -> PropertyFailedError | None:
         """Run the schedule without noise twice, to find failures that need no reordering and state that leaks between runs."""
         schedule = self._draw(0)
-        before = take_snapshot(self._shared)
-        record = self._run_and_catch(schedule)
+        with finding_leaks(self._shared) as leaks:
+            record = self._run_and_catch(schedule)
         self._tally.add(record)
+        if NO_REFUSAL in self._tally.reasons:
+            raise NotExploredError.for_unsupported(self._tally.reasons[NO_REFUSAL])
         if record.failure is not None:
             self._refuse_unmarked(record)
             return self._reporter.report_unshrunk(record, f"It {_classify(record)}", evidence=self.error is None)
-        self._leaks = find_changes(before, take_snapshot(self._shared))
+        self._leaks = leaks
         self._require_independent_runs()
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
         if self._leaks:
@@ -169,7 +172,7 @@ class MarkedSearch:
         record = self._scenario.find_schedules(self._options.seed).repeat_quiet_run()
         if record.failure is None:
             return
-        cause = "It may keep state in an imported module."
+        cause = "It may keep state in an installed package."
         if self._leaks:
             cause = f"It {self._describe_leaks()}"
         lines = ["it passed at first, and fails when it is repeated in the same order.", cause, *failing_lines(record)]
@@ -177,7 +180,7 @@ class MarkedSearch:
 
     def _describe_leaks(self) -> str:
         names = ", ".join(f"`{clean(name, 80)}`" for name in self._leaks[:3])
-        return f"changes {names}, so its runs do not start from the same state.  Create that state in the test or in a function's fixture."
+        return f"changes {names}, so only its first run starts from the original state.  Set that state up in the test or in a fixture."
 
     # -- saved schedules --------------------------------------------------------------------------
 
@@ -272,7 +275,7 @@ class MarkedSearch:
             options.add_note("vacuous", warning)
         if tally.status is Status.UNKNOWN:
             options.notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())
-            if options.fail_on_unknown:
+            if options.fail_on_unknown or NO_REFUSAL in tally.reasons:
                 raise UndecidedError(f"Some verdicts were unknown.  {options.notes['unknown']}")
 
     def _check_determinism(self) -> None:

@@ -207,14 +207,11 @@ class ProbedStart:
         for package, module in self._new:
             if package not in self._probe.stateful:
                 if package not in self._watches:
-                    self._watches[package] = StateWatch(self._is_executed, self._seen)
+                    self._watches[package] = StateWatch(is_library, self._seen)
                 resource = _find_resource(self._watches[package].add_module(module))
                 if resource is not None:
                     self._probe.stateful[package] = resource
         self._new.clear()
-
-    def _is_executed(self, module: str) -> bool:
-        return module.partition(".")[0] in self._probe.executed
 
 
 def _find_resource(holders: list[Holder]) -> str | None:

@@ -52,6 +52,8 @@ class Drive:
         self.listener = HostLogs(world)
         self.levels: dict[logging.Logger, int] = {}
         """The original levels of the loggers that hosts have changed."""
+        self.root_level = logging.WARNING
+        """The level of the root logger outside the simulation.  Hosts begin with INFO, so that reports show those lines."""
         self._level: int | None = None
         self.streams = {name: HostOutput(world, level) for name, level in _STREAMS.items()}
         self._warnings = HostWarnings(world)
@@ -70,7 +72,7 @@ class Drive:
         self.collecting = gc.isenabled()
         gc.disable()
         root = logging.getLogger()
-        self._root = root.level
+        self.root_level = root.level
         root.setLevel(min(root.level, logging.INFO) if self._level is None else self._level)
         watchdog.watch(self._world)  # before replacing the streams, because a new thread keeps `sys.stderr`
         attributes = vars(sys)  # not `setattr`, which `debugging.guard_streams` intercepts at a debugger's prompt
@@ -108,7 +110,7 @@ class Drive:
             debugging.release_streams()
         root = logging.getLogger()
         self._level = root.level  # as the hosts have set it
-        root.setLevel(self._root)
+        root.setLevel(self.root_level)
         if self.collecting:
             self._world.finalizers.note()
             gc.enable()

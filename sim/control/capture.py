@@ -20,7 +20,7 @@ from opcode import opmap
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, TextIO
 
-from ..base.frames import defined_at, is_program
+from ..base.frames import defined_at, is_installed, is_program
 from ..interpose import current as running
 from ..runtime.trio_driver import TrioEngine
 from ..threaded.context import here
@@ -174,7 +174,7 @@ class HostWarnings:
             self._unawaited_elsewhere(coroutine)
         elif machine.alive and not world.stopped:
             where, made_there = _find_drop_site(sys._getframe(1))
-            in_library = all("/site-packages/" in place for place in (where, coroutine.cr_code.co_filename))
+            in_library = is_installed(where) and is_installed(coroutine.cr_code.co_filename)
             if in_library and not made_there and here.thread is not None:
                 return  # as in `asyncio.run(serve(), option=fails())`: reporting it would hide the exception that dropped it
             advice = "write `await` before the call" if made_there else "`await` is missing where it was made, before it was discarded here"

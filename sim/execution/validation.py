@@ -27,10 +27,10 @@ NEAR = 0.82
 UNHARMED = ("name", "minimal")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
-RECENT = ("run_for", "preempt_packages", "preempt_exclude", "assume_gil")
+RECENT = ("run_for", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals", "repeatable_ids")
 """Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
-NAMES = ("roles", "phases", "keys", "killpoints")
+NAMES = ("roles", "phases", "keys", "killpoints", "tolerated_refusals", "repeatable_ids")
 
 LONGEST_RUN = 100_000_000
 """The largest `run_for`.  A schedule file holds times below 1e9."""

@@ -212,8 +212,9 @@ def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> 
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
     where = _user_location(sys._getframe(2))
     if not _is_allowed():
-        machine.world.errors.counts[Handling.ESCAPED, event, locate_own_code(sys._getframe(2))] += 1
-        raise EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
+        error = EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
+        machine.world.errors.count_refusal(Handling.ESCAPED, event, locate_own_code(sys._getframe(2)), error)
+        raise error
     machine.world.event_log.escaped(machine, event, where)
 
 

@@ -110,7 +110,8 @@ def create_socket(stack: NetworkStack, family: int, kind: int, proto: int) -> Si
     """
     if check_int(family) not in (socket.AF_INET, socket.AF_INET6) or kind not in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
         asked = f"{_name_constant(family, socket.AddressFamily)}, {_name_constant(kind, socket.SocketKind)}"
-        raise note_refusal(OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {asked})"))
+        error = OSError(f"a simulated host has TCP and UDP sockets over IPv4 and IPv6, and no others (asked for: {asked})")
+        raise note_refusal(error, f"socket.socket({asked})")
     is_stream = kind == socket.SOCK_STREAM
     if check_int(proto) not in (0, socket.IPPROTO_TCP if is_stream else socket.IPPROTO_UDP):
         raise_errno(EPROTONOSUPPORT)

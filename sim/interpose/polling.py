@@ -384,7 +384,9 @@ def _select(
 
 
 def _refuse_kqueue(_machine: Machine) -> None:
-    raise note_refusal(RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select"))
+    raise note_refusal(
+        RuntimeError("a simulated host has no kqueue: use selectors.DefaultSelector, select.poll or select.select"), "select.kqueue"
+    )
 
 
 _SIMULATED: dict[str, Callable[..., Any]] = {"select": _select, "poll": _Poll, "epoll": Epoll, "kqueue": _refuse_kqueue}

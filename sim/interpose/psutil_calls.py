@@ -30,7 +30,9 @@ def _set_affinity(pid: int, processors: list[int]) -> None:
 
 
 def _refuse_io_priority(*_: int) -> None:
-    raise note_refusal(OSError(errno.ENOSYS, "a simulated host has no I/O priorities; leave out the call of ionice in the test"))
+    raise note_refusal(
+        OSError(errno.ENOSYS, "a simulated host has no I/O priorities; leave out the call of ionice in the test"), "psutil.Process.ionice"
+    )
 
 
 _FUNCTIONS: dict[str, Callable[..., Any]] = {

@@ -53,8 +53,8 @@ def describe_caller() -> str:
 
 
 def _make_refusal(what: str) -> Callable[..., NoReturn]:
-    def refuse(machine: Machine, *_: Any, **__: Any) -> NoReturn:
-        raise note_refusal(RuntimeError(f"{machine.name} is a simulated host: it has no {what}{describe_caller()}"))
+    def refuse(call: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
+        raise note_refusal(RuntimeError(f"{machine.name} is a simulated host: it has no {what}{describe_caller()}"), call)
 
     return refuse
 
@@ -75,27 +75,27 @@ _SINGLE_PROCESS = {
 """How to avoid the processes that a module or package starts."""
 
 
-def _refuse_process(machine: Machine, *_: Any, **__: Any) -> NoReturn:
+def _refuse_process(call: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
     """Refuse to start a process.  If a known server starts it, name that server's form for a single process."""
     for frame, _line in traceback.walk_stack(sys._getframe()):
         if is_program(frame.f_code.co_filename) and not is_installed(frame.f_code.co_filename):
             break  # the server only called the user's code, which starts a process of its own
         advice = _SINGLE_PROCESS.get(frame.f_globals.get("__name__", "")) or _SINGLE_PROCESS.get(frame.f_globals.get("__package__", ""))
         if advice is not None:
-            _make_refusal(f"other processes; {advice}")(machine)
-    _make_refusal(_PROCESSES)(machine)
+            _make_refusal(f"other processes; {advice}")(call, machine)
+    _make_refusal(_PROCESSES)(call, machine)
 
 
 def _wait_in_thread(wait: Callable[..., Any]) -> Callable[..., Any]:
     """Return a function that waits for a signal in a simulated thread, and refuses to under trio."""
     refuse = _make_refusal(_SIGNALS)
-    return lambda machine, *args: refuse(machine) if here.thread is None else wait(machine, here.thread, *args)
+    return lambda call, machine, *args: refuse(call, machine) if here.thread is None else wait(machine, here.thread, *args)
 
 
-def _lack_call(name: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
-    """Fail like a kernel without the system call `name`, so that libraries fall back to another one."""
+def _lack_call(call: str, machine: Machine, *_: Any, **__: Any) -> NoReturn:
+    """Fail like a kernel without the system call, so that libraries fall back to another one."""
     advice = "use os.pipe, a temporary file or a timer instead"
-    raise note_refusal(OSError(errno.ENOSYS, f"{machine.name} is a simulated host: it has no os.{name}{describe_caller()}; {advice}"))
+    raise note_refusal(OSError(errno.ENOSYS, f"{machine.name} is a simulated host: it has no {call}{describe_caller()}; {advice}"), call)
 
 
 def _exists(machine: Machine, path: str) -> bool:
@@ -108,13 +108,13 @@ def _exists(machine: Machine, path: str) -> bool:
     return True
 
 
-def _start_program(machine: Machine, program: Any, folders: Iterable[str]) -> NoReturn:
+def _start_program(call: str, machine: Machine, program: Any, folders: Iterable[str]) -> NoReturn:
     """Refuse to start a program.  Raise `FileNotFoundError` instead if it is in none of `folders`, because then no process would start."""
     if not isinstance(program, int):
         name = os.fsdecode(program)
         if not name or not any(_exists(machine, os.path.join(folder, name)) for folder in folders):  # noqa: PTH118
             raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), os.fspath(program))
-    _refuse_process(machine)
+    _refuse_process(call, machine)
 
 
 def _folders_to_search(program: Any, env: Any = None, cwd: Any = None) -> tuple[str, ...]:
@@ -124,26 +124,33 @@ def _folders_to_search(program: Any, env: Any = None, cwd: Any = None) -> tuple[
 _POPEN = inspect.signature(subprocess.Popen.__init__)
 
 
-def _popen(machine: Machine, *args: Any, **kwargs: Any) -> NoReturn:
+def _popen(call: str, machine: Machine, *args: Any, **kwargs: Any) -> NoReturn:
     given = _POPEN.bind(*args, **kwargs).arguments
     if given.get("shell"):
-        _refuse_process(machine)
+        _refuse_process(call, machine)
     command = given["args"]
     program = given.get("executable") or (command if isinstance(command, str | bytes | os.PathLike) else list(command)[0])  # noqa: RUF015
-    _start_program(machine, program, _folders_to_search(program, given.get("env"), given.get("cwd")))
+    _start_program(call, machine, program, _folders_to_search(program, given.get("env"), given.get("cwd")))
 
 
-def _execute(machine: Machine, path: Any, *_: Any, **__: Any) -> NoReturn:
-    _start_program(machine, path, ("",))
+def _execute(call: str, machine: Machine, path: Any, *_: Any, **__: Any) -> NoReturn:
+    _start_program(call, machine, path, ("",))
 
 
-def _execute_from_path(machine: Machine, file: Any, *_: Any, **__: Any) -> NoReturn:
-    _start_program(machine, file, _folders_to_search(file))
+def _execute_from_path(call: str, machine: Machine, file: Any, *_: Any, **__: Any) -> NoReturn:
+    _start_program(call, machine, file, _folders_to_search(file))
 
 
 def exit_now(machine: Machine, status: int = 0) -> NoReturn:
     """Simulate `os._exit`: end the host's process without cleanup.  This counts as a crash, whatever the status."""
     host_signals.die(machine, f"the program called os._exit({status})", status)
+
+
+_PUBLIC_NAMES = {
+    **dict.fromkeys(("_start_new_thread", "_start_joinable_thread"), "threading.Thread"),
+    **dict.fromkeys(("__init__", "_fork_exec"), "subprocess.Popen"),
+    **dict.fromkeys(("start", "spawnv_passfds"), "multiprocessing.Process"),
+}
 
 
 def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
@@ -157,14 +164,19 @@ def _modules() -> list[tuple[Any, str, Callable[..., Any]]]:
     names += [(os, name, _execute_from_path) for name in ("execvp", "execvpe", "posix_spawnp")]
     names += [(signal, name, _wait_in_thread(function)) for name, function in host_signals.WAITS.items()]
     names += [(os, name, _make_refusal("named pipes and devices")) for name in ("mkfifo", "mknod")]
-    names += [(os, name, partial(_lack_call, name)) for name in ("eventfd", "memfd_create", "openpty", "pidfd_open", "timerfd_create")]
+    names += [(os, name, _lack_call) for name in ("eventfd", "memfd_create", "openpty", "pidfd_open", "timerfd_create")]
     names += [(os, name, _make_refusal("namespaces or root folder of its own to change")) for name in ("chroot", "setns", "unshare")]
     names += [(os, name, _make_refusal("terminal")) for name in ("login_tty", "tcsetpgrp")]
     names += [(os, name, _make_refusal("scheduling policies; use os.nice")) for name in ("sched_setparam", "sched_setscheduler")]
     names += [(time, name, _make_refusal("way to set its clock; use a clock fault")) for name in ("clock_settime", "clock_settime_ns")]
     names += [(socket, "sethostname", _make_refusal("way to change its name"))]
     names += [(socket, "socketpair", _make_refusal(_PAIRS))]
-    return [(module, name, refusal) for module, name, refusal in names if hasattr(module, name)]
+    return [(owner, name, partial(refusal, _name_call(owner, name))) for owner, name, refusal in names if hasattr(owner, name)]
+
+
+def _name_call(owner: Any, name: str) -> str:
+    """Return the name by which users know a refused function."""
+    return _PUBLIC_NAMES.get(name, f"{owner.__name__}.{name}")
 
 
 REFUSED = tuple(_modules())

@@ -26,7 +26,7 @@ def _explain() -> str:
 
 
 def _refuse(*_: object, **__: object) -> NoReturn:
-    raise note_refusal(RuntimeError(_explain()))
+    raise note_refusal(RuntimeError(_explain()), "uvloop")
 
 
 def _find_spec(name: str, package: str | None = None) -> Any:

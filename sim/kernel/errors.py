@@ -24,7 +24,7 @@ def raise_errno(error: int) -> NoReturn:
 
 def refuse(feature: str, advice: str, error: int = EOPNOTSUPP) -> NoReturn:
     """Raise an OSError for a feature that Linux has and the simulator lacks."""
-    raise note_refusal(OSError(error, f"a simulated host does not support {feature}; {advice}"))
+    raise note_refusal(OSError(error, f"a simulated host does not support {feature}; {advice}"), feature)
 
 
 def check_int(value: Any) -> int:

@@ -22,7 +22,7 @@ from . import driving as running
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["NETWORK_ERRORS", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
+__all__ = ["NETWORK_ERRORS", "NO_REFUSAL", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
 
 NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
     "ConnectionError",
@@ -40,6 +40,15 @@ NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
     "EndOfStream",  # anyio
 )
 """The exceptions that faults normally cause.  They are given by name, because many libraries have a `ConnectionError` of their own."""
+
+NO_REFUSAL = "NoRefusal"
+"""The name of the unknown verdict that replaces a failure after a caught refusal."""
+
+_REFUSAL = "_killpoint_refusal"
+"""The attribute that marks the exception of a refusal."""
+
+_OPTIONAL = (errno.ENOSYS, errno.ENOPROTOOPT)
+"""The errors with which real kernels refuse a call or an option that they lack.  A program must cope with them."""
 
 _UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN, errno.ENOTCONN)
 """Connection errors for which Python has no subclass of `OSError`."""
@@ -65,6 +74,7 @@ class ErrorLog:
     Attributes:
         counts: How often each (handling, exception, source line) occurred.
         tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
+        tolerated_refusals: The refused calls that cast no doubt on a failure.
         reporting: The exception whose crash is being recorded, for a debugger.
         on_report: Called with each exception that becomes a crash.
     """
@@ -72,6 +82,9 @@ class ErrorLog:
     def __init__(self) -> None:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
         self.tolerated: Collection[type[BaseException] | str] = NETWORK_ERRORS
+        self.tolerated_refusals: Collection[str] = ()
+        self._refused: tuple[str, str] | None = None
+        self._has_died_of_refusal = False
         self.reporting: BaseException | None = None
         self.on_report: Callable[[BaseException], None] = lambda _error: None
 
@@ -84,13 +97,33 @@ class ErrorLog:
         """Return the counts for a record."""
         return tuple(HandledError(*key, times) for key, times in self.counts.items())
 
-    def check_escapes(self) -> Verdict | None:
-        """Return an unknown verdict if a call escaped.  The program did not crash, so it has caught the error and skipped some work."""
+    def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None:
+        """Count a call that the simulator is about to answer with `error`."""
+        self.counts[handling, call, where] += 1
+        vars(error)[_REFUSAL] = True
+        is_possible = isinstance(error, OSError) and error.errno in _OPTIONAL
+        if self._refused is None and not is_possible and call not in self.tolerated_refusals:
+            self._refused = call, where
+
+    def doubt(self, verdict: Verdict) -> Verdict:
+        """Make an invalid verdict unknown if the program has caught a refusal.  It then ran without a call that works in production."""
+        if verdict.status is not Status.INVALID or self._refused is None or self._has_died_of_refusal:
+            return verdict
+        call, where = self._refused
+        cause = f"{call} is not simulated, and the program went on without it at {where}"
+        effect = f"That may be why {verdict.name} failed: {verdict.reason.rstrip('.')}"
+        remedy = "If the program works without the call, name it in `tolerated_refusals`"
+        return Verdict(NO_REFUSAL, Status.UNKNOWN, f"{cause}.  {effect}.  {remedy}")
+
+    def check_refusals(self, verdicts: list[Verdict]) -> list[Verdict]:
+        """Return the verdicts of a run after `doubt`.  If none has failed, add an unknown verdict for a caught escape."""
+        if any(verdict.status is Status.INVALID for verdict in verdicts):
+            return [self.doubt(verdict) for verdict in verdicts]
         for handling, call, where in self.counts:
-            if handling is Handling.ESCAPED:
+            if handling is Handling.ESCAPED and call not in self.tolerated_refusals:
                 reason = f"the program caught the EscapeError of {call} at {where}, so it ran without that call"
-                return Verdict("NoEscape", Status.UNKNOWN, reason)
-        return None
+                return [*verdicts, Verdict("NoEscape", Status.UNKNOWN, reason)]
+        return verdicts
 
     def report(self, machine: EngineHost, error: BaseException, remark: str = "") -> None:
         """Record an exception as a crash of `machine`.  End the run with `SimulatorError` instead if the simulator's code is at fault."""
@@ -105,6 +138,7 @@ class ErrorLog:
             problem = SimulatorError(f"Killpoint's own code raised {crash.error}: {crash.message} at {place}{called}: {cause}")
             machine.world.drive.abort(problem)
             return
+        self._has_died_of_refusal |= _REFUSAL in vars(error)
         self.reporting = error
         self.on_report(error)
         try:

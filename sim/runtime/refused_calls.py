@@ -14,9 +14,9 @@ __all__ = ["note_refusal"]
 _Error = TypeVar("_Error", bound=Exception)
 
 
-def note_refusal(error: _Error) -> _Error:
-    """Count a refusal at the program's current line and return `error`, as in `raise note_refusal(OSError(...))`."""
+def note_refusal(error: _Error, call: str) -> _Error:
+    """Count the refusal of `call` at the program's current line, and return `error` for the caller to raise."""
     machine = running.machine()
     if machine is not None and machine.alive:
-        machine.world.errors.counts[Handling.REFUSED, type(error).__name__, locate_own_code(sys._getframe(1))] += 1
+        machine.world.errors.count_refusal(Handling.REFUSED, call, locate_own_code(sys._getframe(1)), error)
     return error

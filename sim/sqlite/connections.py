@@ -243,9 +243,14 @@ def _to_uri(database: Any, vfs: HostVfs, *, uri: bool) -> str:
     path, _, query = os.fsdecode(name).partition("#")[0].partition("?")
     options = dict(parse_qsl(query))
     if not options.get("vfs", "unix").startswith("unix"):
-        raise note_refusal(sqlite3.NotSupportedError(f"a simulated host has no VFS {options['vfs']!r}; remove `vfs` from the URI"))
+        raise note_refusal(
+            sqlite3.NotSupportedError(f"a simulated host has no VFS {options['vfs']!r}; remove `vfs` from the URI"), "sqlite3.connect"
+        )
     if options.get("cache") == "shared" and options.get("mode") != "memory" and path != "file::memory:":
-        raise note_refusal(sqlite3.NotSupportedError("only in-memory databases of a simulated host share a cache; remove `cache=shared`"))
+        raise note_refusal(
+            sqlite3.NotSupportedError("only in-memory databases of a simulated host share a cache; remove `cache=shared`"),
+            "sqlite3.connect",
+        )
     return f"{path}?{query}&vfs={vfs.name}"  # the last `vfs` counts
 
 
@@ -257,7 +262,9 @@ def connect(machine: Machine, real: Callable[..., Any], /, *args: Any, **kwargs:
     options |= kwargs
     factory = options.pop("factory", sqlite3.Connection)
     if not _is_subclass(factory, sqlite3.Connection):
-        raise note_refusal(sqlite3.NotSupportedError("on a simulated host `factory` must be a subclass of sqlite3.Connection"))
+        raise note_refusal(
+            sqlite3.NotSupportedError("on a simulated host `factory` must be a subclass of sqlite3.Connection"), "sqlite3.connect"
+        )
     files = files_of(machine)
     vfs = files.sqlite = files.sqlite or HostVfs(machine)
     name = _to_uri(options.pop("database"), vfs, uri=bool(options.get("uri")))

@@ -1,6 +1,6 @@
 """Find the state that programs keep in modules, where it survives kills, is shared between hosts and leaks into the next run.
 
 `holders.py` reads and writes mutable objects, `watch.py` finds them and reports their changes, and `caches.py` recognizes the harmless
-changes.  `packages.py` knows which installed packages can be executed again.  `resets.py` undoes some changes of a
-run, and `shared.py` follows the modules that the hosts of a scenario share.
+changes.  `packages.py` knows which installed packages can be executed again.  `resets.py` undoes known changes of a
+run to client libraries, and `shared.py` follows the modules that the hosts of a scenario share.
 """

@@ -12,7 +12,7 @@ from weakref import ref
 from .holders import MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
 from .watch import Change, find_module
 
-__all__ = ["is_code", "is_state"]
+__all__ = ["is_lazy_import", "is_state"]
 
 _HOST_FACTS = frozenset(
     {"environ", "getenv", "argv", "getpid", "getcwd", "open", "read_text", "read_bytes", "listdir"}
@@ -41,10 +41,15 @@ def is_state(change: Change, is_own: Callable[[str], bool]) -> bool:
         return False
     if type(holder) is Attributes and _is_empty(old) and _is_empty(new):
         return False
+    return not is_lazy_import(change, is_own)
+
+
+def is_lazy_import(change: Change, is_own: Callable[[str], bool]) -> bool:
+    """Return True if a change only binds a name to a library's code, or to a submodule."""
+    _, key, old, new = change
     if _is_same_function(old, new):
-        return False  # such as `random.choice`, which the simulation replaces
-    is_lazy_import = key is not new and _is_library_code(new, is_own)
-    return not is_lazy_import
+        return True  # such as `random.choice`, which the simulation replaces
+    return key is not new and (type(new) is ModuleType or _is_library_code(new, is_own))
 
 
 def _is_same_function(old: Any, new: Any) -> bool:
@@ -54,20 +59,20 @@ def _is_same_function(old: Any, new: Any) -> bool:
     return any(type(one) is FunctionType and vars(one).get("__wrapped__") is other for one, other in ((old, new), (new, old)))
 
 
-def is_code(value: object) -> bool:
+def _is_code(value: object) -> bool:
     """Return True for a module, a class, a function, or another result of importing or compiling."""
     return issubclass(type(value), _CODE) or find_module(value) == "typing"
 
 
 def _is_library_code(value: Any, is_own: Callable[[str], bool]) -> bool:
     """Return True for code that is not the user's, and for a table of it."""
-    if type(value) is dict and not all(map(is_code, value)):
+    if type(value) is dict and not all(map(_is_code, value)):
         parts = list(value.values())
     elif type(value) in (dict, tuple, frozenset, list):
         parts = list(value)
     else:
         parts = [value]
-    return bool(parts) and all(is_code(part) and not is_own(find_module(part)) for part in parts)
+    return bool(parts) and all(_is_code(part) and not is_own(find_module(part)) for part in parts)
 
 
 def _is_empty(value: object) -> bool:

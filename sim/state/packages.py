@@ -11,9 +11,10 @@ from functools import cache
 from importlib.machinery import EXTENSION_SUFFIXES, PathFinder
 from pathlib import Path
 
+from ..base.frames import is_installed
 from .holders import globals_of
 
-__all__ = ["can_reload", "is_library", "is_package_path", "is_user_module", "is_user_path"]
+__all__ = ["can_reload", "is_library", "is_user_module", "is_user_path"]
 
 _STANDARD = tuple(f"{sysconfig.get_path(name)}/" for name in ("stdlib", "platstdlib"))
 
@@ -27,12 +28,7 @@ _HARNESS = frozenset(
 @cache
 def is_user_path(path: str) -> bool:
     """Return True unless a file belongs to the standard library or an installed package."""
-    return not (path.startswith(_STANDARD) or is_package_path(path))
-
-
-def is_package_path(path: str) -> bool:
-    """Return True if a file belongs to an installed package."""
-    return "/site-packages/" in path or "/dist-packages/" in path
+    return not (path.startswith(_STANDARD) or is_installed(path))
 
 
 def is_user_module(name: str) -> bool:
@@ -56,7 +52,7 @@ def can_reload(package: str) -> bool:
     if spec is None:
         return False
     places = spec.submodule_search_locations or [spec.origin or ""]
-    return all(is_package_path(place) and not _is_bound_to_c(Path(place)) for place in places)
+    return all(is_installed(place) and not _is_bound_to_c(Path(place)) for place in places)
 
 
 @cache

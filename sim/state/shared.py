@@ -1,7 +1,7 @@
 """Follow the modules that all hosts of a scenario share: the scenario's own, and the installed packages that no app reloads.
 
-They are the modules that the scenario's globals lead to, and the packages that its runs import.  After each run, the packages are reset as
-far as `resets.py` can.  After runs 1, 2, 4, 8 and so on, all state is compared with the state before the first run.
+They are the modules that the scenario's globals lead to, and the packages that its runs import.  After runs 1, 2, 4, 8 and so on, all
+state is compared with the state before the first run.
 """
 
 from __future__ import annotations
@@ -13,11 +13,11 @@ from types import FunctionType
 from typing import Any
 from weakref import ref
 
-from ..base.frames import part_of_importlib
+from ..base.frames import is_installed, part_of_importlib
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
-from .packages import can_reload, is_library, is_package_path, is_user_module
-from .resets import Resets
+from .packages import can_reload, is_library, is_user_module
+from .resets import DRIVERS
 from .watch import Change, StateWatch, find_module, list_standard_objects
 
 __all__ = ["SharedState"]
@@ -28,7 +28,6 @@ class _Package:
 
     def __init__(self) -> None:
         self.watch = StateWatch(is_library, _seen)
-        self.resets = Resets()
         self._imports: set[str] = set()
         self._unread: list[object] = []
         self._modules: dict[int, object] = {}
@@ -37,7 +36,6 @@ class _Package:
         if id(module) not in self._modules:
             self._modules[id(module)] = module
             self.watch.add_module(module)
-            self.resets.add_module(module)
             self._unread.append(module)
 
     def list_imports(self) -> list[str]:
@@ -60,7 +58,7 @@ def _is_program(module: str) -> bool:
 
 def _is_installed(name: str, module: object) -> bool:
     file = globals_of(module).get("__file__")
-    return type(file) is str and is_package_path(file) and is_library(name)
+    return type(file) is str and is_installed(file) and is_library(name)
 
 
 def _list_imports(module: object) -> set[str]:
@@ -78,8 +76,10 @@ def _name_adapted_package(module: object) -> str:
 
 
 def _is_unavoidable(change: Change) -> bool:
-    """Return True if a package that cannot be reloaded only numbers or tracks its own objects.  The user cannot help that."""
+    """Return True for a driver's cache, and if a package that cannot be reloaded only numbers or tracks its own objects."""
     package = change.path.partition(".")[0]
+    if package in DRIVERS and not is_user_module(package):
+        return True
     is_counter = type(change.holder) is Value or {type(change.old), type(change.new)} <= {int, float}
     is_tracked = type(change.holder.owner) is set and find_module(change.key).partition(".")[0] == package
     is_registered = type(change.key) is int and any(issubclass(type(value), ref) for value in (change.old, change.new))
@@ -112,7 +112,7 @@ class SharedState:
         for root in roots:
             modules.add(find_module(root))
             if type(root) is FunctionType and is_user_module(find_module(root)):
-                self._own.add_function(root)
+                self._own.add_object(f"{find_module(root)}.{root.__name__}", root)
         packages = self._add_own_modules(modules)
         self._add_packages(packages | _imported_by_runs)
 
@@ -146,19 +146,11 @@ class SharedState:
                 package.watch.accept()
                 for each in loaded[name]:
                     package.add_module(each)
-                package.resets.save()
                 pending += package.list_imports()
 
-    @property
-    def has_packages(self) -> bool:
-        """True if any installed package is shared."""
-        return bool(self._packages)
-
     def begin_run(self) -> None:
-        """Save the values that `end_run` restores."""
+        """Note the changes that were made since the last run."""
         self._runs += 1
-        for package in self._packages.values():
-            package.resets.save()
         if self._is_compared():
             self._earlier = {_identify(change): change for change in self._own.find_changes() if change.path not in self.names}
 
@@ -186,36 +178,24 @@ class SharedState:
     def _find_changes(watch: StateWatch) -> Iterator[Change]:
         return (change for change in watch.find_changes() if is_state(change, is_user_module))
 
-    def end_run(self) -> None:
-        """Undo the run's changes of the packages, as far as that is safe."""
-        self.inspect()  # a run without a record has not done so
-        for package in self._packages.values():
-            package.resets.restore()
-
     @part_of_importlib
     def execute(self, load: Callable[[Any], Any], spec: Any) -> Any:
         """Import a module with `load`.  If it is a shared one, follow it, and accept the changes that its import makes."""
         name = spec.name.partition(".")[0]
-        if type(spec.loader) is not SourceFileLoader or not is_package_path(spec.origin) or not is_library(name):
+        if type(spec.loader) is not SourceFileLoader or not is_installed(spec.origin) or not is_library(name):
             return load(spec)
-        before = {} if self._depth else self._begin_import(name)
+        if not self._depth and name in self._packages:
+            self._changes += self._find_changes(self._packages[name].watch)
         self._depth += 1
         try:
             module = load(spec)
             self._imported.append((name, module))
         finally:
             self._depth -= 1
-            self._end_import(before)
+            self._end_import()
         return module
 
-    def _begin_import(self, name: str) -> dict[str, list[object]]:
-        if name in self._packages:
-            self._changes += self._find_changes(self._packages[name].watch)
-        return {name: package.resets.read() for name, package in self._packages.items()}
-
-    def _end_import(self, before: dict[str, list[object]]) -> None:
-        for name, values in before.items():
-            self._packages[name].resets.keep_changes(values)
+    def _end_import(self) -> None:
         if self._depth:
             return
         imported, self._imported = self._imported, []
@@ -223,7 +203,6 @@ class SharedState:
             _imported_by_runs.add(name)
             if name not in self._packages:
                 self._packages[name] = _packages.setdefault(name, _Package())
-                self._packages[name].resets.save()
             self._packages[name].watch.accept()
         for name, module in imported:
             self._packages[name].add_module(module)

@@ -18,6 +18,7 @@ from typing import Any, NamedTuple
 from weakref import ref
 
 from .holders import MISSING, SCALARS, Attribute, Attributes, FunctionCache, Holder, Value, attributes_of, create_holders, globals_of
+from .packages import is_user_module
 
 __all__ = ["Change", "StateWatch", "find_module", "list_standard_objects"]
 
@@ -129,10 +130,15 @@ class StateWatch:
         name = find_module(module)
         return self._add(deque([(Attributes(module, name, namespace), name, 0)]))
 
-    def add_function(self, function: FunctionType) -> None:
-        """Watch the variables that a nested function shares with its definition."""
-        name = find_module(function)
-        self._add(deque((holder, name, 1) for holder in self._enter(function, f"{name}.{function.__name__}", name)))
+    def add_loaded(self, selects: Callable[[str], bool]) -> list[Holder]:
+        """Watch the loaded modules whose names `selects` accepts, the user's first.  Return the new holders."""
+        names = sorted(filter(selects, list(sys.modules)), key=lambda name: not is_user_module(name))
+        return [holder for name in names for holder in self.add_module(sys.modules[name])]
+
+    def add_object(self, path: str, value: object) -> None:
+        """Watch an object under the name `path`.  For a nested function, watch the variables that it shares with its definition."""
+        module = find_module(value)
+        self._add(deque((holder, module, 1) for holder in self._enter(value, path, module)))
 
     def find_changes(self) -> Iterator[Change]:
         """Yield the entries that have changed since their objects were added or accepted."""

@@ -257,7 +257,46 @@ def test_state_that_outlives_a_run_is_named(run_tests):
             assert seen == [1]
     """)
     result.assert_outcomes(passed=1, failed=1, warnings=1)
-    result.stdout.fnmatch_lines(["depends on earlier runs: *", "It changes `seen`*", "*test_harmless changes `test_it.CACHE?'names'?`*"])
+    result.stdout.fnmatch_lines(["depends on earlier runs: *", "It changes `seen`*", "*test_harmless changes `test_it.CACHE`*"])
+
+
+def test_state_in_the_modules_of_the_application_is_named(run_tests, pytester):
+    pytester.makepyfile(early="client = None", late="instances = {}")
+    result = run_tests("""
+        import early
+
+        @pytest.mark.killpoint(examples=3)
+        def test_singletons():
+            import late
+            early.client = early.client or object()
+            late.instances.setdefault(int, 0)
+    """)
+    result.stdout.fnmatch_lines(["*test_singletons changes `early.client`, `late.instances`*"])
+
+
+def test_a_marked_test_keeps_its_log_level_and_reads_its_project(run_tests, pytester):
+    pytester.makefile(".json", data="1")
+    result = run_tests("""
+        @pytest.mark.killpoint(examples=3)
+        def test_ordinary(caplog):
+            logging.getLogger("shop").info("hidden at the default level")
+            assert caplog.records == []
+            with open("data.json", "r+") as file:
+                assert file.read() == "1"
+                file.write("0")
+    """)
+    result.assert_outcomes(passed=1)
+
+
+def test_a_failure_after_a_caught_refusal_names_the_call(run_tests):
+    result = run_tests("""
+        @pytest.mark.killpoint
+        def test_job():
+            with pytest.raises(RuntimeError):
+                os.fork()
+            assert False
+    """)
+    result.stdout.fnmatch_lines(["cannot be simulated: os.fork is not simulated*"])
 
 
 def test_mistakes_in_the_marker_get_one_line_each(run_tests):

@@ -14,7 +14,7 @@ from killpoint.report.handled import file_lines
 
 def describe_files(program):
     session = Session(type("Apps", (Scenario,), {"hosts": {"a": program}}), judge=False)
-    return "\n".join(file_lines(session.finish().errors))
+    return "\n".join(file_lines(session.finish()))
 
 
 def test_an_app_lists_and_reads_its_project_except_for_data_and_dot_files(write):

@@ -27,25 +27,6 @@ from killpoint.sim.state.watch import StateWatch
 RESTART = Schedule("restart", 0, (Inject(0.5, Kill(target="a", duration=0.1)),), budget=UNLIMITED)
 
 
-@pytest.fixture
-def write(tmp_path, monkeypatch):
-    """Write a source file into a folder on the import path.  Files in `site-packages` count as installed."""
-    monkeypatch.syspath_prepend(tmp_path)
-    monkeypatch.syspath_prepend(tmp_path / "site-packages")
-
-    def write(name, source):
-        path = tmp_path / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(dedent(source))
-        importlib.invalidate_caches()
-        return path
-
-    yield write
-    for name, module in list(sys.modules.items()):
-        if str(getattr(module, "__dict__", {}).get("__file__")).startswith(str(tmp_path)):
-            del sys.modules[name]
-
-
 def with_apps(script, **members):
     return type("Apps", (Scenario,), {"hosts": {"a": app(script), "b": app(script)}, "clients": 1, **members})
 
@@ -67,6 +48,7 @@ STATE = {
     "closure": "def make():\n  n = 0\n  def use():\n    nonlocal n\n    n += 1\n  return use\nuse = make()",
     "counter": "import itertools\nids = itertools.count()\ndef use():\n  next(ids)",
     "cached host name": "import functools, socket\n@functools.lru_cache(8)\ndef use():\n  return socket.gethostname()",
+    "object of another package": "import native\nregistry = native.Registry()\ndef use():\n  registry.tables['hero'] = 1",
     "cached singleton": "import functools\nclass Pool: pass\n@functools.cache\ndef use():\n  return Pool()",
 }
 
@@ -85,6 +67,8 @@ CACHES = {
 def test_a_package_is_reloaded_for_state_but_not_for_a_cache(write, kind):
     write("site-packages/vendor/__init__.py", (STATE | CACHES)[kind])
     write("site-packages/vendor/table.py", "names = []")
+    write("site-packages/native/__init__.py", "class Registry:\n  def __init__(self):\n    self.tables = {}")
+    write(f"site-packages/native/core{EXTENSION_SUFFIXES[0]}", "PyImport_ImportModule")
     write("site-packages/vendor/plugin.py", "from .table import names\nnames.append('plugin')")
     scenario = with_apps(write("script.py", "import vendor\nvendor.use()"))
     assert find_reloaded(scenario) == (("vendor",) if kind in STATE else ())
@@ -286,20 +270,17 @@ def test_a_change_between_runs_is_not_named(write):
     assert run(RESTART, scenario).statistics.shared_state == ()
 
 
-@pytest.mark.parametrize("imported", ["import driver\n", ""], ids=["before the run", "by the run"])
-def test_a_run_leaves_no_counter_singleton_or_connection_in_a_shared_package(write, imported):
-    source = """
-        import socket, time
-        number, last, pools = 0, 0.0, {}
-        class Lock:
-            script = None
-        def use(name):
-            global number, last
-            print(number, last, Lock.script, len(pools))
-            number, last, Lock.script, pools[name] = number + 1, time.monotonic(), [name], [socket.socket()]
-    """
-    write("site-packages/driver.py", source)
-    scenario = load(write, imported + "def start(host):\n  import driver\n  driver.use(host.name)\n" + PROGRAMS["threads"] + SYSTEM)
-    first, second = (run(RESTART, scenario) for _ in range(2))
-    assert first.logs[0].text == "0 0.0 None 0"
-    assert first.logs == second.logs
+@pytest.mark.parametrize("imported", ["import ledger\n", ""], ids=["before the run", "by the run"])
+def test_the_state_of_a_package_is_left_as_the_run_has_changed_it(write, imported):
+    write("site-packages/ledger.py", "count, names = 0, []\ndef add(name):\n  global count\n  count += 1\n  names.append(name)")
+    scenario = load(write, imported + "def start(host):\n  import ledger\n  ledger.add(host.name)\n" + PROGRAMS["threads"] + SYSTEM)
+    assert run(RESTART, scenario).statistics.shared_state == ("ledger.count", "ledger.names")
+    assert sys.modules["ledger"].count == len(sys.modules["ledger"].names) == 3
+
+
+def test_the_known_attributes_of_a_driver_are_set_back_and_not_named(write):
+    lock = pytest.importorskip("redis.lock").Lock
+    before = lock.lua_release
+    start = "import redis.lock\ndef start(host):\n  redis.lock.Lock.lua_release = [host.name]\n"
+    assert run(RESTART, load(write, start + PROGRAMS["threads"] + SYSTEM)).statistics.shared_state == ()
+    assert lock.lua_release is before

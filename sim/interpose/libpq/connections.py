@@ -46,7 +46,7 @@ def _check_command(call: Call, connection: int, command: int) -> None:
     """Refuse streaming replication.  psycopg2 would put the descriptor into an `fd_set`, which is too small for a simulated one."""
     _check_owner(call, connection)
     if command and ctypes.string_at(command).lstrip()[:17].upper() == b"START_REPLICATION":
-        raise note_refusal(RuntimeError(_REPLICATION))
+        raise note_refusal(RuntimeError(_REPLICATION), "start_replication")
 
 
 def _create_lock(call: Call, mutex: int) -> None:

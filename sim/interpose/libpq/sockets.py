@@ -68,9 +68,9 @@ def _getaddrinfo(call: Call, name: int, service: int, hints: int, output: int) -
 
 def _socket(call: Call, family: int, flagged_type: int, protocol: int) -> int:
     if family == socket.AF_UNIX:
-        raise note_refusal(OSError(_NO_HOST))
+        raise note_refusal(OSError(_NO_HOST), "psycopg without a host name")
     if threads.current() is None:
-        raise note_refusal(RuntimeError(_IN_TRIO))
+        raise note_refusal(RuntimeError(_IN_TRIO), "psycopg on trio")
     stack = call.machine.kernel()
     kind, nonblocking = split_type(flagged_type)
     core = create_socket(stack, family, kind, protocol)
@@ -161,7 +161,7 @@ def _poll(call: Call, address: int, count: int, milliseconds: int) -> int | None
             call.report_escape(_OPENED_OUTSIDE)
             return None
     if milliseconds and threads.current() is None:
-        raise note_refusal(RuntimeError(_IN_TRIO))
+        raise note_refusal(RuntimeError(_IN_TRIO), "psycopg on trio")
     found = dict(poller.poll(milliseconds))
     write_memory(address, b"".join(_POLL_ENTRY.pack(descriptor, events, found.get(descriptor, 0)) for descriptor, events, _ in entries))
     return len(found)

@@ -21,7 +21,7 @@ __all__ = ["run_trio"]
 
 
 def _refuse(circumstance: str, advice: str) -> NoReturn:
-    raise note_refusal(RuntimeError(f"a simulated host cannot call trio.run {circumstance}{describe_caller()}; {advice}"))
+    raise note_refusal(RuntimeError(f"a simulated host cannot call trio.run {circumstance}{describe_caller()}; {advice}"), "trio.run")
 
 
 def run_trio(

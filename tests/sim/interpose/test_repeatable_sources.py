@@ -1,6 +1,5 @@
 """Results of `id`, generators that were created at import and lines that are logged once do not make runs differ."""
 
-import ast
 import importlib
 import random
 import sys
@@ -12,8 +11,6 @@ from itertools import count
 import pytest
 import trio
 
-from killpoint.sim.interpose import object_ids
-from killpoint.sim.interpose.id_sites import find_id_sites, may_write_out
 from killpoint.sim.world import World
 
 NUMBERS = count()
@@ -36,9 +33,10 @@ def load(tmp_path, monkeypatch):
         del sys.modules[name]
 
 
-def run(programs, *, seed=0, repeatable=True, loop="trio"):
+def run(programs, *, seed=0, repeatable=True, loop="trio", ids=()):
     world = World(programs, trace=True, seed=seed, loop=loop)
     world.event_log.repeatable = repeatable
+    world.repeatable_ids = ids
     world.boot()
     world.advance(1)
     assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []
@@ -57,13 +55,9 @@ def call_in_hosts(function, runtime="thread", **options):
 
 
 NAMES = """
-    import copy, ctypes, pickle
+    import ctypes
 
-    class App:
-        def __deepcopy__(self, memo):
-            twin = memo[id(self)] = App()
-            twin.me = copy.deepcopy(self.me, memo)
-            return twin
+    class App: ...
 
     kept = []
 
@@ -71,84 +65,32 @@ NAMES = """
         return "{:x}".format(id(thing))
 
     def list_names():
+        kept.append(App())
+        assert name(kept[-1]) == name(kept[-1])
+        return [name(kept[-1]), *(name(kind()) for kind in (App, App, dict, dict, object))]
+
+    def compare():
         app = App()
-        app.me = app
-        kept.append(app)
-        twin = copy.deepcopy(app)
-        assert twin.me is twin
         assert ctypes.cast(id(app), ctypes.py_object).value is app
-        assert name(app) == f"{id(app):x}"
-        return [name(app), name(twin), name(copy), *(name(kind()) for kind in (App, App, dict, dict, object))]
+        return name(app) in repr(app)
 """
 
 
 @pytest.mark.parametrize("runtime", ["thread", "trio", "asyncio"])
-def test_ids_in_text_repeat_and_are_unique(load, runtime):
+def test_the_ids_of_a_chosen_module_repeat_and_are_unique(load, runtime):
     module = load(NAMES)
-    first, second = call_in_hosts(module.list_names, runtime)
-    assert call_in_hosts(module.list_names, runtime) == [first, second]
+    chosen = (module.__name__,)
+    first, second = call_in_hosts(module.list_names, runtime, ids=chosen)
+    assert call_in_hosts(module.list_names, runtime, ids=chosen) == [first, second]
     assert len({*first, *second}) == 2 * len(first)
-    assert call_in_hosts(module.list_names, runtime, seed=1) != [first, second]
+    assert call_in_hosts(module.list_names, runtime, seed=1, ids=chosen) != [first, second]
 
 
-def test_ids_are_addresses_outside_hosts_and_in_schedules_of_earlier_releases(load):
+def test_ids_are_addresses_in_other_code_and_in_schedules_of_earlier_releases(load):
     module = load(NAMES)
-    address = module.name(sys)
-    assert address == f"{id(sys):x}"
-    assert call_in_hosts(lambda: module.name(sys), repeatable=False) == [address, address]
-
-
-def test_a_file_that_uses_ids_as_keys_gets_addresses(load):
-    module = load("""
-        class Sender: ...
-        receivers = {id(Sender): "registered at import"}
-        def look_up():
-            return receivers[int("%d" % id(Sender))]
-    """)
-    assert call_in_hosts(module.look_up) == ["registered at import"] * 2
-
-
-@pytest.mark.parametrize(
-    ("body", "is_output"),
-    [
-        ("return b'%d %s' % (id(x), y)", True),
-        ("return hex(id(x) & 0xFFFF)", True),
-        ("host.send('b', {'from': id(x)})", True),
-        ("number = id(x); print(number); return f'{number}'", True),
-        ("return label(1, id(x))", True),
-        ("x.number = id(x); return json.dumps([x.number])", True),
-        ("return struct.pack('!Q', id(x))", True),
-        ("return struct.pack('P', id(x))", False),
-        ("return label(id(x), 1)", False),
-        ("number = id(x); print(number); return table[number]", False),
-        ("x.number = id(x)", False),
-        ("return table[str(id(x))]", False),
-        ("return table.get(f'{id(x)}')", False),
-        ("return {id(x): 1}", False),
-        ("return id(x)", False),
-    ],
-)
-def test_a_result_is_followed_to_its_uses(body, is_output):
-    tree = ast.parse(f"def use(x):\n    {body}\ndef label(key, number):\n    return table[key] + str(number)")
-    sites = find_id_sites(tree, follow_attributes=True)
-    assert (len(sites.output), sites.unknown) == ((1, ()) if is_output else (0, (2,)))
-    if find_id_sites(tree, follow_attributes=False).output:
-        assert may_write_out(ast.parse(f"def use(x):\n    {body}"))
-
-
-def test_only_the_files_of_a_package_that_write_an_id_out_are_parsed(tmp_path, monkeypatch):
-    folder = tmp_path / "site-packages"
-    folder.mkdir()
-    (folder / "id_keys.py").write_text("class Table:\n    @staticmethod\n    def key(x):\n        return id(x)")
-    (folder / "id_names.py").write_text("def label(number):\n    return f'q{number}'\ndef name(x):\n    return label(id(x))")
-    monkeypatch.syspath_prepend(folder)
-    keys, names = importlib.import_module("id_keys"), importlib.import_module("id_names")
-    del sys.modules["id_keys"], sys.modules["id_names"]
-    results = []
-    run({"a": lambda _host: results.extend([keys.Table.key(keys), names.name(keys)])}, loop="asyncio")
-    assert results[0] == id(keys)
-    assert results[1] != names.name(keys)
-    assert keys.__file__ not in object_ids._sites
+    assert call_in_hosts(module.compare) == [True, True]
+    assert call_in_hosts(module.compare, ids=(f"{module.__name__}.name",)) == [False, False]
+    assert call_in_hosts(module.compare, ids=(module.__name__,), repeatable=False) == [True, True]
 
 
 GENERATORS = """
@@ -248,10 +190,3 @@ def test_the_repeatable_hash_hides_no_other_and_lasts_after_the_run():
     assert all(member in members for member in list(members))
     reference = weakref.ref(members.pop())
     assert reference() is None
-
-
-def test_ids_that_only_order_two_objects_are_repeatable():
-    import ast
-
-    sites = find_id_sites(ast.parse("def before(a, b):\n    return id(a) < id(b)\n"), follow_attributes=False)
-    assert (len(sites.output), sites.unknown) == (2, ())

@@ -254,7 +254,7 @@ def test_a_caught_refusal_is_counted_at_its_line():
             subprocess.run("true", shell=True, check=False)
 
     for record in on_each_runtime(spawn):
-        assert handled(record) == {(Handling.REFUSED, "RuntimeError", "spawn"): 1}
+        assert handled(record) == {(Handling.REFUSED, "subprocess.Popen", "spawn"): 1}
 
 
 def test_a_scenario_can_allow_a_crash():

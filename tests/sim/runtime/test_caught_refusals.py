@@ -1,0 +1,52 @@
+"""A failure after a call that the simulator has refused is unknown, because the call works in production."""
+
+import contextlib
+import os
+import socket
+import subprocess
+import sys
+
+import pytest
+
+from killpoint import Cluster, Scenario, Session
+from killpoint.testing.errors import UndecidedError
+
+CALLS = {
+    "os.fork": lambda: os.fork(),  # noqa: PLW0108  # looked up in the host
+    "subprocess.Popen": lambda: subprocess.run([sys.executable], check=False),
+    "socket.socket(AF_UNIX, SOCK_STREAM)": lambda: socket.socket(socket.AF_UNIX),
+    "os.putenv": lambda: os.putenv("NAME", "value"),
+}
+
+
+def failing_after(call, **members):
+    def main(host):
+        with contextlib.suppress(RuntimeError, OSError):
+            call()
+        raise ValueError("the job is lost")
+
+    return type("Jobs", (Scenario,), {"hosts": {"a": main}, **members})
+
+
+@pytest.mark.parametrize("name", CALLS)
+def test_a_failure_after_a_caught_refusal_is_unknown_and_names_both(name):
+    record = Session(failing_after(CALLS[name])).finish()
+    (verdict,) = record.verdicts
+    assert (verdict.name, verdict.status) == ("NoRefusal", "unknown")
+    assert verdict.reason.startswith(f"{name} is not simulated")
+    assert "NoCrash failed" in verdict.reason
+    assert Session(failing_after(CALLS[name], tolerated_refusals=[name])).finish().status == "invalid"
+
+
+def test_an_error_that_a_real_kernel_may_give_casts_no_doubt():
+    assert Session(failing_after(lambda: os.openpty())).finish().status == "invalid"  # noqa: PLW0108
+
+
+def test_a_refusal_that_ends_the_program_is_its_crash():
+    record = Session(type("Forks", (Scenario,), {"hosts": {"a": lambda host: os.fork()}})).finish()
+    assert "it has no other processes" in str(record.failure)
+
+
+def test_such_a_failure_does_not_pass_in_a_test():
+    with pytest.raises(UndecidedError, match=r"os\.fork is not simulated"), Cluster(failing_after(CALLS["os.fork"])) as cluster:
+        cluster.advance(1)
