@@ -179,6 +179,8 @@ class AppProcess(Protocol):
 class Driver(Protocol):
     """The switch of the interpreter into a world.  See `control/activation.py`."""
 
+    root_level: int
+
     @property
     def listener(self) -> logging.Handler:
         """The handler that captures the hosts' log records."""
