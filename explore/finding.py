@@ -3,7 +3,8 @@
 The commands, the Hypothesis machines and marked tests find failures in different ways, and share these steps.
 
 Shrinking takes up to a minute by default, and the process may be killed at any time.  So the failure is first saved in a file with
-`unshrunk` in its name.  Smaller schedules overwrite that file as they are found, and the final file replaces it.
+`unshrunk` in its name.  Smaller schedules overwrite that file as they are found, and the final file replaces it.  Shrinking can
+end at another bug, so a copy of the failure as it was found stays in a subfolder.
 """
 
 from __future__ import annotations
@@ -22,10 +23,11 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .campaign.abandon import RunAbandoned
 from .campaign.check_timeout import seconds_in
-from .determinism.confirm import INTERRUPTED, Confirmation, await_confirmation, start_replay
+from .determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
 from .explain.failure import FailureReport, command_lines, explain_failure
-from .schedule_files import UNSHRUNK, file_name, save, write_failure
+from .schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write_failure
 from .shrink.shrinker import Shrinker, Shrunk
+from .shrink.slippage import describe_slippage
 
 __all__ = ["Finding", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
 
@@ -37,13 +39,17 @@ SAVE_EVERY = 1.0
 
 
 class Finding(msgspec.Struct, frozen=True):
-    """A shrunk, saved and explained failure.  `seconds` is the real time spent on shrinking."""
+    """A shrunk, saved and explained failure.  `seconds` is the real time spent on shrinking.
+
+    `original` is the file of the failure as it was found, or None if shrinking changed nothing.
+    """
 
     shrunk: Shrunk
     path: Path
     seconds: float
     confirmation: Confirmation
     explanation: FailureReport | None = None
+    original: Path | None = None
 
     @property
     def record(self) -> Record:
@@ -133,17 +139,26 @@ def format_saved_notice(path: Path, record: Record | None = None) -> str:
 
 
 def shrink_and_save(
-    scenario: type[Scenario], shrinker: Shrinker, *, folder: Path, name: str, saved: Callable[[Path], None] = lambda _path: None
+    scenario: type[Scenario],
+    shrinker: Shrinker,
+    *,
+    folder: Path,
+    name: str,
+    saved: Callable[[Path], None] = lambda _path: None,
+    original: Path | None = None,
 ) -> Finding:
     """Save a failure, shrink it within the time limit, save the result, and confirm it in a fresh process.
 
-    `saved` is called with the path of the temporary file, which exists until the final file is written.
+    `saved` is called with the path of the temporary file, which exists until the final file is written.  `original` is a file
+    that already has the failure, so that no copy is needed.
 
     Raises:
         OSError: The folder is not writable.
         ValueError: `KILLPOINT_SHRINKING` is invalid.  The failure is saved first.
     """
     draft = _UnshrunkFile(scenario, shrinker, folder, name)
+    first = shrinker.best
+    copy = None if original else save(first, scenario, folder / ORIGINALS, name)
     saved(draft.path)
     started = time.monotonic()
     due = started + read_shrink_limit()
@@ -151,10 +166,25 @@ def shrink_and_save(
     shrinker.better = draft.improve
     shrunk = shrinker.shrink()
     seconds = time.monotonic() - started
-    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next)
+    if copy is not None and shrunk.schedule == first.schedule:
+        copy.unlink()
+        copy = None
+    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=copy)
     draft.path.unlink(missing_ok=True)
+    original = original or copy
     if not shrinker.interrupted():
-        with suppress(RunAbandoned), start_replay(path) as replay:
+        with suppress(RunAbandoned), confirm_meanwhile(path, shrunk.record, shrinker.interrupted) as wait:
             report = explain_failure(shrunk.record, scenario, shrinker.interrupted)
-            return Finding(shrunk, path, seconds, await_confirmation(replay, shrunk.record, shrinker.interrupted), report)
-    return Finding(shrunk, path, seconds, INTERRUPTED)
+            if original is not None and (doubt := describe_slippage(first, shrunk.record, shrunk.deleted_to, scenario)):
+                report = msgspec.structs.replace(report, warnings=(*report.warnings, *_describe_first(first, original, doubt)))
+            return Finding(shrunk, path, seconds, wait(), report, original)
+    return Finding(shrunk, path, seconds, INTERRUPTED, original=original)
+
+
+def _describe_first(first: Record, path: Path, doubt: str) -> list[str]:
+    assert first.failure is not None
+    return [
+        f"This may be another bug than the one that was found, because {clean(doubt, 200)}.  The first failure is kept:",
+        f"    {clean(first.failure.name, 100)}: {clean(first.failure.reason, 300)}",
+        f"    killpoint replay {shlex.quote(str(path))}",
+    ]

@@ -20,7 +20,7 @@ from ..sim.schedule import Inject, Schedule
 from ..sim.session import run
 from .catalog import refers_to
 from .explain.failure import FailureReport, command_lines, explain_failure
-from .schedule_files import UNSHRUNK, sanitize_name
+from .schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name
 from .stale import stale_warning
 
 __all__ = ["SavedFailure", "saved_failures"]
@@ -33,7 +33,7 @@ class SavedFailure:
         path: The file.
         scenario: The scenario class, without the mutant applied.
         origin: The words that introduce the file in a report.
-        shrunk: False if the failure should be shrunk, and the file then deleted.
+        shrunk: False if the failure has yet to be shrunk.
         execute: Runs the schedule, instead of `run`.
 
     Raises:
@@ -71,6 +71,11 @@ class SavedFailure:
         """The result of `explain_failure`."""
         return explain_failure(self.record, self._scenario)
 
+    def discard_draft(self) -> None:
+        """Delete the file after shrinking, if an interrupted shrinking had left it."""
+        if self.path.name.endswith(UNSHRUNK):
+            self.path.unlink(missing_ok=True)
+
     def lines(self) -> list[str]:
         """Return the report of a saved failure that still fails, as the command line prints it."""
         size = format_count(len(self.record.schedule.actions), "action")
@@ -102,6 +107,7 @@ def saved_failures(
     """Yield the schedules of the scenario and mutant in `corpus`, and then those in `folder`, in order of file name.
 
     A file in `folder` is skipped if it is not a schedule, no longer fits the scenario, or needs faults that the search would not inject.
+    Last come the originals of those files, if they still fail.  Such a failure is another bug than the one that shrinking ended at.
 
     Args:
         stop: Called before each file.  The search ends if it returns True.
@@ -120,6 +126,7 @@ def saved_failures(
 
     for path in filter(belongs, _list_files(corpus)):
         yield SavedFailure(path, scenario, "A schedule of the regression corpus", execute=execute)
+    originals = []
     for path in _list_files(folder, names):
         if stop():
             return
@@ -128,6 +135,13 @@ def saved_failures(
                 saved = SavedFailure(path, scenario, "Has failed before", shrunk=not path.name.endswith(UNSHRUNK), execute=execute)
                 if _is_in_scope(saved.filed.schedule, scenario, budget):
                     yield saved
+                    if FIRST in saved.filed.made_by:
+                        originals.append(path.parent / ORIGINALS / sanitize_name(saved.filed.made_by[FIRST]))
+    for path in dict.fromkeys(originals):
+        with suppress(codec.ScheduleError):  # it may have been deleted
+            saved = SavedFailure(path, scenario, "Has failed before", shrunk=False, execute=execute)
+            if not stop() and saved.record.failure is not None:
+                yield saved
 
 
 def _list_files(folder: Path | None, names: Sequence[str] = ()) -> list[Path]:

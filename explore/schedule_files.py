@@ -15,10 +15,16 @@ from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .stale import strike_notes
 
-__all__ = ["UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
+__all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
 
 UNSHRUNK = ".unshrunk.json"
 """The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
+
+ORIGINALS = "original"
+"""The subfolder that keeps each failure as it was found."""
+
+FIRST = "first failure"
+"""The key of the note in a shrunk schedule file that names its file in `ORIGINALS`."""
 
 STEP = "next step of shrinking"
 """The key of the note in a schedule file that records the step at which shrinking resumes."""
@@ -35,16 +41,19 @@ def file_name(name: str, record: Record | str, suffix: str = ".json") -> str:
     return f"{sanitize_name(name) or 'schedule'}-{digest[:8]}{suffix}"
 
 
-def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0) -> Path:
+def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0, original: Path | None = None) -> Path:
     """Write the schedule and failure of a run to a file in `folder`, and return its path.
 
-    `upcoming` is the step at which shrinking should resume.
+    `upcoming` is the step at which shrinking should resume.  `original` is the file of the run before it was shrunk.
 
     Raises:
         OSError: The folder is not writable.
     """
     path = folder / file_name(name, record)
-    write_failure(path, record, scenario, {STEP: str(upcoming)} if upcoming else {})
+    notes = {STEP: str(upcoming)} if upcoming else {}
+    if original is not None:
+        notes[FIRST] = original.name
+    write_failure(path, record, scenario, notes)
     return path
 
 

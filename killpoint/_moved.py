@@ -128,7 +128,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.races": ("explore.nemeses.pause_race", {"Races": "PauseRace", "HALTS": ("pause", "partition")}),
     "explore.relapses": ("explore.nemeses.double_crash", {"Relapses": "DoubleCrash", "relapsing": "pair_crashes"}),
     "explore.results": ("explore.campaign.results", {}),
-    "explore.retold": ("explore.annotated_run", {"retold": "add_contacted_hosts"}),
+    "explore.retold": ("explore.explain.annotate", {"retold": "annotate_run"}),
     "explore.rivals": ("explore.nemeses.stale_leader", {"Rivals": "StaleLeader", "DEPOSING": ("partition", "pause", "kill", "power-loss")}),
     "explore.sampling": ("explore.campaign.profiler", {}),
     "explore.saved": ("explore.regressions", {"Saved": "SavedFailure"}),

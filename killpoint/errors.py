@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import sys
 
-__all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "is_bad_input"]
+__all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERNAL_ERROR", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "is_bad_input"]
 
-VALID, FAILED, UNKNOWN, BAD_INPUT, INTERRUPTED, BROKEN_PIPE = 0, 1, 2, 3, 130, 141
+VALID, FAILED, UNKNOWN, BAD_INPUT, INTERNAL_ERROR, INTERRUPTED, BROKEN_PIPE = 0, 1, 2, 3, 4, 130, 141
 
 
 class UsageError(ValueError):
@@ -33,7 +33,7 @@ _ERRORS = {
 """The error classes, by module.  Only loaded modules are consulted: others cannot have raised, and some do not import on Windows."""
 
 
-def is_bad_input(error: Exception) -> bool:
+def is_bad_input(error: BaseException) -> bool:
     """Return True if the error describes a problem with the user's input or platform."""
     modules = {name: sys.modules.get(f"killpoint.{name}") for name in _ERRORS}
     return any(isinstance(error, getattr(modules[name], kind, ())) for name, kinds in _ERRORS.items() for kind in kinds)

@@ -19,6 +19,8 @@ import msgspec
 from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
 from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
 from .explore.catalog import UnknownScenarioError, find_scenario
+from .explore.explain.annotate import annotate_run
+from .explore.explain.failure import FailureReport, explain_failure
 from .explore.explain.races import explain_races
 from .explore.graph_confirm import confirm_on_graph
 from .explore.schedule_files import encode_run
@@ -60,14 +62,18 @@ USUAL_LINES = 40
 class Timeline:
     """The space-time diagram of a run.  A notebook displays it as a picture, and `print` lists its events."""
 
-    def __init__(self, record: Record, until: float | None = None, explain: Callable[[], RaceReport | None] = lambda: None) -> None:
+    def __init__(self, record: Record, until: float | None = None, explain: Callable[[], FailureReport] | None = None) -> None:
         self._record = record
-        self._explain = explain  # called only for a page, because it reruns the schedule
+        self._explain = explain or (lambda: FailureReport(record))  # called only for a page, because it reruns the schedule
         self._until = until
 
     def html(self) -> str:
         """Return the diagram as a self-contained HTML page."""
-        return spacetime_html(self._record, until=self._until, races=self._explain())
+        return self._render(spacetime_html)
+
+    def _render(self, render: Callable[..., str]) -> str:
+        report = self._explain()
+        return render(report.record, until=self._until, races=report.race_report, remarks=report.list_remarks())
 
     def save(self, path: str | Path) -> None:
         """Write the HTML page to `path` atomically.
@@ -78,7 +84,7 @@ class Timeline:
         write_atomically(path, [self.html().encode()])
 
     def _repr_html_(self) -> str:
-        return spacetime_fragment(self._record, until=self._until, races=self._explain())
+        return self._render(spacetime_fragment)
 
     def __str__(self) -> str:
         return "\n".join(timeline_lines(self._record.trace or (), until=self._until))
@@ -306,7 +312,7 @@ class Run:
     # -- inspection -------------------------------------------------------------------------------
 
     def timeline(self, until: str | float | None = None) -> Timeline:
-        """Return the space-time diagram.  Its page also shows the interleaving of a race.
+        """Return the space-time diagram.  The page of a failure also has the rest of its report.
 
         Args:
             until: Leave out events after this virtual time, such as `0.35` or `"350 ms"`.
@@ -314,7 +320,7 @@ class Run:
         Raises:
             ValueError: `until` is not a time.
         """
-        return Timeline(self.record, None if until is None else end_of(parse_time(until)), lambda: self.race_report)
+        return Timeline(self.record, None if until is None else end_of(parse_time(until)), lambda: self._report)
 
     def picture(self, prop: Linearizable | None = None) -> Picture:
         """Draw the clients' operations with a valid order, or with the reason why none exists.
@@ -339,6 +345,10 @@ class Run:
     def graph_check(self) -> GraphCheck | None:
         """The first violation as found in the history graph: a cycle or a duplicate.  None if no property failed."""
         return confirm_on_graph(self.record, self.scenario)
+
+    @cached_property
+    def _report(self) -> FailureReport:
+        return explain_failure(self.record, self.scenario)
 
     @cached_property
     def race_report(self) -> RaceReport | None:
@@ -374,7 +384,7 @@ class Run:
         named: list[Node] = [("event", index) for index in evidence.events]
         named += [("operation", number) for number in evidence.operations]
         ends = [node for node in named if node in graph] or [("event", self.trace[-1].index)]
-        return Explanation(self.record, verdict, causal_past(graph, *ends), limit, self.race_report)
+        return Explanation(annotate_run(self.record, self.scenario), verdict, causal_past(graph, *ends), limit, self.race_report)
 
     def at(self, time: str | float) -> Moment:
         """Capture the state of every host at a virtual time.  This reruns the schedule up to that time.

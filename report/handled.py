@@ -4,16 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
+from ..properties.history import Operation, Outcome
 from ..sim.record import HandledError, Handling, Record
 from .formatting import clean, format_count
 
-__all__ = ["describe_errors", "describe_refusals", "file_lines", "label_error"]
+__all__ = ["describe_call_errors", "describe_errors", "describe_refusals", "file_lines", "label_call_error", "label_error"]
 
 _SHOWN = 5
 """The most source lines that are shown for one kind of handling."""
 
 _SHOWN_FILES = 20
 _SYSTEM = ("/etc/", "/usr/", "/lib/", "/bin/", "/sbin/", "/proc/", "/sys/", "/dev/", "/run/", "/var/run/")
+
+_MESSAGES = 3
+"""The most messages that are shown for one operation."""
 
 _HEADINGS = {
     Handling.LOGGED: "Logged",
@@ -25,6 +29,21 @@ _HEADINGS = {
 def label_error(error: HandledError) -> str:
     """Return `KeyError at file:line in function`."""
     return f"{error.error} at {error.where}" if error.where else error.error
+
+
+def label_call_error(operation: Operation) -> str:
+    """Return `Failed: status 403` for a call that was not ok."""
+    heading = "Failed" if operation.outcome is Outcome.FAIL else "Unknown"
+    return f"{heading}: {clean(operation.error or 'no answer before the run ended', 200)}"
+
+
+def describe_call_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
+    """Return a line for each of the most frequent messages.  The counts are keyed by operation, and then by `label_call_error`."""
+    lines = []
+    for function, counts in sorted(errors.items()):
+        ordered = sorted(counts.items(), key=lambda item: (-item[1], item[0]))
+        lines += [f"{clean(function, 40)} ended with {label} ({format_count(times, 'time')})" for label, times in ordered[:_MESSAGES]]
+    return lines
 
 
 def describe_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:

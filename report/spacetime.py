@@ -15,6 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from re import sub
+from typing import Any
 
 import msgspec
 
@@ -55,8 +56,12 @@ class MissingTraceError(ValueError):
     """The record has no trace, because it was made while exploring.  Replay its schedule with the full trace."""
 
 
-def spacetime_html(record: Record, *, title: str | None = None, until: float | None = None, races: RaceReport | None = None) -> str:
-    """Return the diagram as a complete HTML page, with `races` above it.  Events after `until` (virtual seconds) are left out.
+def spacetime_html(
+    record: Record, *, title: str | None = None, until: float | None = None, races: RaceReport | None = None, remarks: Sequence[str] = ()
+) -> str:
+    """Return the diagram as a complete HTML page, with the lines of `remarks` and `races` above it.
+
+    Events after `until` (virtual seconds) are left out.
 
     Raises:
         MissingTraceError: The record has no trace.
@@ -74,21 +79,20 @@ def spacetime_html(record: Record, *, title: str | None = None, until: float | N
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
     statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS)
-    reports = statement_report_html(statements) + race_report_html(races)
+    notes = "\n".join(map(escape_html, remarks))
+    reports = (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
     side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
     body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
 
 
-def spacetime_fragment(
-    record: Record, *, title: str | None = None, until: float | None = None, height: int = 640, races: RaceReport | None = None
-) -> str:
-    """Return the diagram as an iframe of `height` pixels for a notebook cell.
+def spacetime_fragment(record: Record, *, height: int = 640, **options: Any) -> str:
+    """Return the diagram as an iframe of `height` pixels for a notebook cell.  `options` are those of `spacetime_html`.
 
     Raises:
         MissingTraceError: The record has no trace.
     """
-    return wrap_in_iframe(spacetime_html(record, title=title, until=until, races=races), height)
+    return wrap_in_iframe(spacetime_html(record, **options), height)
 
 
 def _title(record: Record) -> str:

@@ -9,9 +9,10 @@ import msgspec
 from .formatting import clean, seconds
 from .page import escape_html
 
-__all__ = ["RowKind", "StatementReport", "StatementRow", "statement_report_html", "statement_report_lines"]
+__all__ = ["Mark", "RowKind", "StatementReport", "StatementRow", "statement_report_html", "statement_report_lines"]
 
 RowKind = Literal["statement", "wait", "event", "skipped"]
+Mark = Literal["", "fault", "related"]
 
 _COLOURS = 6
 """The number of classes `q0`, `q1`, ... in `page.css`."""
@@ -25,6 +26,7 @@ class StatementRow(msgspec.Struct, frozen=True):
         time: When the server started or answered the statement, in virtual seconds.
         client: The host, with a number such as `web1#2` if it has several connections to the server.
         server: The server, or "" if the row is about no connection.
+        mark: `fault` for the start of a fault, and `related` for a statement that has a key or value of the violation.
     """
 
     kind: RowKind
@@ -33,6 +35,7 @@ class StatementRow(msgspec.Struct, frozen=True):
     server: str
     text: str
     result: str = ""
+    mark: Mark = ""
 
 
 class StatementReport(msgspec.Struct, frozen=True):
@@ -78,12 +81,14 @@ def statement_report_html(report: StatementReport | None) -> str:
         colour = f" q{clients.index(row.client) % _COLOURS}" if row.client in clients else ""
         style = "interruption" if row.kind == "event" else row.kind
         time = "" if row.kind == "skipped" else seconds(row.time)
+        mark = f' data-mark="{row.mark}"' if row.mark else ""
         cells = f'<td colspan="2">{escape_html(row.text)}</td>'
         if row.kind in ("statement", "wait"):
             cells = f"<td><code>{escape_html(row.text)}</code></td><td>{escape_html(row.result)}</td>"
-        rows.append(f'<tr class="{style}{colour}"><td>{time}</td><th>{escape_html(_format_client(report, row))}</th>{cells}</tr>')
+        rows.append(f'<tr class="{style}{colour}"{mark}><td>{time}</td><th>{escape_html(_format_client(report, row))}</th>{cells}</tr>')
     heading = escape_html(_format_heading(report))
-    return f'<details open class="statements"><summary>{heading}</summary><table>{"".join(rows)}</table>{notes}</details>'
+    table = f'<div class="rows"><table>{"".join(rows)}</table></div>'
+    return f'<details open class="statements"><summary>{heading}</summary>{table}{notes}</details>'
 
 
 def _format_heading(report: StatementReport) -> str:

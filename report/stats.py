@@ -12,6 +12,7 @@ A `Tally` keeps counts, never records.  Tallies can be merged, so workers count 
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Mapping
 
 import msgspec
@@ -21,10 +22,10 @@ from ..properties.judged import Judged
 from ..properties.verdict import Status, Verdict
 from ..sim.record import Handling, Record
 from ..sim.recording.last_output import list_last_output
-from ..sim.schedule import Action, Inject
+from ..sim.schedule import UNLIMITED, Action, Inject
 from .checked import describe_idle, describe_unmet
 from .formatting import clean, format_count
-from .handled import describe_refusals, label_error
+from .handled import describe_call_errors, describe_refusals, label_call_error, label_error
 from .threaded_code import describe_unpreempted
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
@@ -36,6 +37,9 @@ SOON = 20
 
 FEW = 10
 """A campaign of fewer schedules gets only a warning for a need of a property that no run met."""
+
+_MESSAGES = 50
+"""The most messages that are counted for one operation."""
 
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
@@ -59,6 +63,9 @@ class Tally(msgspec.Struct):
         errors: The number of exceptions that did not end a program, by their handling and then by type and line.
         threaded_code: The number of runs that showed a fact about the code of threads, by `CodeUse` and then by package or host.
         shared_state: The attributes of shared modules that runs have changed.
+        call_errors: For each operation that never succeeded, the number of calls that ended with each `Failed` or `Unknown` message.
+        servers: For each real server, the number of runs in which a host sent it a request.
+        unlimited: The number of faults that were injected in runs without a budget, by kind.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
@@ -94,6 +101,9 @@ class Tally(msgspec.Struct):
     threaded_code: dict[str, dict[str, int]] = {}
     last_output: dict[str, str] = {}
     shared_state: list[str] = []
+    call_errors: dict[str, dict[str, int]] = {}
+    servers: dict[str, int] = {}
+    unlimited: dict[str, int] = {}
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -130,6 +140,8 @@ class Tally(msgspec.Struct):
             phases = self.struck.setdefault(strike.fault, {})
             if strike.struck:
                 _count(phases, strike.phase or NO_PHASE)
+                if record.schedule.budget == UNLIMITED:
+                    _count(self.unlimited, strike.fault)
                 if not strike.effective:
                     _count(self.ineffective, strike.fault)
             else:
@@ -158,6 +170,7 @@ class Tally(msgspec.Struct):
             elif event.kind == "escape":
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
         self.observed = sorted(observed)
+        self._add_call_errors(record)
         self._add_judged(record.judged)
         for error in record.errors:
             if record.failure is None or error.handling is not Handling.REFUSED:  # in a failing run, a refusal may be what ended it
@@ -177,6 +190,8 @@ class Tally(msgspec.Struct):
         for use, name in record.statistics.threaded_code:
             _count(self.threaded_code.setdefault(use.value, {}), name)
         self.shared_state = list(dict.fromkeys([*self.shared_state, *record.statistics.shared_state]))
+        for name in record.statistics.servers:
+            _count(self.servers, name, name not in record.statistics.unused_servers)
         for name in record.nemeses:
             _count(self.nemeses, name)
         for name, held in record.statistics.conditions.items():
@@ -188,6 +203,21 @@ class Tally(msgspec.Struct):
                 self.reasons[verdict.name] = verdict.reason
             elif verdict.status is not Status.VALID:
                 self.reasons.setdefault(verdict.name, verdict.reason)
+
+    def _add_call_errors(self, record: Record) -> None:
+        if not all(outcomes.get("ok") for outcomes in self.operations.values()):
+            for operation in record.history.operations:
+                if operation.outcome is not Outcome.OK:
+                    _count(self.call_errors.setdefault(operation.function, {}), label_call_error(operation))
+        self._trim_call_errors()
+
+    def _trim_call_errors(self) -> None:
+        """Keep only the frequent messages of the operations that never succeeded.  Messages may all differ."""
+        self.call_errors = {
+            function: dict(Counter(counts).most_common(_MESSAGES))
+            for function, counts in self.call_errors.items()
+            if not self.operations.get(function, {}).get("ok")
+        }
 
     def _note_last_output(self, host: str, record: Record) -> None:
         if output := list_last_output(host, record.history, record.logs):
@@ -202,16 +232,17 @@ class Tally(msgspec.Struct):
         self.scenario = self.scenario or other.scenario
         for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("struck", "idle", "operations", "properties", "errors", "threaded_code"):
+        for name in ("struck", "idle", "operations", "properties", "errors", "threaded_code", "call_errors"):
             mine: dict[str, dict[str, int]] = getattr(self, name)
             theirs: dict[str, dict[str, int]] = getattr(other, name)
             for key, counts in theirs.items():
                 into = mine.setdefault(key, {})
                 for inner, number in counts.items():
                     _count(into, inner, number)
-        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "ineffective"):
+        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "ineffective", "servers", "unlimited"):
             for key, number in getattr(other, name).items():
                 _count(getattr(self, name), key, number)
+        self._trim_call_errors()
         self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
@@ -302,11 +333,14 @@ class Tally(msgspec.Struct):
                 attempts = format_count(tried, "attempt")
                 if tried or not cut_short:
                     found.append(f"{kind} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
+            found += self._describe_budget(kind, injected)
         for function in sorted(self.operations):
             if not self.operations[function].get("ok"):
                 tried = sum(self.operations[function].values())
                 if tried or not cut_short:
                     found.append(f"No {function} was ok{f' of {tried:,}' if tried else ': it was never called'}.")
+        if not cut_short or any(outcomes.get("ok") for outcomes in self.operations.values()):
+            found += self.unused_servers
         for aim, number in self.aims.items():
             if not number and self.schedules > SOON and aim.removeprefix("kill point ") not in self.boundaries:
                 found.append(f"The scenario names the {aim}, but no host ever reported it.  Check the spelling.")
@@ -325,6 +359,31 @@ class Tally(msgspec.Struct):
             found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped()]
         found += [self.dead] if self.dead is not None and not cut_short else []
         return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
+
+    @property
+    def unused_servers(self) -> list[str]:
+        """One sentence for each real server that got no request in any run."""
+        advice = "Check the address that the programs use; an app gets only the variables in its `env`"
+        return [f"No host ever connected to the server {clean(name, 40)}.  {advice}." for name, runs in self.servers.items() if not runs]
+
+    @property
+    def call_error_lines(self) -> list[str]:
+        """The most frequent messages of the operations that never succeeded.  There are none after a failure."""
+        return [] if self.has_failed else describe_call_errors(self.call_errors)
+
+    def _describe_budget(self, kind: str, injected: int) -> list[str]:
+        """Return a warning if the budget held back every fault of a kind, or every one in the runs that check liveness."""
+        refused = self.idle.get(kind, {}).get("over-budget", 0)
+        if not refused or injected > self.unlimited.get(kind, 0):
+            return []
+        times = format_count(refused, "time")
+        if not injected:
+            return [f"{kind} was always over budget ({times}).  Raise `tolerates`, or use the unlimited budget."]
+        if not self.has_failed and any(sum(self.properties.get(name, {}).values()) < self.schedules for name in self.liveness):
+            return [
+                f"{kind} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it.  Raise `tolerates`."
+            ]
+        return []
 
     def _describe_skipped(self) -> list[str]:
         skipped = [clean(name, 80) for name in self.liveness if name not in self.properties]

@@ -146,6 +146,7 @@ def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     notes = (*describe_errors(tally.errors), *tally.unpreempted, *describe_shared_state(tally.shared_state))
     lines: list[RenderableType] = [Text(line) for line in notes]
     lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
+    lines += [Text(line) for line in tally.call_error_lines]
     # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
     # The short summary has no table, so it still names a property that was also unknown in an earlier run.
     told = {

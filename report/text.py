@@ -50,6 +50,7 @@ __all__ = [
     "run_lines",
     "schedule_lines",
     "settings_text",
+    "sites_text",
     "state_lines",
     "states_at",
     "strike_text",
@@ -64,6 +65,8 @@ RECOVERY_LABEL = "all faults end"
 
 _ASKED = 3
 """The most hosts that are named as the recipients of one call."""
+_SITES = 2
+"""The most lines that are named for one killed host."""
 _OUTPUT, _OUTPUT_ROWS = 30, 4
 """The most log lines in a failure report, and the most rows of one that has line breaks."""
 _NONE: Mapping[int, str] = MappingProxyType({})
@@ -264,7 +267,15 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
         parts.append(f"cancelled {strike.cancelled.task} {strike.detail}")
     elif strike.detail:
         parts.append(strike.detail)
+    if at_length:
+        parts += [f"{host} {sites_text(lines)}" if len(strike.hosts) > 1 else sites_text(lines) for host, lines in strike.sites.items()]
     return clean(", ".join(parts), 400 if at_length else 100)
+
+
+def sites_text(lines: Sequence[str]) -> str:
+    """Describe where the tasks of a killed host were: `at shop.py:12 in pay and shop.py:40 in main`."""
+    more = f" and {format_count(len(lines) - _SITES, 'more line')}" if len(lines) > _SITES else ""
+    return f"at {' and '.join(lines[:_SITES])}{more}"
 
 
 def describe_action_effects(record: Record) -> dict[int, str]:

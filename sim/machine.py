@@ -66,6 +66,7 @@ class RealServer(Protocol):
     """A process outside the simulator that backs a host (see `servers/`)."""
 
     version: str
+    is_used: bool
 
     def close(self) -> None:
         """End the process and free its files."""

@@ -42,6 +42,8 @@ class Statistics(msgspec.Struct, frozen=True):
     """The facts about the code that threads ran, each with the name of a package or host.  Only some runs look for shared packages."""
     servers: Mapping[str, str] = {}
     """The name and version of the real server of each host that ran one."""
+    unused_servers: tuple[str, ...] = ()
+    """The hosts among `servers` that got no request."""
     shared_state: tuple[str, ...] = ()
     """The attributes of shared modules that the scenario's runs in this process have changed.  Only some runs look for more."""
 

@@ -684,6 +684,7 @@ class Session:
                 boundaries=boundaries,
                 conditions=dict(world.event_log.conditions),
                 servers={name: machine.server.version for name, machine in world.machines.items() if machine.server is not None},
+                unused_servers=tuple(name for name, each in world.machines.items() if each.server is not None and not each.server.is_used),
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
                 shared_state=() if self._shared is None else self._shared.inspect(),
             ),

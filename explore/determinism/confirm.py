@@ -7,20 +7,22 @@ restarts itself with it.  Cost: one interpreter start and one run, about half a 
 
 from __future__ import annotations
 
-import json
 import os
 import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
+from ...report.formatting import clean
 from ...sim.record import Record
 
-__all__ = ["INTERRUPTED", "Confirmation", "await_confirmation", "confirm", "foreign_environment", "fresh_environment", "start_replay"]
+__all__ = ["INTERRUPTED", "Confirmation", "confirm", "confirm_meanwhile", "foreign_environment", "fresh_environment"]
 
 PATIENCE = 300.0
 """The timeout of the fresh process, in seconds of real time."""
@@ -34,6 +36,18 @@ class Confirmation(msgspec.Struct, frozen=True):
 
     same: bool
     words: str
+
+
+class _Failure(msgspec.Struct):
+    property: str
+    kind: str
+
+
+class _Replayed(msgspec.Struct):
+    """The part of the output of `killpoint replay --json` that is compared."""
+
+    digest: str
+    failure: _Failure | None
 
 
 INTERRUPTED = Confirmation(False, "not replayed in a fresh process")
@@ -58,18 +72,23 @@ def other_hash_seed() -> int:
 
 def confirm(path: Path, record: Record) -> Confirmation:
     """Replay a schedule file in a fresh process, and compare the result with `record`."""
-    with start_replay(path) as process:
-        return await_confirmation(process, record)
+    with confirm_meanwhile(path, record) as wait:
+        return wait()
 
 
 @contextmanager
-def start_replay(path: Path) -> Iterator[subprocess.Popen[str]]:
-    """Replay a schedule file in a fresh process, while the block runs.  The process is killed at the end of the block."""
-    command = [sys.executable, "-m", "killpoint", "replay", str(path), "--json", "--unexplained"]
-    environment = fresh_environment(other_hash_seed())
-    with subprocess.Popen(command, env=environment, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:  # noqa: S603
+def confirm_meanwhile(path: Path, record: Record, stop: Callable[[], bool] = lambda: False) -> Iterator[Callable[[], Confirmation]]:
+    """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result."""
+    command = [sys.executable, "-m", "killpoint", "replay", "--json", "--unexplained", "--", str(path)]
+    streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
+    try:
+        process = subprocess.Popen(command, env=fresh_environment(other_hash_seed()), text=True, errors="replace", **streams)  # noqa: S603
+    except OSError as error:
+        yield partial(Confirmation, False, f"NOT confirmed: a fresh process could not be started ({error.strerror})")
+        return
+    with process:
         try:
-            yield process
+            yield partial(_await_confirmation, process, record, stop)
         finally:
             process.kill()
 
@@ -84,28 +103,41 @@ def _wait(process: subprocess.Popen[str], stop: Callable[[], bool]) -> subproces
     return None
 
 
-def await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool] = lambda: False) -> Confirmation:
-    """Wait for the process of `start_replay`, and compare its result with `record`."""
+def _read_output(output: str) -> _Replayed | None:
+    """Return the JSON document in a replay's output, or None.  The scenario's module may print lines before and after it."""
+    start, end = f"\n{output}".rfind('\n{\n "scenario"'), output.rfind("\n}\n")
+    with suppress(msgspec.MsgspecError):
+        return msgspec.json.decode(output[start : end + 2], type=_Replayed)
+    return None
+
+
+def _describe_end(ended: subprocess.CompletedProcess[str]) -> str:
+    code = ended.returncode
+    how = f"it was ended by signal {-code}" if code < 0 else f"it exited with {code}"
+    complaint = (ended.stderr.strip() or "no error message").splitlines()[-1]
+    return f"{how}: {clean(complaint, 300)}"
+
+
+def _await_confirmation(process: subprocess.Popen[str], record: Record, stop: Callable[[], bool]) -> Confirmation:
     assert record.failure is not None, "only a failure can be confirmed"
     ended = _wait(process, stop)
     if stop():  # Ctrl-C reaches the fresh process too
         return INTERRUPTED
     if ended is None:
         return Confirmation(False, f"NOT confirmed: a fresh process did not finish within {PATIENCE:.0f} s")
-    if ended.returncode not in (0, 1, 2):
-        complaint = (ended.stderr.strip() or "no error message").splitlines()[-1]
-        return Confirmation(False, f"NOT confirmed: a fresh process could not replay it ({complaint})")
-    seen = json.loads(ended.stdout)
-    failure = seen["failure"]
+    seen = _read_output(ended.stdout)
+    if seen is None:
+        return Confirmation(False, f"NOT confirmed: a fresh process could not replay it ({_describe_end(ended)})")
+    failure = seen.failure
     if failure is None:
         return Confirmation(False, "NOT confirmed: in a fresh process it passes, so runs differ (see `killpoint determinism`)")
     name, kind = record.failure.signature
-    if failure["property"] != name:
-        other = failure["property"]
+    if failure.property != name:
+        other = failure.property
         return Confirmation(False, f"NOT confirmed: in a fresh process {other} fails instead (see `killpoint determinism`)")
-    if failure["kind"] != kind:
-        how = f"{name} fails with {failure['kind']} instead of {kind}"
+    if failure.kind != kind:
+        how = f"{name} fails with {failure.kind} instead of {kind}"
         return Confirmation(False, f"NOT confirmed: in a fresh process {how} (see `killpoint determinism`)")
-    if seen["digest"] != record.digest and kind != _SPIN:
+    if seen.digest != record.digest and kind != _SPIN:
         return Confirmation(False, "it fails in a fresh process too, but the run is NOT identical (see `killpoint determinism`)")
     return Confirmation(True, "confirmed in a fresh process")

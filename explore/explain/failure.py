@@ -6,34 +6,42 @@ import shlex
 import time
 from collections.abc import Callable
 from pathlib import Path
+from typing import TypeVar
 
 import msgspec
 
 from ...properties.graph_check import GraphCheck
 from ...report.crash_report import CrashReport, crash_report_lines
+from ...report.formatting import clean
 from ...report.notes import note_lines
 from ...report.races import RaceReport, race_report_lines
 from ...report.shared_state import SharedStateCause, shared_cause_lines
 from ...report.statements import StatementReport, statement_report_lines
 from ...report.text import failing_lines, output_lines, run_lines
+from ...report.wire import build_statement_report
+from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ..annotated_run import add_contacted_hosts
 from ..ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from ..graph_confirm import confirm_on_graph, graph_lines
+from .annotate import annotate_run
 from .crashes import explain_crashes
 from .races import explain_races
 from .shared_state import explain_shared_state
-from .statements import explain_statements
 
 __all__ = ["FailureReport", "command_lines", "explain_failure"]
+
+_T = TypeVar("_T")
 
 EXT4_LIMIT = 30.0
 """Seconds of real time that checking one failure under ext4 may take."""
 
 
 class FailureReport(msgspec.Struct, frozen=True):
-    """A run and the explanations that took further runs.  An explanation is None if it does not apply or was not tried."""
+    """A run and the explanations that took further runs.  An explanation is None if it does not apply or was not tried.
+
+    `warnings` are further lines, such as those about an explanation that raised an exception.
+    """
 
     record: Record
     statement_report: StatementReport | None = None
@@ -42,6 +50,7 @@ class FailureReport(msgspec.Struct, frozen=True):
     crash_report: CrashReport | None = None
     ext4: Ext4Check | None = None
     shared_cause: SharedStateCause | None = None
+    warnings: tuple[str, ...] = ()
 
     def lines(self, heading: str | None, *, evidence: bool = True) -> list[str]:
         """Return the evidence, the schedule, the explanations and the notes.
@@ -54,11 +63,15 @@ class FailureReport(msgspec.Struct, frozen=True):
         lines = failing_lines(record) if evidence else []
         if heading is not None:
             lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
-        lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report)
-        lines += graph_lines(self.graph_check) + crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
+        lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report) + graph_lines(self.graph_check)
         if record.failure is not None:
             lines += output_lines(record)
-        return lines + note_lines(record) + shared_cause_lines(self.shared_cause)
+        return lines + self.list_remarks()
+
+    def list_remarks(self) -> list[str]:
+        """Return the last lines of the report, which a page shows as they are."""
+        checks = crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
+        return [*checks, *note_lines(self.record), *shared_cause_lines(self.shared_cause), *self.warnings]
 
     def to_dict(self) -> dict[str, object]:
         """Return the explanations and the notes for a JSON document."""
@@ -69,20 +82,31 @@ class FailureReport(msgspec.Struct, frozen=True):
 def explain_failure(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> FailureReport:
     """Run a failing schedule again for each explanation that applies to it.  A run that did not fail gets none.
 
-    `scenario` is the class without the mutant.  `stop` is called before each run, and ends the work if it returns True.
+    `scenario` is the class without the mutant.  `stop` is called before each run, and ends the work if it returns True.  An
+    explanation that raises an exception becomes a warning, so that the failure is still reported.
     """
     if record.failure is None:
         return FailureReport(record)
-    record = add_contacted_hosts(record, scenario)
+    warnings = []
+
+    def attempt(what: str, explain: Callable[[], _T]) -> _T | None:
+        try:
+            return None if stop() else explain()
+        except Exception as error:  # noqa: BLE001
+            warnings.append(f"The report lacks {what}, because of an error: {clean(describe_user_error(error), 400)}")
+            return None
+
+    shown = attempt("the details of its run", lambda: annotate_run(record, scenario)) or record
     due = time.monotonic() + EXT4_LIMIT
     return FailureReport(
-        record,
-        ext4=check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due),
-        crash_report=explain_crashes(record, scenario, stop),
-        race_report=None if stop() else explain_races(record, scenario),
-        statement_report=None if stop() else explain_statements(record, scenario),
-        graph_check=confirm_on_graph(record, scenario),
-        shared_cause=explain_shared_state(record, scenario, stop),
+        shown,
+        ext4=attempt("the check under ext4", lambda: check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due)),
+        crash_report=attempt("the files after the crash", lambda: explain_crashes(record, scenario, stop)),
+        race_report=attempt("the interleaving", lambda: explain_races(record, scenario)),
+        statement_report=attempt("the statements", lambda: build_statement_report(shown)),
+        graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
+        shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
+        warnings=tuple(warnings),
     )
 
 

@@ -44,6 +44,7 @@ class Shrunk(msgspec.Struct, frozen=True):
         late: The limit that was reached is the time limit.
         next: The step at which to resume.
         decisions: The original number of individual noise decisions.
+        deleted_to: The fewest actions that were reached by deleting actions, without changing any.
     """
 
     record: Record
@@ -55,6 +56,7 @@ class Shrunk(msgspec.Struct, frozen=True):
     late: bool = False
     next: int = 0
     decisions: int = 0
+    deleted_to: int = 0
 
     @property
     def schedule(self) -> Schedule:
@@ -96,6 +98,7 @@ class Shrinker(CandidateRunner):
         self.interrupted = stop
         self.late: Callable[[], bool] = lambda: False
         self._original = record.schedule
+        self._deleted_to = len(record.schedule.actions)
         self._round = choose_round(scenario)
         self._first = first
         self._position = first
@@ -109,6 +112,13 @@ class Shrinker(CandidateRunner):
             except (BudgetSpent, RunAbandoned):
                 return self._result(finished=False)
             return self._result(finished=True)
+
+    def keep(self, record: Record) -> None:
+        """Continue from this failing run, and note whether it has only actions of the original."""
+        actions = record.schedule.actions
+        if len(actions) < self._deleted_to and all(action in self._original.actions for action in actions):
+            self._deleted_to = len(actions)
+        super().keep(record)
 
     def run_pass(self, function: Pass) -> None:
         """Run one pass of the table.  `benchmarks/shrinker.py` overrides this method to measure a pass or to switch it off."""
@@ -150,7 +160,7 @@ class Shrinker(CandidateRunner):
 
     def _result(self, *, finished: bool) -> Shrunk:
         actions, decisions = len(self._original.actions), len(self._original.overrides)
-        result = Shrunk(self.record, self.runs, actions, cut_short=self._slow_left <= 0, decisions=decisions)
+        result = Shrunk(self.record, self.runs, actions, cut_short=self._slow_left <= 0, decisions=decisions, deleted_to=self._deleted_to)
         if finished:
             return result
         result = msgspec.structs.replace(result, next=self._next_step())

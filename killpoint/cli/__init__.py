@@ -2,7 +2,8 @@
 
 Results go to standard output.  Progress and errors go to standard error.  With `--json`, standard output is exactly one JSON document.
 
-Exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or unwritable output, 130 interrupted, 141 broken pipe.
+Exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or unwritable output, 4 an error in Killpoint, 130 interrupted, 141
+broken pipe.  Python would exit with 1 for an uncaught exception, so `main` lets none escape.
 
 Bad input gets a one-line message, never a traceback.  Code that reads files or references must therefore raise one of the errors listed in
 `killpoint/errors.py`, which `main` catches.
@@ -14,11 +15,12 @@ import atexit
 import gc
 import os
 import sys
+import traceback
 from collections.abc import Sequence
 from importlib import import_module
 from pathlib import Path
 
-from ..errors import is_bad_input
+from ..errors import INTERNAL_ERROR, is_bad_input
 from .arguments import BAD_INPUT, BROKEN_PIPE, INTERRUPTED, parse
 from .restart import required_hash_seed, restart_with_hash_seed
 from .streams import abandon_output, open_closed, output_fails
@@ -39,13 +41,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except BrokenPipeError:
         abandon_output()  # the reader closed the pipe, as `head` does
         return BROKEN_PIPE
-    except Exception as error:
+    except SystemExit as error:  # its code would be taken for a verdict
+        place = traceback.extract_tb(error.__traceback__)[-1]
+        print(f"killpoint: {place.filename}:{place.lineno} calls sys.exit outside a host, so there is no verdict", file=sys.stderr)  # noqa: T201
+        return BAD_INPUT
+    except BaseException as error:  # noqa: BLE001
         if isinstance(error, OSError) and output_fails():
             abandon_output()
             print(f"killpoint: standard output cannot be written: {error.strerror}", file=sys.stderr)  # noqa: T201
             return BAD_INPUT
         if not is_bad_input(error):
-            raise
+            traceback.print_exc()
+            print("killpoint: this is an error in Killpoint, and not a verdict.  Please report it.", file=sys.stderr)  # noqa: T201
+            return INTERNAL_ERROR
         print(f"killpoint: {error}", file=sys.stderr)  # noqa: T201
         return BAD_INPUT
     return code

@@ -15,8 +15,8 @@ from ..sim.base.budgets import BUDGETS
 
 __all__ = ["BAD_INPUT", "BROKEN_PIPE", "FAILED", "INTERRUPTED", "UNKNOWN", "VALID", "UsageError", "build_parser", "parse"]
 
-_CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 130 interrupted, 141 broken pipe"
-_DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 130 interrupted"
+_CODES = "exit codes: 0 valid, 1 a property failed, 2 unknown, 3 bad input or usage, 4 internal error, 130 interrupted, 141 broken pipe"
+_DIFF_CODES = "exit codes: 0 the runs are identical, 1 they differ, 3 bad input or usage, 4 internal error, 130 interrupted"
 _SCENARIO = "a scenario's name (see `killpoint scenarios`), or path/to/file.py:ClassName, or package.module:ClassName"
 _SCRIPT = f"{_SCENARIO}, or the path of a plain script with main() and check()"
 _GAPS = "allow gaps in the event indices, for a history that omits operations on purpose"

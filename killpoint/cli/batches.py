@@ -13,6 +13,7 @@ import time
 from collections import Counter
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from concurrent.futures import FIRST_COMPLETED, Future, wait
+from itertools import count
 from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
@@ -66,7 +67,9 @@ def tallies_of(
         True if a schedule failed or a batch raised.  The caller must then rerun from the first schedule that was not yielded.
     """
     rows = ((start, min(start + BATCH_SIZE, examples)) for start in range(first, examples, BATCH_SIZE))
-    for start, batch in batches(pool, campaign, rows, stop, in_order=True):
+    for due, (start, batch) in zip(count(first, BATCH_SIZE), batches(pool, campaign, rows, stop, in_order=True)):
+        if start != due:  # an earlier batch was stopped without a result, and a resumed campaign must not skip it
+            return False
         if isinstance(batch, BaseException):
             return True
         if found is not None:

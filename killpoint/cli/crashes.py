@@ -7,13 +7,14 @@ import time
 from argparse import Namespace
 from collections.abc import Generator
 from contextlib import suppress
-from functools import partial
+from functools import cached_property, partial
 from pathlib import Path
 
 import msgspec
 from rich.progress import Progress
 
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
+from ..explore.campaign.failed_call import save_failed_call
 from ..explore.crashes.jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.reasons import pattern_of
@@ -29,6 +30,7 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
 from ..report.crashes import DiskStateCoverage, coverage_text, crash_table
 from ..report.formatting import clean, format_count
+from ..report.stats import Tally
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject
@@ -243,7 +245,19 @@ class _Sweep:
             gaps.append(UNFINISHED)
         if not tally.total:
             gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host reached an injection point'}.")
-        return gaps
+        return gaps + self._vacuity
+
+    @cached_property
+    def _vacuity(self) -> list[str]:
+        """The sentences that describe a workload none of whose calls succeeds, even without a crash.  Cost: one run."""
+        if self.tally.violations or not self._workload.actions:
+            return []
+        tally = Tally()
+        tally.add(run_schedule(self._workload, self.scenario))
+        if tally.dead is None:
+            return []
+        command = save_failed_call(self.scenario, self.options.scenario, tally, lambda _number: self._workload, self.options.out)
+        return [tally.dead, *tally.call_error_lines, *command]
 
     # -- failures ---------------------------------------------------------------------------------
 

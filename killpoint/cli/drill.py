@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import re
 import shlex
+import sys
 import tempfile
+import traceback
 from argparse import Namespace
 from collections.abc import Callable
 from datetime import UTC, datetime
@@ -28,6 +30,7 @@ from ..report.drill_page import drill_page
 from ..report.drill_text import drill_lines, drill_markdown, drill_table, summary_markdown
 from ..run import reference_from, scenario_of
 from ..sim import codec
+from ..sim.base.user_errors import SimulatorError
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
@@ -109,6 +112,9 @@ class _Drills:
         if options.report is not None and len(self.ended) > 1:
             self._write_summary(options.report)
         self._print_results()
+        for ended in self.ended:
+            if ended.error is not None and _is_own_error(ended.error):
+                raise ended.error  # it must not count as a failed drill
         return self._code()
 
     def _list(self) -> int:
@@ -264,6 +270,14 @@ def _document(ended: Ended) -> dict[str, object]:
         del plain[name]
     times = {"time_to_detect": report.to_detect, "time_to_failover": report.to_failover, "time_to_recover": report.to_recover}
     return {**found, **plain, "verdict": report.verdict, **times}
+
+
+def _is_own_error(error: Exception) -> bool:
+    """Return True for an error of the simulator, and for an unexpected one without any of the user's code in its traceback."""
+    if is_bad_input(error):
+        return isinstance(error, SimulatorError)
+    packages = {frame.f_globals.get("__name__", "").partition(".")[0] for frame, _ in traceback.walk_tb(error.__traceback__)}
+    return packages <= {"killpoint", *sys.stdlib_module_names}
 
 
 def _file_name(name: str) -> str:

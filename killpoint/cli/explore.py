@@ -40,7 +40,7 @@ from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
-from .explore_results import campaign_of, pool_for, run_into_results
+from .explore_results import campaign_of, describe_failed_call, pool_for, run_into_results
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
 from .shrink import shrinker_with_progress
@@ -264,8 +264,8 @@ def run(options: Namespace) -> int:
         if known is None or not known.shrunk:
             record = campaign.search(interrupt) if known is None else known.record
             finding = None if record is None else campaign.shrink(record, interrupt)
-        if known is not None and not known.shrunk:
-            known.path.unlink(missing_ok=True)
+        if known is not None:
+            known.discard_draft()
         stopped = bool(interrupt)
     (_print_json if options.json else _print)(campaign, finding, stopped=stopped and finding is None)
     if finding is not None:
@@ -297,6 +297,9 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
         return
     if campaign.fixed:
         show([f"{format_count(campaign.fixed, 'schedule')} in {options.out} had failed before, and passed.", ""], console)
+    if finding is not None and not campaign.tally.schedules:  # a saved failure was shrunk
+        show(finding.lines(), console)
+        return
     if options.verbose:
         console.print(summary_table(campaign.tally), soft_wrap=False)
     else:
@@ -304,6 +307,8 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
     if finding is not None:
         show(["", *finding.lines()], console)
         return
+    if not stopped:
+        show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
     show(filter(None, [str(campaign.novelty), campaign.slowness()]), console)
     if campaign.status is not campaign.tally.status:
         show([f"Unknown: {UNFINISHED}"], console)
@@ -348,6 +353,7 @@ def _plain_failure(campaign: _Campaign, finding: Finding | SavedFailure) -> dict
         "actions_before": finding.shrunk.before,
         "shrinking_runs": finding.shrunk.runs,
         "shrinking_seconds": finding.seconds,
+        "original": None if finding.original is None else str(finding.original),
         "confirmed": finding.confirmation.same,
         "confirmation": finding.confirmation.words,
     }

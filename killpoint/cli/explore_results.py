@@ -9,13 +9,17 @@ import time
 from argparse import Namespace
 from collections import Counter
 from contextlib import AbstractContextManager
+from functools import partial
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, cluster, processes
+from ..explore.campaign.failed_call import save_failed_call
 from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results
+from ..explore.generate import generate
 from ..properties.verdict import Status
 from ..report.formatting import format_count
+from ..report.stats import Tally
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches
@@ -24,13 +28,19 @@ from .console import ProgressLog, exit_code_for, progress_bar, show
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
-__all__ = ["campaign_of", "pool_for", "run_into_results"]
+__all__ = ["campaign_of", "describe_failed_call", "pool_for", "run_into_results"]
 
 
 def campaign_of(options: Namespace) -> Campaign:
     """Return the options that worker processes need."""
     chosen = options.mutant, options.budget, options.faults, judging_limit(options), options.nemesis, options.persistence
     return Campaign(options.scenario, options.seed, *chosen)
+
+
+def describe_failed_call(options: Namespace, scenario: type[Scenario], tally: Tally) -> list[str]:
+    """Return the result of `save_failed_call` for a campaign."""
+    draw = partial(generate, scenario, options.seed, mutant=options.mutant, nemesis=options.nemesis)
+    return save_failed_call(scenario, options.scenario, tally, draw, options.out)
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:
@@ -73,6 +83,8 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
                 pulse.tell("exploring", before + schedules, total or before + schedules, told)
         report = results.report()
         show_report(report, plain=options.json)
+        if not interrupt and not options.json:
+            show(describe_failed_call(options, scenario, report.tally))
         slowness = why_slow(schedules, pool.size * (time.monotonic() - began), found)
         if slowness and not options.json:
             show(["", slowness])

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
-from ..explore.explain.failure import FailureReport, explain_failure
+from ..explore.explain.failure import FailureReport
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
-from ..run import Run, Timeline, end_of, parse_time, read, reference_from
+from ..run import Run, end_of, parse_time, read, reference_from
 from ..sim.runtime.debugging import DebuggerQuit, ignoring_breakpoints
 from ..sim.session import run as simulate
 from .arguments import UsageError
@@ -42,10 +42,9 @@ def run(options: Namespace) -> int:
     for option, path in (("--html", options.html), ("--save", options.save)):
         if path is not None:
             refuse_unwritable(path, options.file, option=f"{option}: ")
-    report = FailureReport(replayed.record) if options.unexplained else explain_failure(replayed.record, replayed.scenario)
+    report = FailureReport(replayed.record) if options.unexplained else replayed._report
     if options.html is not None:
-        timeline = Timeline(replayed.record, None if until is None else end_of(until), lambda: report.race_report)
-        _write("--html", options.html, timeline.save)
+        _write("--html", options.html, replayed.timeline(until).save)
     if options.save is not None:
         _write("--save", options.save, replayed.save)
     if options.json:
@@ -110,7 +109,7 @@ def _debug(replayed: Run, break_at: float | None, host: str | None) -> None:
 
 def _format_report(replayed: Run, report: FailureReport, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
     """Return the timeline, the host states at time `asked`, the schedule, the verdicts and the comparison, in that order."""
-    record = replayed.record
+    record = report.record
     until = None if asked is None else end_of(asked)
     lines = timeline_lines(replayed.trace, until=until, kinds=None if everything else _DEFAULT_KINDS)
     if asked is not None and until is not None:

@@ -11,16 +11,14 @@ from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import find_scenario
 from ..explore.explain.failure import FailureReport, explain_failure
 from ..explore.generate import check_nemesis, generate
-from ..properties._support.atomic_write import write_atomically
 from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
 from ..real.run import SCHEDULE, run_for_real
 from ..report.formatting import format_count
 from ..report.shared_state import describe_shared_state
-from ..report.spacetime import spacetime_html
 from ..report.stats import as_json
 from ..report.text import run_lines, verdict_summary_lines
-from ..run import reference_from, scenario_of
+from ..run import Timeline, reference_from, scenario_of
 from ..sim import codec
 from ..sim.execution.call_targets import ClientSendTrace
 from ..sim.record import Record
@@ -57,7 +55,7 @@ def run(options: Namespace) -> int:
         show(_format_report(report, options.real, scenario))
         show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
     if options.html is not None:
-        write_atomically(options.html, [spacetime_html(record, races=report.race_report).encode()])
+        Timeline(record, explain=lambda: report).save(options.html)
         show([f"The diagram is in {options.html}"] if not options.json else [])
     return INTERRUPTED if interrupted and record.failure is None else exit_code_for(record.status)
 

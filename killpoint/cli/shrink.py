@@ -12,7 +12,7 @@ from rich.progress import Progress
 from ..explore import shrink
 from ..explore.campaign.abandon import abandon_runs
 from ..explore.finding import read_shrink_limit, shrink_and_save
-from ..explore.schedule_files import next_step
+from ..explore.schedule_files import UNSHRUNK, next_step
 from ..explore.shrink.shrinker import Shrinker
 from ..report.formatting import format_count
 from ..report.text import action_text
@@ -50,8 +50,9 @@ def run(options: Namespace) -> int:
         pulse, heartbeat = ProgressLog(quiet=False), options.heartbeat
         shrinker = shrinker_with_progress(loaded.scenario, record, progress, pulse, interrupt, options.runs, first, heartbeat=heartbeat)
         name = options.file.stem.rpartition("-")[0] or options.file.stem
+        original = None if options.file.name.endswith(UNSHRUNK) else options.file  # shrinking replaces such a file
         try:
-            finding = shrink_and_save(loaded.scenario, shrinker, folder=options.file.parent, name=name)
+            finding = shrink_and_save(loaded.scenario, shrinker, folder=options.file.parent, name=name, original=original)
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved beside {options.file}: {error.strerror}") from None
     show(finding.lines())

@@ -3,16 +3,20 @@
 from __future__ import annotations
 
 import unittest
+from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from hypothesis import Phase
 from hypothesis import settings as Settings  # noqa: N812  # the attribute below has the lowercase name
 
 from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
+from ..explore.campaign.failed_call import save_failed_call
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
+from ..explore.generate import generate
 from ..explore.options import current
 from ..report.formatting import clean, format_count
+from ..report.stats import Tally
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.runtime.host_errors import NO_REFUSAL
@@ -100,9 +104,11 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         regressions.remember(failed)
         return failed
     if tally.dead is not None:
-        return NothingSucceededError(tally.dead)
+        return NothingSucceededError("\n".join([tally.dead, *_describe_calls(kind, config, tally)]))
     if tally.is_untested:
-        return UntestedError("\n".join([*tally.unmet, f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"]))
+        return UntestedError(
+            "\n".join([*tally.unmet, *_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
+        )
     must_decide = kind.fail_on_unknown or config.options.fail_on_unknown or NO_REFUSAL in tally.reasons
     if "unknown" in config.options.notes and must_decide:
         return UndecidedError(f"Some verdicts were unknown.  {config.options.notes['unknown']}\nSeed:     {progress.again}")
@@ -111,6 +117,13 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         advice = "run more schedules, or add the faults and calls that lead there"
         return NeverHeldError(f"These conditions held in none of {tally.schedules:,} runs: {names}; {advice}.\nSeed:     {progress.again}")
     return None
+
+
+def _describe_calls(kind: type[BaseMachine], config: Config, tally: Tally) -> list[str]:
+    """Return the messages of the calls that never succeeded, and the command that replays one."""
+    draw = partial(generate, kind.scenario, config.seed, mutant=kind.mutant)
+    folder = config.options.portable(config.options.folder)
+    return [*tally.call_error_lines, *save_failed_call(kind.scenario, kind.reference, tally, draw, folder)]
 
 
 def _check_determinism(kind: type[BaseMachine], config: Config) -> NotDeterministicError | None:

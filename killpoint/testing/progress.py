@@ -75,7 +75,7 @@ class Progress:
         if not failed and self._is_out_of_time():
             idle.append(self._describe_shortfall())
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
-        notes["errors"] = "\n".join(describe_errors(tally.errors))
+        notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
         notes["shared"] = "".join(describe_shared_state(tally.shared_state))
         if not failed:
             notes["checked"] = describe_judged(tally.judged)

@@ -104,7 +104,7 @@ class Regressions:
         if saved.shrunk or not self._config.has_phase(Phase.shrink):
             return self._reporter.report_saved(saved)
         failed = self._reporter.report_shrunk(saved.record)
-        saved.path.unlink(missing_ok=True)
+        saved.discard_draft()
         return failed
 
     def _replay_database(self) -> PropertyFailedError | None:

@@ -281,11 +281,13 @@
   for (const each of all(".scripted")) each.hidden = false;
   const touch = () => { touched = true; };
   for (const event of ["wheel", "pointerdown", "keydown"]) addEventListener(event, touch, { capture: true, passive: true });
+  let fault = -1;                                 // the page opens at the last fault that can have caused the violation
   if (card) {                                     // list the faults in the violation's causal past
     const seen = run.pastOf(run.violation), list = card.querySelector(".bearing");
     const bearing = run.strikes.filter((strike) => seen[strike[0]]);
     for (const [place, what] of bearing) list.append(details.link(place, `${(run.time[place] / 1e6).toFixed(3)} s  ${what}`));
     list.hidden = !bearing.length;
+    fault = (bearing.at(-1) ?? run.strikes.findLast((strike) => strike[3] && strike[0] < run.violation))?.[0] ?? -1;
   }
   const first = run.place.get(+location.hash.slice(1) || -1) ?? run.violation;
   focus(first);
@@ -297,6 +299,9 @@
     normal = view.scale = clamp(whole(), 1, 1.7); // a short run may fill the window
     draw(first >= 0 ? first : undefined);
     if (first >= 0) scroll.scrollTop = view.Y[first] + (first === run.violation ? view.room : 0) - scroll.clientHeight + HEAD + 30;
+    if (first === run.violation && fault >= 0) scroll.scrollTop = Math.min(scroll.scrollTop, view.Y[fault] - scroll.clientHeight / 3);
+    const row = all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"), rows = row?.closest(".rows");
+    if (row) rows.scrollTop = row.offsetTop - rows.clientHeight / 2;
     look();
     describe();
   }).observe(scroll);

@@ -9,7 +9,7 @@
 | `connections.py` | reassemble the TCP streams, and find when each request and reply was sent and delivered |
 | `waits.py` | infer lock waits from those times |
 | `labels.py` | label the segments of a trace |
-| `table.py`, `excerpt.py` | build the table of statements, and choose the rows to show |
+| `table.py`, `relevance.py`, `excerpt.py` | build the table of statements, rate them for the violation, and choose the rows to show |
 """
 
 from .labels import label_server_traffic

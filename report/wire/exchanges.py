@@ -40,6 +40,7 @@ class Exchange:
     Attributes:
         name: The first word, such as `UPDATE`.
         brief: A shorter form of `text` for tables, or "".
+        keys: The keys or tables that it names.
         result: The reply, or None if the server did not send one.
         setup: Whether it is part of a driver's connection set-up or housekeeping.
         sleeps: Whether the statement asks to wait, as `pg_sleep` and `BLPOP` do.
@@ -59,6 +60,7 @@ class Exchange:
     text: str
     kind: Literal["request", "push", "close"] = "request"
     brief: str = ""
+    keys: tuple[str, ...] = ()
     result: str | None = None
     setup: bool = False
     sleeps: bool = False

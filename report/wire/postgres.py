@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from .exchanges import Decoder, Exchange
 from .postgres_values import format_value
-from .sql import controls_transaction, find_verb, format_sql, is_setup, name_query, shorten_sql, sleeps
+from .sql import controls_transaction, find_tables, find_verb, format_sql, is_setup, name_query, shorten_sql, sleeps
 from .text import HIDDEN, abbreviate, format_bytes, hide_passwords
 
 __all__ = ["PostgresDecoder"]
@@ -378,7 +378,7 @@ def _read_column(fields: _Fields) -> _Column:
 def _describe_statement(exchange: Exchange, portal: _Portal) -> Exchange:
     sql = portal.format()
     exchange.name, exchange.text, exchange.brief = name_query(sql), sql or ";", shorten_sql(sql)
-    exchange.sleeps = sleeps(portal.prepared.sql)
+    exchange.sleeps, exchange.keys = sleeps(portal.prepared.sql), find_tables(sql)
     if not exchange.error:
         exchange.setup, exchange.result = is_setup(sql), None
     return exchange

@@ -14,6 +14,8 @@ from .text import BRIEF_WIDTH, HIDDEN, abbreviate
 __all__ = ["RedisDecoder"]
 
 _BLOCKING = frozenset(b"BLPOP BRPOP BRPOPLPUSH BLMOVE BLMPOP BZPOPMIN BZPOPMAX BZMPOP WAIT WAITAOF XREAD XREADGROUP".split())
+_ONLY_KEYS = frozenset(b"MGET DEL UNLINK EXISTS WATCH SUNION SINTER SDIFF".split())
+_MOVES = frozenset(b"LMOVE BLMOVE RPOPLPUSH BRPOPLPUSH SMOVE RENAME COPY".split())
 _SETUP = frozenset(b"HELLO AUTH SELECT PING COMMAND QUIT READONLY".split())
 _OPTIONAL_SETUP = frozenset(
     (b"CLIENT SETINFO", b"CLIENT SETNAME", b"CLIENT MAINT_NOTIFICATIONS", b"CLIENT TRACKING", b"SCRIPT LOAD", b"SCRIPT EXISTS")
@@ -74,6 +76,7 @@ class RedisDecoder(Decoder):
         exchange = self.add(Exchange(name.decode() if _NAME.fullmatch(name) else "command", ""))
         exchange.text = abbreviate(" ".join([format_word(name), *shown]))
         exchange.brief = abbreviate(" ".join(abbreviate(word, _BRIEF_WORD) for word in [format_word(name), *shown]), BRIEF_WIDTH)
+        exchange.keys = _find_keys(name, shown)
         exchange.setup = name in _SETUP or command in _OPTIONAL_SETUP
         exchange.sleeps = name in _BLOCKING or command == b"DEBUG SLEEP"
         secret = command in (b"CONFIG GET", b"ACL GENPASS")
@@ -137,6 +140,18 @@ def _format_arguments(name: bytes, arguments: Sequence[bytes]) -> list[str]:
     if name.startswith(b"EVALSHA") and shown:
         shown[0] = f"{shown[0][:_SHOWN_HASH]}\u2026"
     return shown
+
+
+def _find_keys(name: bytes, arguments: list[str]) -> tuple[str, ...]:
+    """Return the keys among the formatted arguments of a command.  Most commands have one, which comes first."""
+    if name.startswith((b"EVAL", b"FCALL")):
+        count = "".join(arguments[1:2])
+        return tuple(arguments[2 : 2 + int(count)]) if count.isdecimal() else ()
+    if name in _ONLY_KEYS:
+        return tuple(arguments)
+    if "STREAMS" in arguments:
+        return (*arguments[arguments.index("STREAMS") + 1 :],)[:1]
+    return tuple(arguments[: 2 if name in _MOVES else 1])
 
 
 def _is_password(name: bytes, before: Sequence[bytes]) -> bool:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 
 from .text import BRIEF_WIDTH, abbreviate, hide_passwords
 
-__all__ = ["controls_transaction", "find_verb", "format_sql", "is_setup", "name_query", "shorten_sql", "sleeps"]
+__all__ = ["controls_transaction", "find_tables", "find_verb", "format_sql", "is_setup", "name_query", "shorten_sql", "sleeps"]
 
 _STRING = r"""(?<!\w)[Ee]'(?:[^'\\]|\\.|'')*+'?|'(?:[^']|'')*+'?|\$(?P<tag>(?:[A-Za-z_]\w{0,62})?)\$.*?(?:\$(?P=tag)\$|\Z)"""
 _STRINGS = re.compile(_STRING, re.DOTALL)
@@ -17,6 +17,7 @@ _TOKEN = re.compile(
 _PLAIN_NAME = re.compile(r"[a-z_][a-z0-9_]*")
 _VERB = re.compile(r"[\s(]*([A-Za-z]{1,20})")
 _ONLY_TABLE = re.compile(r"\b(?:FROM|UPDATE|INTO) (\w+)", re.IGNORECASE)
+_TABLE = re.compile(r"\b(?:FROM|JOIN|INTO|TRUNCATE|(?<!FOR )(?<!DO )(?<!KEY )UPDATE) (?:ONLY )?(?:\w+\.)?\"?(\w+)", re.IGNORECASE)
 _COLUMNS = re.compile(r"(SELECT )[^()']*?,[^()']*?( FROM .*)", re.IGNORECASE)
 _SLEEP = re.compile(r"\bpg_sleep(?:_for|_until)?\s*\(", re.IGNORECASE)
 _CONTROL = frozenset({"BEGIN", "START", "COMMIT", "END", "ROLLBACK", "ABORT", "SAVEPOINT", "RELEASE"})
@@ -59,6 +60,11 @@ def shorten_sql(sql: str) -> str:
     if len(sql) > BRIEF_WIDTH and (select := _COLUMNS.fullmatch(sql)):
         sql = f"{select[1]}\u2026{select[2]}"
     return abbreviate(sql, BRIEF_WIDTH)
+
+
+def find_tables(sql: str) -> tuple[str, ...]:
+    """Return the tables that formatted SQL names."""
+    return tuple(_TABLE.findall(_STRINGS.sub("''", sql)))
 
 
 def find_verb(sql: str) -> str:

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
-from math import inf
 
-from ...sim.record import Record
+from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ..formatting import clean, link_pairs, seconds, short
-from ..statements import RowKind, StatementReport, StatementRow
+from ..statements import Mark, RowKind, StatementReport, StatementRow
+from ..text import action_text, sites_text
 from .connections import Connection, read_connections
-from .excerpt import Entry, choose_rows
+from .excerpt import TROUBLE, Entry, choose_rows
 from .exchanges import Exchange
+from .relevance import rate_entries
 from .text import BRIEF_WIDTH
 from .waits import describe_wait, infer_waits
 
@@ -23,10 +24,8 @@ USUAL_ROWS = 30
 
 _NAME_WIDTH, _TEXT_WIDTH, _RESULT_WIDTH = 32, 100, 80
 _NOTES = 3
-_EVIDENCE, _FAULT, _TROUBLE = 4, 3, 1
-"""The weights of rows (see `Entry`)."""
-_WEIGHTED_FAULTS = 8
-"""Only the last faults have weight, because many faults would leave no room for statements."""
+_DIFFERED = "The statements are not shown, because a second run of the schedule, which recorded them, differed."
+_RECOVERIES = ("restart", "resume", "heal")
 _HOST_EVENTS = {
     "kill": "is killed",
     "power-loss": "loses power",
@@ -44,15 +43,14 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS) -> St
     infer_waits(connections, events)
     entries = [entry for connection in connections for entry in _list_statements(connection, connections)]
     notes = tuple(_list_undecoded(connections))[:_NOTES]
+    if record.trace is None and record.statistics.servers:
+        notes = (_DIFFERED,)
     if not entries:
         return StatementReport(notes=notes) if notes else None
     servers = tuple(dict.fromkeys(entry.row.server for entry in entries))
-    faults = list(_list_faults(events, connections))
-    for fault in faults[:-_WEIGHTED_FAULTS]:
-        fault.weight = 0
-    entries += faults
+    entries += _list_faults(record, connections)
     entries.sort(key=lambda entry: entry.position)
-    _weigh_evidence(record, entries)
+    rate_entries(record, entries)
     return StatementReport(servers, tuple(choose_rows(entries, limit)), notes)
 
 
@@ -102,7 +100,8 @@ def _merge_transactions(exchanges: Sequence[Exchange]) -> list[Exchange]:
         commands = merged[start:]
         brief = "; ".join(each.brief for each in commands)
         if len(brief) <= BRIEF_WIDTH and all(each.started is exchange.started and not (each.error or each.wait) for each in commands):
-            merged[start:] = [replace(exchange, text="; ".join(each.text for each in commands), brief=brief)]
+            keys = tuple(key for each in commands for key in each.keys)
+            merged[start:] = [replace(exchange, text="; ".join(each.text for each in commands), brief=brief, keys=keys)]
     return merged
 
 
@@ -113,8 +112,8 @@ def _make_entry(
     row = StatementRow(kind, event.time, client, server, short(text, _TEXT_WIDTH), short(result, _RESULT_WIDTH))
     waits_for_lock = exchange.wait is not None and exchange.wait.reason == "lock"
     if waits_for_lock or exchange.error or exchange.reply_lost or exchange.result is None:
-        return Entry(event.index, connection.host, row, weight=_TROUBLE)
-    return Entry(event.index, connection.host, row, (exchange.text, exchange.result))
+        return Entry(event.index, connection.host, row, exchange, weight=TROUBLE)
+    return Entry(event.index, connection.host, row, exchange)
 
 
 def _describe_result(exchange: Exchange) -> str:
@@ -139,33 +138,27 @@ def _describe_silence(connection: Connection, exchange: Exchange, connections: S
     return "gets no reply"
 
 
-def _list_faults(events: Sequence[TraceEvent], connections: Collection[Connection]) -> Iterator[Entry]:
+def _list_faults(record: Record, connections: Collection[Connection]) -> Iterator[Entry]:
     """Yield an entry for each fault of a server, of a client, or of the link between them."""
     links = {(each.host, each.server) for each in connections}
     hosts = {host for link in links for host in link}
-    for event in events:
-        if event.kind in _HOST_EVENTS and event.host in hosts:
-            host, text = str(event.host), _HOST_EVENTS[event.kind]
+    strikes: dict[int | None, Strike] = {strike.index: strike for strike in record.strikes if strike.struck}
+    shown_as_events = {event.cause for event in record.trace or () if event.kind in (*_HOST_EVENTS, "cut", "heal")}
+    for event in record.trace or ():
+        host = event.host or ""
+        if event.kind in _HOST_EVENTS and host in hosts:
+            text = _HOST_EVENTS[event.kind]
+            if event.kind != "restart" and event.cause in strikes and host in strikes[event.cause].sites:
+                text += f" {sites_text(strikes[event.cause].sites[host])}"
         elif event.kind in ("cut", "heal"):
             pairs = [f"{a} -> {b}" for a, b in link_pairs(event.detail) if (a, b) in links or (b, a) in links]
             if not pairs:
                 continue
-            host, text = "", f"{event.kind} {', '.join(pairs)}"
+            text = f"{event.kind} {', '.join(pairs)}"
+        elif event.index in strikes and event.index not in shown_as_events and not hosts.isdisjoint(strikes[event.index].hosts or hosts):
+            text = " ".join(action_text(record.schedule.actions[strikes[event.index].action])).strip()
         else:
             continue
-        row = StatementRow("event", event.time, short(host, _NAME_WIDTH), "", short(text, _TEXT_WIDTH))
-        yield Entry(event.index, host, row, weight=_FAULT)
-
-
-def _weigh_evidence(record: Record, entries: Sequence[Entry]) -> None:
-    """Give weight to the statements that were executed during an operation of the evidence."""
-    evidence = record.failure.evidence if record.failure is not None else None
-    if evidence is None:
-        return
-    named = [each for each in record.history.operations if each.id in evidence.operations]
-    for operation in named[-USUAL_ROWS:]:
-        end = inf if operation.completed is None else operation.completed
-        during = [entry for entry in entries if operation.invoked <= entry.position <= end]
-        # A client that has no connection of its own works through another host.
-        for entry in [entry for entry in during if entry.host == operation.process] or during:
-            entry.weight = _EVIDENCE
+        mark: Mark = "" if event.kind in _RECOVERIES else "fault"
+        row = StatementRow("event", event.time, short(host, _NAME_WIDTH), "", short(text, _TEXT_WIDTH), mark=mark)
+        yield Entry(event.index, host, row)

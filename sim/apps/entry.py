@@ -164,7 +164,7 @@ class AppRunner(Protocol):
 
 
 class App:
-    """The program that `app` returns.  `folder` has the file that called `app`."""
+    """The program that `app` returns.  `folder` has the file that called `app`, and `package` is that of the entry point."""
 
     def __init__(
         self,
@@ -180,8 +180,9 @@ class App:
         self._hide = hide
         self._target, self._args, self._env, self._files = target, args, env, files
         self._packages = reload
-        if isinstance(target, str):
-            self._packages |= {re.split("[.:]", target)[0]} - sys.stdlib_module_names
+        self.package = re.split("[.:]", target)[0] if isinstance(target, str) else None
+        if self.package is not None:
+            self._packages |= {self.package} - sys.stdlib_module_names
         self._digest = hashlib.sha256(ascii((str(target), args, sorted(env.items()), sorted(files.items()))).encode()).hexdigest()
 
     def __repr__(self) -> str:

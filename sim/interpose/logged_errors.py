@@ -17,8 +17,10 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
+from ..base.frames import is_installed, is_program, locate_own_line
 from ..recording.outcomes import Handling
-from ..runtime.host_errors import is_among
+from ..runtime.host_errors import is_among, locate, unwrap_group
+from ..runtime.stacks import list_running_frames
 from ..runtime.watchdog import watchdog
 from . import current as running
 
@@ -49,7 +51,37 @@ def _note_logged(machine: Machine, error: BaseException) -> None:
     if assertion is not None and not is_among(assertion, errors.tolerated):
         errors.report(machine, assertion, "caught and logged")
     elif mark_seen(error):
-        errors.count(Handling.LOGGED, error)
+        error = unwrap_group(error)
+        errors.counts[Handling.LOGGED, type(error).__name__, _locate(machine, error)] += 1
+
+
+def _locate(machine: Machine, error: BaseException) -> str:
+    """Return the innermost line of the application that led to an exception.
+
+    A framework may have wrapped the application's exception, or a library may have caught its own.  So the causes and the callers are
+    searched too.  The application is the user's own code, or else the installed package of an app's entry point.
+    """
+    places = [place for each in _list_related(error) for place in reversed(list(traceback.walk_tb(each.__traceback__)))]
+    callers = [(frame, frame.f_lineno) for frame in reversed(list_running_frames())]
+    package = getattr(machine.program, "package", None)
+    for place in (*places, *callers):
+        file, module = place[0].f_code.co_filename, str(place[0].f_globals.get("__name__"))
+        if is_program(file) and (not is_installed(file) or module.partition(".")[0] == package):
+            return locate_own_line([place]) if place in places else f"{locate(error)}, called from {locate_own_line([place])}"
+    return locate(error)
+
+
+def _list_related(error: BaseException) -> list[BaseException]:
+    """Return an exception, followed by its causes and the members of groups."""
+    related = [error]
+    for each in related:
+        members = each.exceptions if isinstance(each, BaseExceptionGroup) else ()
+        related += [
+            other
+            for other in (each.__cause__ or each.__context__, *members)
+            if other is not None and not any(other is seen for seen in related)
+        ]
+    return related
 
 
 def _find_assertion(error: BaseException) -> BaseException | None:

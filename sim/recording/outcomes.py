@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from enum import StrEnum
 
 import msgspec
@@ -49,6 +50,7 @@ class Strike(msgspec.Struct, frozen=True):
         effective: False if the fault was injected but changed nothing, such as a partition that held back no message.
         losses: For a power loss, its effect on the disk of each of `hosts`.
         cancelled: For a cancellation, the task and its await.
+        sites: For each host that it killed, the lines at which the program was.  Only the record in a failure's report has them.
     """
 
     action: int
@@ -63,6 +65,7 @@ class Strike(msgspec.Struct, frozen=True):
     effective: bool = True
     losses: tuple[UnsyncedLoss, ...] = ()
     cancelled: CancelledAwait | None = None
+    sites: Mapping[str, tuple[str, ...]] = {}
 
     @property
     def struck(self) -> bool:

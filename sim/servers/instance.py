@@ -28,12 +28,14 @@ class Instance:
         version: The server's name and version, such as `PostgreSQL 15.4`.
         accounts_changed: Whether a client may have created or dropped a role or a database.
         has_started: Whether a start has succeeded.
+        is_used: Whether a client has sent a request.
     """
 
     def __init__(self, kind: str, version: str, snapshot: Snapshot) -> None:
         self.version = version
         self.accounts_changed = snapshot.accounts_changed
         self.has_started = False
+        self.is_used = False
         self.folder = acquire_folder(kind)
         self.folder.restore(snapshot)
         self._server: Lockstep | None = None

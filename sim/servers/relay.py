@@ -159,6 +159,8 @@ class Relay:
         connection.output += answer
         if request and connection.link is None:
             connection.link = self._server.connect()
+            assert self._machine.server is not None
+            self._machine.server.is_used = True
         if connection.link is not None:
             self._server.send(connection.link, request)
             if not connection.is_reading:

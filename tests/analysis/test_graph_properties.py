@@ -1,5 +1,6 @@
 """Properties written as functions of the graph, and the graph's line in a failure report."""
 
+from contextlib import nullcontext
 from pathlib import Path
 from typing import ClassVar
 
@@ -103,7 +104,7 @@ def test_events_are_in_the_graph_on_request() -> None:
 
 def report(record, folder: Path, monkeypatch: pytest.MonkeyPatch) -> str:
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
-    monkeypatch.setattr(finding, "await_confirmation", lambda process, record, stop: Confirmation(True, "replayed"))
+    monkeypatch.setattr(finding, "confirm_meanwhile", lambda *_: nullcontext(lambda: Confirmation(True, "replayed")))
     return "\n".join(finding.shrink_and_save(Volatile, Shrinker(Volatile, record), folder=folder, name="test").lines())
 
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import os
+import shutil
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -343,10 +344,9 @@ def test_a_property_that_fails_while_shrinking_is_named_with_the_schedule_that_w
     ended = killpoint("explore", "broken.py:Misjudged", "--seed", 0)
     saved, _reason, told = ended.err.splitlines()
     assert ended.code == 3
-    (file,) = Path(".killpoint").iterdir()
+    (file,) = Path(".killpoint").glob("*.json")
     assert str(file) in saved
-    file.unlink()
-    file.parent.rmdir()
+    shutil.rmtree(file.parent)
     assert "the property Breath failed to check the run: IndexError" in told
     assert "Raised while shrinking schedule " in told
     assert "to run it again: killpoint explore broken.py:Misjudged --seed 0 --examples " in told

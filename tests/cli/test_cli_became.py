@@ -113,5 +113,5 @@ def test_explore_lists_the_recipients_of_calls(killpoint: Killpoint) -> None:
     again = killpoint("explore", REGISTER).out
     assert "Has failed before" in again
     assert re.findall(r"^ +\d\.\d{3} s  c\d (?:read|write \d+)(.*)$", again, re.MULTILINE) == calls
-    (path,) = Path(".killpoint").iterdir()
+    (path,) = Path(".killpoint").glob("*.json")
     assert re.findall(r"^ +\d\.\d{3} s  c\d (?:read|write \d+)(.*)$", killpoint("run", path).out, re.MULTILINE) == calls

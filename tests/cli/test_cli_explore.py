@@ -37,7 +37,7 @@ def test_a_correct_system_gives_a_summary_and_exit_code_0(killpoint: Killpoint) 
 def test_a_bug_gives_reason_shrunk_schedule_and_the_lines_to_paste(killpoint: Killpoint) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3)
     assert ended.code == 1
-    (path,) = Path(".killpoint").iterdir()
+    (path,) = Path(".killpoint").glob("*.json")
     assert "Linearizable(Register) fails: " in ended.out
     assert re.search(r"Shrunk from \d+ actions to \d+ \(\d+ runs, [\d.]+ s(; [^)]+)?\), confirmed in a fresh process; noise 0:", ended.out)
     assert f"Replay:   killpoint replay {path}\n" in ended.out
@@ -100,7 +100,7 @@ def test_several_processes_find_the_same(killpoint: Killpoint, scenario: str, co
 def test_a_mutant_is_explored_and_named_in_the_file(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:OneServer", "--mutant", "deaf", "--out", "found")
     assert ended.code == 1
-    (path,) = Path("found").iterdir()
+    (path,) = Path("found").glob("*.json")
     assert path.name.startswith("OneServer-deaf-")
     assert codec.read(path).schedule.mutant == "deaf"
 
@@ -179,7 +179,7 @@ def test_a_line_of_progress_comes_once_in_a_while(capsys: pytest.CaptureFixture[
 @pytest.mark.slow
 def test_a_budget_holds_for_all_schedules(killpoint: Killpoint) -> None:
     killpoint("explore", REGISTER, "--budget", "unlimited")
-    (path,) = Path(".killpoint").iterdir()
+    (path,) = Path(".killpoint").glob("*.json")
     assert codec.read(path).schedule.budget == "unlimited"
 
 

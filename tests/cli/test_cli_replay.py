@@ -30,7 +30,7 @@ LOST = Schedule(
 @pytest.fixture
 def found(killpoint: Killpoint) -> Path:
     killpoint("explore", REGISTER, "--seed", 3)
-    (path,) = Path(".killpoint").iterdir()
+    (path,) = Path(".killpoint").glob("*.json")
     return path
 
 
@@ -42,7 +42,7 @@ def test_a_replay_prints_events_schedule_verdict_and_comparison(killpoint: Killp
     kinds = [line.split()[4] for line in lines[: lines.index("")] if line.split()[3] == "n1"]
     assert kinds == ["kill", "restart"]
     assert "Schedule (noise 0; seed 1):" in lines
-    assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1", line) for line in lines)
+    assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1, at \w+\.py:\d+ in \w+", line) for line in lines)
     assert "Undecided, because the run ends with the violation: NoCrash." in lines
     assert any(line.startswith("Linearizable(Register) fails: a read returned None") for line in lines)
     assert re.fullmatch(r"Fails; digest [0-9a-f]{32}\.", lines[-1])
@@ -197,7 +197,7 @@ def test_a_fault_that_the_scenario_defines_is_known_before_its_schedule_is_read(
 
     explored = killpoint("explore", "fragile.py:Fragile", "--seed", "1")
     assert "confirmed in a fresh process" in explored.stdout, explored.stdout + explored.stderr
-    (path,) = map(str, Path(".killpoint").iterdir())
+    (path,) = map(str, Path(".killpoint").glob("*.json"))
     assert '"fault": "outage"' in Path(path).read_text(encoding="utf-8")
     for command in ("replay", "run"):
         ended = killpoint(command, path)

@@ -113,7 +113,7 @@ def test_a_failure_is_printed_before_shrinking_and_survives_a_signal() -> None:
     assert "ValueError" in before
     assert code == 1
     assert "interrupted, continue with `killpoint shrink`" in output
-    (path,) = Path(".killpoint").iterdir()
+    (path,) = Path(".killpoint").glob("*.json")
     assert codec.header(path).scenario.endswith("SlowToShrink")
 
 

@@ -39,7 +39,7 @@ def test_the_failure_is_saved_before_during_and_after_shrinking(tmp_path: Path, 
 
     def look() -> None:
         """Record the files that would remain if the process died now."""
-        (path,) = tmp_path.iterdir()
+        (path,) = tmp_path.glob("*.json")
         assert [path] == told
         filed = codec.read(path, Forgetful)
         assert filed.failure is not None
@@ -50,7 +50,8 @@ def test_the_failure_is_saved_before_during_and_after_shrinking(tmp_path: Path, 
     assert sizes[0] == len(record.schedule.actions)
     assert sizes == sorted(sizes, reverse=True)
     assert sizes[-1] < sizes[0]
-    assert list(tmp_path.iterdir()) == [done.path]
+    assert sorted(tmp_path.rglob("*.json")) == [done.path, done.original]
+    assert codec.read(done.original, Forgetful).schedule == record.schedule
     assert done.path.name == f"TestIt-{done.record.digest[:8]}.json"
 
 
@@ -193,4 +194,4 @@ def test_a_test_resumes_interrupted_shrinking(tmp_path: Path) -> None:
     codec.write(left, record.schedule.replace(scenario=kind.reference))
     with use(ExploreOptions(folder=tmp_path)), pytest.raises(PropertyFailedError, match=r"Shrunk from \d+ actions to [1-9] ") as caught:
         kind.TestCase("runTest").runTest()
-    assert list(tmp_path.iterdir()) == [caught.value.path]
+    assert list(tmp_path.glob("*.json")) == [caught.value.path]

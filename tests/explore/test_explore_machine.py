@@ -103,7 +103,7 @@ def test_the_failing_schedule_is_saved_under_the_names_of_test_and_run() -> None
     assert filed.failure is not None
     assert failed.path == Path(".killpoint") / f"TestStale-{filed.failure.digest[:8]}.json"
     assert run(filed.schedule, ReplicatedRegister).digest == filed.failure.digest
-    assert list(Path(".killpoint").iterdir()) == [failed.path]
+    assert list(Path(".killpoint").glob("*.json")) == [failed.path]
 
 
 @pytest.mark.slow

@@ -179,7 +179,7 @@ def test_a_malformed_scenario_is_refused_when_its_machine_is_created(project: py
 @pytest.mark.slow
 def test_the_same_seed_finds_the_same_and_a_line_to_paste_appears_under_xdist(project: pytest.Pytester) -> None:
     first = failing_line(project.runpytest_inprocess("--killpoint-seed=7"))
-    for path in (project.path / ".killpoint").iterdir():
+    for path in (project.path / ".killpoint").glob("*.json"):
         path.unlink()
     result = project.runpytest_subprocess("-n", "2", "--killpoint-seed=7")
     result.assert_outcomes(failed=1, passed=1)

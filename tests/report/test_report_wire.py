@@ -10,16 +10,17 @@ from typing import ClassVar
 import pytest
 from browser import asked, needs_browser
 
-from killpoint import Scenario, operation
-from killpoint.explore.explain.statements import explain_statements
+from killpoint import Scenario, faults, operation
+from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import NoDuplicates
+from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report.statements import statement_report_lines
 from killpoint.report.wire import build_statement_report, label_server_traffic
 from killpoint.report.wire.postgres_values import format_value
 from killpoint.report.wire.sql import format_sql, shorten_sql
 from killpoint.run import Run
 from killpoint.sim.recording.trace import ServerSegment, TraceEvent
-from killpoint.sim.schedule import Call, Schedule
+from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 
 
@@ -51,6 +52,7 @@ class Wire:
     def __init__(self, protocol, piece=1 << 20):
         self.protocol, self.piece, self.now = protocol, piece, 0.0
         self.events, self.offsets = [], {}
+        self.failure = self.history = None
 
     def emit(self, kind, host, cause=None, **detail):
         self.events.append(TraceEvent(len(self.events), self.now, kind, host, cause, detail))
@@ -83,8 +85,14 @@ class Wire:
             self.ask(client, pack("p", "hunter2"), pack("R", bytes(4)) + pack("Z", b"I"))
         return self
 
+    def fail(self, reason, client, result, since):
+        """Blame an operation that began at the event `since`, and ends now."""
+        operation = SimpleNamespace(id=0, process=client, invoked=since, completed=len(self.events), argument=None, result=result)
+        self.failure = Verdict("It", Status.INVALID, reason, Evidence("kind", operations=(0,)))
+        self.history = SimpleNamespace(operations=[operation])
+
     def report(self, limit=None):
-        return build_statement_report(SimpleNamespace(trace=self.events, failure=None), limit)
+        return build_statement_report(SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=()), limit)
 
     def rows(self, limit=None):
         return [(row.client, row.text, row.result) for row in self.report(limit).rows]
@@ -302,9 +310,53 @@ def test_a_long_table_keeps_the_rows_around_a_fault_and_drops_polling():
     rows = wire.rows(12)
     assert ("a", "INCR n", "20") in rows
     assert ("a", "INCR n", "21") in rows
-    assert ("", "... 48 repeated rows not shown", "") in rows
+    assert ("", "... 49 idle rows not shown", "") in rows
     assert rows[-1] == ("a", "INCR n", "99")
     assert sum(bool(client) for client, _, _ in rows) == 12
+
+
+def test_a_long_table_shows_the_writes_of_the_value_that_the_violation_names():
+    wire = Wire("redis")
+    for job in [*range(100, 160), 107, *range(160, 220)]:
+        wire.ask("worker", command("RPUSH", "sent", str(job)), b":%d\r\n" % len(wire.events))
+        wire.ask("worker", command("SET", f"log:{job + 500}", "x"), b"+OK\r\n")
+    since = len(wire.events)
+    wire.ask("c1", command("LRANGE", "sent", "0", "-1"), command("100", "101"))
+    wire.fail("107 appears more than once", "c1", (*range(100, 220), 107), since)
+    rows = wire.report(12).rows
+    assert [row.mark for row in rows if row.text == "RPUSH sent 107"] == ["related", "related"]
+    assert rows[-1].text == "LRANGE sent 0 -1"
+
+
+def test_an_empty_read_of_the_violations_key_is_not_taken_for_a_poll():
+    wire = Wire("redis")
+    for seat in [*range(10, 50), 17, *range(50, 90)]:
+        wire.ask("web", command("GET", f"seat:{seat}"), b"_\r\n")
+    wire.fail("seat 17 is sold twice", "c1", None, len(wire.events))
+    assert [text for _, text, _ in wire.rows(10) if text.startswith("GET")] == ["GET seat:10", "GET seat:17", "GET seat:17"]
+
+
+def test_idle_transactions_and_heartbeats_make_room_for_the_statements_on_the_table_that_was_read():
+    wire = Wire("postgres").connect("worker", "beat", "c1")
+    for number in range(60):
+        wire.ask("worker", "BEGIN", done("BEGIN"))
+        wire.ask("worker", f"SELECT id FROM jobs WHERE due < {number} FOR UPDATE", done("SELECT 0"))
+        wire.ask("worker", "COMMIT", done("COMMIT", b"I"))
+        wire.ask("beat", f"UPDATE workers SET seen = '2026-01-01 00:00:{number:02}'", done("UPDATE 1", b"I"))
+        if number == 20:
+            wire.ask("worker", "DELETE FROM public.mails WHERE old", done("DELETE 2", b"I"))
+    since = len(wire.events)
+    wire.ask("c1", "SELECT * FROM mails", done("SELECT 0", b"I"))
+    wire.fail("an acknowledged item is lost", "c1", (), since)
+    verbs = [text.split()[0] for client, text, _ in wire.rows(30) if client]
+    assert verbs == ["BEGIN", "SELECT", "COMMIT", "UPDATE", "DELETE", "UPDATE", "SELECT"]
+
+
+def test_writes_whose_result_is_zero_are_not_polls():
+    wire = Wire("redis")
+    for number in range(40):
+        wire.ask("a", command("HSET", "h", "f", str(number)), b":0\r\n")
+    assert sum(text.startswith("HSET") for _, text, _ in wire.rows(10)) == 10
 
 
 def test_many_faults_leave_room_for_statements():
@@ -351,7 +403,7 @@ def record():
 def test_every_view_of_a_run_shows_commands_as_text(record):
     replayed = Run(record, Tickets)
     assert replayed.digest == record.digest
-    table = "\n".join(statement_report_lines(explain_statements(record, Tickets)))
+    table = "\n".join(statement_report_lines(explain_failure(record, Tickets).statement_report))
     assert "c2  SET <script> xxx" in table
     assert "x GET  -> '<b>\\x1b[31m1'" in table
     assert table in str(replayed.explain())
@@ -371,3 +423,32 @@ def test_the_page_shows_the_table_and_labels_the_arrows(record, tmp_path):
     assert "SET <script>" in found["table"]
     assert "SET" in found["chart"]
     assert found["bold"] is None
+
+
+class Chatty(Tickets):
+    tolerates = 1
+
+    @operation()
+    def chat(self, _client):
+        with socket.create_connection(("db", 6379)) as peer:
+            for number in range(60):
+                peer.sendall(command("SET", "k", str(number)))
+                peer.recv(100)
+
+
+@needs_browser
+@pytest.mark.slow
+def test_the_table_and_the_diagram_open_at_the_fault(tmp_path):
+    kill = Inject(0.5, faults.Kill("db", duration=0.1))
+    actions = Call(0.1, "c1", "chat"), kill, Call(1.0, "c1", "chat"), Call(2.0, "c1", "ticket"), Call(2.1, "c2", "ticket")
+    page = Run(run(Schedule("chatty", 1, actions=actions), Chatty), Chatty).timeline().html()
+    script = """
+        const shows = (outer, inner) => {
+          const [a, b] = [document.querySelector(outer), inner].map((each) => each.getBoundingClientRect());
+          return a.top <= b.top && b.bottom <= a.bottom;
+        };
+        const label = [...document.querySelectorAll(".diagram text")].find((each) => each.textContent === "kill db");
+        const row = document.querySelector("[data-mark=fault]");
+        return { table: shows(".rows", row), diagram: shows(".scroll", label), card: shows(".scroll", document.querySelector(".card")) };
+    """
+    assert asked(page, script, tmp_path) == {"table": True, "diagram": True, "card": False}

@@ -1,17 +1,20 @@
 """A failure's report shows the statements that real drivers sent to real servers."""
 
 import asyncio
+import inspect
 import time
 from typing import ClassVar
 
 import pytest
 
-from killpoint import Scenario, operation, servers
+from killpoint import Scenario, faults, operation, servers
+from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.finding import shrink_and_save
 from killpoint.explore.shrink.shrinker import Shrinker
 from killpoint.properties import NoDuplicates
+from killpoint.report.stats import Tally
 from killpoint.run import Run
-from killpoint.sim.schedule import Call, Schedule
+from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.slow
@@ -92,3 +95,55 @@ def test_the_report_of_a_saved_failure_shows_redis_commands(tmp_path, monkeypatc
     assert text.count("SET n 1") == text.count("blocks for") == 2
     assert "for a lock" not in text
     assert "HELLO" not in text
+
+
+def work(_host):
+    import redis
+
+    store = redis.Redis(host="db")
+    while True:
+        if job := store.lindex("jobs", 0):
+            store.rpush("done", job)
+            time.sleep(0.5)  # killed here
+            store.lpop("jobs")
+        time.sleep(0.05)
+
+
+class Jobs(Scenario):
+    hosts: ClassVar = {"worker": work}
+    tolerates = 1
+    outsiders: ClassVar = {"db": servers.redis(), "spare": servers.redis()}
+    properties: ClassVar = [NoDuplicates("done")]
+
+    @operation()
+    def submit(self, _client):
+        import redis
+
+        redis.Redis(host="db").rpush("jobs", 41)
+
+    @operation(final=True)
+    def done(self, _client):
+        import redis
+
+        return tuple(map(int, redis.Redis(host="db").lrange("done", 0, -1)))
+
+
+@pytest.fixture(scope="module")
+def duplicate(needs_redis):
+    pytest.importorskip("redis")
+    return run(Schedule("jobs", 1, actions=(Call(1.0, "c1", "submit"), Inject(1.3, faults.Kill("worker", duration=0.2)))), Jobs)
+
+
+def test_the_table_shows_both_writes_and_the_line_of_the_kill_between_them(duplicate):
+    lines, first = inspect.getsourcelines(work)
+    line = first + next(place for place, text in enumerate(lines) if "killed here" in text)
+    texts = [row.text for row in explain_failure(duplicate, Jobs).statement_report.rows]
+    kill = f"is killed at test_statement_reports.py:{line} in work"
+    assert [text for text in texts if text.startswith(("RPUSH done", "is killed"))] == ["RPUSH done 41", kill, "RPUSH done 41"]
+    assert texts.count("LINDEX jobs 0") <= 4
+
+
+def test_a_server_without_connections_gets_a_warning(duplicate):
+    tally = Tally()
+    tally.add(duplicate)
+    assert [warning.partition(".")[0] for warning in tally.warnings] == ["No host ever connected to the server spare"]

@@ -182,7 +182,7 @@ def test_a_failure_that_occurs_once_in_a_process_is_saved(
     written("once", HEAD + IN_PLACE + once + WHOLE)
     assert main(["crashes", "once.py", "--json"]) == 1
     (failure,) = json.loads(capsys.readouterr().out)["failures"]
-    assert list(Path(".killpoint").iterdir()) == [Path(failure["file"])]
+    assert list(Path(".killpoint").glob("*.json")) == [Path(failure["file"])]
     json.used = False
     assert main(["replay", failure["file"]]) == 1
 

@@ -1,0 +1,78 @@
+"""Add the details that only a traced run has to a record that will be displayed.  Tracing is too slow during exploration."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from contextlib import suppress
+from pathlib import Path
+
+from msgspec.structs import replace
+
+from ...properties.history import Incident
+from ...sim.base.frames import is_installed
+from ...sim.base.user_errors import AuthorError
+from ...sim.record import Record
+from ...sim.recording.trace import TraceEvent
+from ...sim.rerun import Observer, rerun
+from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.runtime.stacks import StackEntry, TaskStack, running_stack, task_stacks
+from ...sim.scenario import Scenario
+from ...sim.schedule import Call
+from ...sim.world import World
+
+__all__ = ["annotate_run"]
+
+_KILLS = ("kill", "power-loss")
+
+
+def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
+    """Return a copy of `record` with its trace, the hosts that each call contacted, and the lines at which each kill struck.
+
+    `scenario` is the class without the mutant.  The record is returned unchanged if a report would show nothing more, or if the second
+    run differs from the first.  Cost: at most one run.
+    """
+    schedule = record.schedule
+    kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
+    has_kills = any(isinstance(event, Incident) and event.kind in _KILLS for event in record.history)
+    has_choice = len(kind.hosts) + len(kind.spares) > 1 and any(isinstance(action, Call) for action in schedule.actions)
+    has_servers = any(
+        hasattr(program, "wire_protocol") for group in (kind.hosts, kind.outsiders, kind.spares) for program in group.values()
+    )
+    if not has_kills and (record.trace is not None or not (has_choice or has_servers)):
+        return record
+    observer = _KillObserver()
+    with suppress(AuthorError), ignoring_breakpoints():
+        again = rerun(schedule, scenario, observer)
+        if again.digest == record.digest:
+            strikes = tuple(replace(strike, sites=observer.sites[strike.index]) for strike in record.strikes)
+            return replace(record, trace=record.trace or again.trace, asked=again.asked, strikes=strikes)
+    return record
+
+
+class _KillObserver(Observer):
+    """Collects the lines of each killed host, by the index of the event that caused the kill."""
+
+    def __init__(self) -> None:
+        self.sites: defaultdict[int | None, dict[str, tuple[str, ...]]] = defaultdict(dict)
+
+    def event(self, world: World, event: TraceEvent) -> None:
+        if event.kind not in _KILLS:
+            return
+        machine = world.machines[str(event.host)]
+        running = running_stack() if world.running is machine else None
+        # The newest task comes first, because a request's handler is younger than the loops that run all the time.
+        lines = _locate([running] if running else task_stacks(machine)[::-1])
+        if lines:
+            self.sites[event.cause][machine.name] = lines
+
+
+def _locate(stacks: list[TaskStack]) -> tuple[str, ...]:
+    """Return the innermost line of the user's own code in each stack.  If there is none at all, return those of installed packages."""
+    own = [[entry for entry in stack.entries if not is_installed(entry.frame.f_code.co_filename)] for stack in stacks]
+    innermost = [entries[-1] for entries in own if entries] or [stack.entries[-1] for stack in stacks]
+    return tuple(dict.fromkeys(map(_format_entry, innermost)))
+
+
+def _format_entry(entry: StackEntry) -> str:
+    code = entry.frame.f_code
+    return f"{Path(code.co_filename).name}:{entry.line} in {code.co_name}"
