@@ -12,8 +12,8 @@ from .formatting import clean, duration, format_count, seconds, short
 __all__ = ["DisturbanceKind", "InnerPoint", "Interleaving", "Interruption", "Place", "RaceReport", "RaceStep", "SharedVariable", "TextRow"]
 __all__ += ["build_text", "closing_lines", "heading_text", "race_report_lines", "text_rows"]
 
-DisturbanceKind = Literal["preemption", "order", "timer", "wakeup", "sockets", "job", "timeout", "cancellation"]
-InnerPoint = Literal["after call", "before store"]
+DisturbanceKind = Literal["preemption", "order", "timer", "wakeup", "sockets", "job", "timeout", "cancellation", "mock", "collection"]
+InnerPoint = Literal["after call", "after entry", "before store"]
 
 _SOURCE_WIDTH, _NAME_WIDTH = 72, 48
 
@@ -50,7 +50,7 @@ class RaceStep(msgspec.Struct, frozen=True, tag_field="row", tag="step"):
 
 
 class Interruption(msgspec.Struct, frozen=True, tag_field="row", tag="interruption"):
-    """A decision of the schedule that held back or cancelled a thread or task.
+    """A decision of the schedule that held back, interrupted or cancelled a thread or task.
 
     Attributes:
         seconds: The length of the preemption or delay.
@@ -228,9 +228,13 @@ def _describe_accesses(step: RaceStep) -> str:
 
 def _describe_preemption(row: Interruption, place: str) -> str:
     verb = f"preempted for {duration(row.seconds)}" if row.seconds else "preempted"
+    if row.kind == "collection":
+        verb = "collects garbage"
     operand = short(row.operand, _NAME_WIDTH)
     if row.inside == "after call":
         return f"{verb} within {place}, after {operand or 'a call'} returns"
+    if row.inside == "after entry":
+        return f"{verb} within {place}, after it has entered an item of the `with`"
     if row.inside == "before store":
         return f"{verb} within {place}, before it writes {operand or 'a variable'}"
     return f"{verb} before {place}"
@@ -241,7 +245,7 @@ def _describe_interruption(row: Interruption) -> str:
     place = "its start" if row.place is None else _locate(row.place)
     if row.kind == "order":
         return f"is ready at {place}, but {_join(row.ahead)} {'run' if len(row.ahead) > 1 else 'runs'} first"
-    if row.kind == "preemption":
+    if row.kind in ("preemption", "collection"):
         return _describe_preemption(row, place)
     expiry = f", so the timeout set at {row.origin} expires" if row.origin else ""
     return {
@@ -250,5 +254,6 @@ def _describe_interruption(row: Interruption) -> str:
         "sockets": f"runs first at {place}, because ready sockets are handled in reverse order",
         "job": f"its job from {place} takes {length}{expiry}",
         "timeout": f"is delayed by {length}{expiry}",
+        "mock": f"its call of an AsyncMock at {place} suspends",
         "cancellation": f"cancelled at {place}",
     }[row.kind]

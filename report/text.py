@@ -19,6 +19,7 @@ from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
     Action,
     Call,
+    CollectionNoise,
     DelayNoise,
     DiskNoise,
     Inject,
@@ -197,7 +198,7 @@ def schedule_lines(
         what = action_text(action, at_length=True, cut_short=place in short)
         rows.append((action.at, (format_action_time(action.at), *what, "; ".join(results.get(place, ())))))
     rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
-    timed = [override for override in schedule.overrides if isinstance(override, DelayNoise | MessageNoise | PreemptNoise | TcpNoise)]
+    timed = [override for override in schedule.overrides if not isinstance(override, DiskNoise | TaskNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row[0])
     rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
@@ -302,6 +303,9 @@ def override_text(override: Override) -> str:
         return _describe_tcp_noise(override)
     if isinstance(override, PreemptNoise):
         return clean(_describe_preemption(override), 200)
+    if isinstance(override, CollectionNoise):
+        visit = f", the {_ordinal(override.ordinal + 1)} time" if override.ordinal else ""
+        return clean(f"collect garbage in thread {override.thread} of {override.host} {override.place.describe()}{visit}", 200)
     if isinstance(override, DelayNoise):
         return clean(_describe_delay(override), 200)
     if isinstance(override, DiskNoise):
@@ -325,6 +329,8 @@ def _describe_delay(noise: DelayNoise) -> str:
         return f"{noise.host} handles its ready sockets in reverse order"
     if noise.what == "timeout":
         return f"delay {noise.host} by {length}, so that its timeout{where} expires"
+    if noise.what == "mock":
+        return f"a call of an AsyncMock{where} suspends its task"
     if noise.what == "wakeup":
         return f"{noise.host} wakes up {length} late{where}"
     return f"delay a {noise.what} of {noise.host} by {length}{where}"

@@ -43,6 +43,7 @@ from .schedule import (
     Action,
     Boundary,
     Call,
+    CollectionNoise,
     DelayNoise,
     DiskNoise,
     Inject,
@@ -419,6 +420,9 @@ def _check_override(override: Override) -> Override:
         case PreemptNoise():
             _check_preemption(override)
             seconds = (override.seconds,)
+        case CollectionNoise():
+            if override.thread < 1 or override.line < 1 or override.ordinal < 0 or override.call < 0:
+                raise ValueError("a collection needs thread >= 1, line >= 1, ordinal >= 0 and call >= 0")
         case DelayNoise():
             seconds = (override.seconds,)
         case TcpNoise():

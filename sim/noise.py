@@ -19,7 +19,19 @@ from hashlib import blake2b
 from math import log
 from typing import TypeAlias
 
-from .base.decisions import CodeUse, DelayNoise, DiskNoise, MessageNoise, Noise, Override, Place, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import (
+    CodeUse,
+    CollectionNoise,
+    DelayNoise,
+    DiskNoise,
+    MessageNoise,
+    Noise,
+    Override,
+    Place,
+    PreemptNoise,
+    TaskNoise,
+    TcpNoise,
+)
 from .base.thread_observer import current_observer
 
 __all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
@@ -82,6 +94,7 @@ class ForcedPreemption:
     hit: int
     thread: int = 0
     free_threaded: bool = False
+    under_lock: bool = False
     seen: int = 0
 
     def count_preemptions(self) -> int:
@@ -99,7 +112,8 @@ class NoiseSource:
 
     __slots__ = (
         *("_disk", "_key", "_links", "_messages", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
-        *("amount", "calmed", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts", "quiet", "threaded_code"),
+        *("amount", "calmed", "collections", "collects", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts"),
+        *("quiet", "threaded_code"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
@@ -117,8 +131,12 @@ class NoiseSource:
         self._write_counts: dict[tuple[str, str], tuple[float, int]] = {}
         self.delays: dict[tuple[object, ...], DelayNoise] = {}
         """The overrides of timers and jobs, by key."""
+        self.collections: dict[tuple[object, ...], CollectionNoise] = {}
+        """The garbage collections, by key."""
         for override in overrides:
             match override:
+                case CollectionNoise():
+                    self.collections[override.key] = override
                 case DelayNoise():
                     self.delays[override.key] = override
                 case MessageNoise():
@@ -141,6 +159,8 @@ class NoiseSource:
         """The facts about the code that threads ran, each with the name of a package or host."""
         self.preempts = bool(noise.tasks or noise.threads or self._preemptions or self._planned or self.observer is not None)
         """False if no thread can be preempted, so lines need not be traced."""
+        self.collects = bool(self.collections) or (self.observer is not None and self.observer.sees_collection_points)
+        """True if lines must be traced for garbage collections, also in a host with one thread."""
         self.keep = keep
         self.kept: list[Override] = []
         self.quiet = not noise and not self._messages

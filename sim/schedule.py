@@ -15,12 +15,12 @@ import msgspec
 
 from ..properties.history import Value
 from .base.budgets import BUDGETS, QUORUM_SAFE, UNLIMITED
-from .base.decisions import DelayNoise, DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import CollectionNoise, DelayNoise, DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
 from .fault import Fault
 from .fs.models import POSIX
 
 __all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Schedule", "TaskNoise"]
-__all__ += ["BUDGETS", "QUORUM_SAFE", "UNLIMITED", "DelayNoise", "PreemptNoise", "TcpNoise"]
+__all__ += ["BUDGETS", "QUORUM_SAFE", "UNLIMITED", "CollectionNoise", "DelayNoise", "PreemptNoise", "TcpNoise"]
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

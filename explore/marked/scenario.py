@@ -5,7 +5,7 @@ from __future__ import annotations
 import logging
 import os
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
 from hashlib import sha256
 from pathlib import Path
@@ -17,14 +17,17 @@ from ...sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from ...sim.injecting.membership import REMOVED
 from ...sim.interpose.host_files import files_of
 from ...sim.interpose.project_files import ProjectFiles
-from ...sim.runtime.host_errors import unwrap_group
+from ...sim.runtime.expiries import ExpiryLog
 from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario
-from ...sim.schedule import DelayNoise, Schedule
+from ...sim.schedule import Schedule
 from ...sim.threaded.waiter import calling_thread
 from ..errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
+from .mocks import suspending_mocks
+from .overlap import OverlapWatch, TrioSteps
 from .schedules import MarkedSchedules
+from .unfinished import describe_unfinished, noting_abandoned_tasks
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
@@ -44,7 +47,7 @@ _CLEAN_UP_EVENTS = 500
 
 CONCURRENT = "the test starts a thread or an event loop"
 TIMED_OUT = "a timeout that was made to expire ends the test"
-"""The names of two conditions in a run's statistics."""
+"""The names of two conditions in a run's statistics.  The name of any other condition describes an unfinished thread or task."""
 
 
 class MarkedTest(Scenario):
@@ -142,18 +145,25 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
 
     async def run_on_trio(host: SimHost) -> None:
         host.sometimes(CONCURRENT)
-        with _own_environment():
+        observer = host.world.noise.observer
+        if isinstance(observer, OverlapWatch):
+            trio.lowlevel.add_instrument(TrioSteps(observer))
+        with _own_environment(), _mocks_of(host):
             await _begin(body, host, folder).run(trio.CancelScope())
+        _end(host)
 
     def run_on_threads(host: SimHost) -> None:
         run = _begin(body, host, folder)
-        with _own_environment():
+        with _own_environment(), _mocks_of(host), noting_abandoned_tasks(host.sometimes):
             if is_async(body.function):
                 run.run_on_asyncio()
             else:
                 run.run_blocking()
         engine = calling_thread().engine
         host.sometimes(CONCURRENT, engine.count("ident") > 2 or engine.count("task") > 1 or settings["loop"] == "trio")
+        for phrase in describe_unfinished(engine):
+            host.sometimes(phrase)
+        _end(host)
         host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
         host.world.unretrieved.check(host.world.machines)
         engine.finished = engine.halted = True  # pytest does not wait for the threads that a test leaves behind
@@ -172,7 +182,18 @@ def _begin(body: Body, host: SimHost, folder: str) -> BodyRun:
     project.add_working(folder)
     project.add(str(scenario.file.parent))
     scenario.body_run = BodyRun(body, partial(_report, host))
+    if host._machine.delays is not None:
+        host._machine.delays.expiries = ExpiryLog()
     return scenario.body_run
+
+
+def _end(host: SimHost) -> None:
+    if host.world.noise.observer is not None:
+        host.world.noise.observer.on_return()
+
+
+def _mocks_of(host: SimHost) -> AbstractContextManager[None]:
+    return nullcontext() if host._machine.delays is None else suspending_mocks()
 
 
 @contextmanager
@@ -195,9 +216,8 @@ def _report(host: SimHost, error: BaseException) -> None:
     """Record an exception of the test as a crash.  Raise it again if it is an interruption or part of the host's teardown."""
     if host.fenced or isinstance(error, KeyboardInterrupt | NeverYieldsError):
         raise error
-    world = host.world
-    forced = any(isinstance(decision, DelayNoise) and decision.what == "timeout" for decision in world.noise.kept)
-    if forced and isinstance(unwrap_group(error), TimeoutError | trio.TooSlowError):
-        host.sometimes(TIMED_OUT)  # any guard against hangs fails like this
+    world, delays = host.world, host._machine.delays
+    if delays is not None and delays.expiries is not None and delays.expiries.explains(error, world.now):
+        host.sometimes(TIMED_OUT)
     elif world.event_log.verdict is None:
         world.errors.report(world.machines[HOST], error)

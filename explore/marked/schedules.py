@@ -3,19 +3,24 @@
 | number | schedule |
 | --- | --- |
 | 0 | no noise |
-| 1, 2 | one preemption at the best places of the run without noise |
-| 3 | the threads start in reverse order |
+| next | a stop of each thread of a lock cycle, if the run without noise has one |
+| next two | one preemption at the best places of that run |
+| next | the threads start in reverse order |
 | later | planned switches, alternating with random noise |
 
-A test without threads gets only noise.  Cost: a warm-up and one observed run, and two more from number 4 on if the test has threads.
+If the test leaves garbage with finalizers, every fourth schedule is a garbage collection instead, and the others move up.
+
+A test without threads gets only noise.  Cost: a warm-up and one observed run, and one to four more for the later schedules.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
 from functools import cached_property
-from itertools import islice
+from itertools import chain, islice
 from random import Random
+
+from msgspec.structs import replace
 
 from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
@@ -26,13 +31,17 @@ from ...sim.schedule import Noise, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
 from ..nemeses.preemptions import add_preemptions
-from ..nemeses.switch_plans import Plan, Planner, plan_reversed_start
-from ..nemeses.thread_survey import Survey
+from ..nemeses.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed_start
+from ..nemeses.thread_survey import Survey, SurveyedThread
 from ..nemeses.timing import add_timing_noise
+from .garbage_plans import CollectionPlanner, plan_collections
 
 __all__ = ["MarkedSchedules"]
 
 _LIKELIEST = 2
+_COLLECT_EVERY = 4
+_MOCK_SHARE = 0.7
+"""The share of noisy schedules in which mocks suspend."""
 _ROUND = 1000
 """Plans are distinct within this many schedules.  It bounds the work of a process that starts at a high number."""
 
@@ -46,6 +55,11 @@ class MarkedSchedules:
         self._round = -1
         self._plans: list[Plan] = []
         self._source: Iterator[Plan] = iter(())
+
+    @property
+    def leaves_garbage(self) -> bool:
+        """Whether the test leaves garbage whose collection it would notice."""
+        return self._scenario.preemption and self._collections.has_garbage
 
     def repeat_quiet_run(self) -> Record:
         """Run schedule 0, which must have run in this process before.  The first repetition also serves as the survey."""
@@ -63,7 +77,14 @@ class MarkedSchedules:
         if number == 0:
             return schedule
         random = Random(keyed_integer(self._seed, "marked", number))
-        if not self._scenario.preemption or not self._take_survey():
+        if not self._scenario.preemption:
+            return self._add_noise(schedule, random)
+        if number >= _COLLECT_EVERY and self._collections:
+            collections, turn = divmod(number, _COLLECT_EVERY)
+            if turn == 0:
+                return self._add_collections(schedule, collections - 1, random)
+            number -= collections
+        if not self._take_survey():
             return self._add_noise(schedule, random)
         if number <= len(self._opening):
             return schedule.replace(overrides=self._opening[number - 1])
@@ -80,7 +101,21 @@ class MarkedSchedules:
 
     def _add_noise(self, schedule: Schedule, random: Random) -> Schedule:
         schedule = schedule.replace(noise=Noise(tasks=round(log_uniform(random, 0.05, 0.6), 2)))
-        return add_timing_noise(add_preemptions(schedule, self._scenario, random), random)
+        schedule = add_timing_noise(add_preemptions(schedule, self._scenario, random), random)
+        if random.random() >= _MOCK_SHARE:
+            return schedule
+        return schedule.replace(noise=replace(schedule.noise, mocks=round(random.uniform(0.2, 0.8), 2)))
+
+    def _add_collections(self, schedule: Schedule, index: int, random: Random) -> Schedule:
+        """Return the schedule with the collections of a plan.  A finalizer may also race with another thread, which needs noise."""
+        if index % 2 and self._take_survey():
+            schedule = self._add_noise(schedule, random)
+        return schedule.replace(overrides=self._collections.draw(index, random))
+
+    @cached_property
+    def _collections(self) -> CollectionPlanner:
+        self._take_survey()  # fills the caches
+        return plan_collections(self._create_quiet(0), self._scenario)
 
     def _take_survey(self) -> Survey:
         if self._survey is None:
@@ -95,17 +130,25 @@ class MarkedSchedules:
         """The plans of the first schedules.  The last one reverses the start of the threads, unless only the main thread was seen."""
         survey = self._take_survey()
         threads = survey.list_threads(assume_gil=self._scenario.assume_gil)
-        plans = [*Planner(threads, survey.seconds).list_likeliest(_LIKELIEST), plan_reversed_start(threads)]
+        likeliest = Planner(threads, survey.seconds).list_likeliest(_LIKELIEST)
+        plans = [*plan_deadlocks(survey.cycles, threads)[:1], *likeliest, plan_reversed_start(threads)]
         return [plan for plan in plans if plan]
 
     @cached_property
-    def _planner(self) -> Planner:
-        """The planner of the later schedules.  Other orders show other branches, and the main thread while the others are alive."""
+    def _all_threads(self) -> list[SurveyedThread]:
+        """The threads for the later schedules.  Other orders show other branches, and the main thread while the others are alive."""
         survey, quiet = self._take_survey(), self._create_quiet(0)
         reversed_start = quiet.replace(overrides=self._opening[-1] if self._opening else ())
         for schedule in (reversed_start, quiet.replace(noise=Noise(threads=0.3))):
             survey.observe(schedule, self._scenario)
-        return Planner(survey.list_threads(assume_gil=self._scenario.assume_gil), survey.seconds)
+        return survey.list_threads(assume_gil=self._scenario.assume_gil)
+
+    def _draw_plans(self, round_number: int) -> Iterator[Plan]:
+        """Return the plans of a round.  Those for the cycles in the lock orders come first."""
+        threads, survey = self._all_threads, self._take_survey()
+        deadlocks = [plan for plan in plan_deadlocks(survey.cycles, threads) if plan not in self._opening]
+        random = Random(keyed_integer(self._seed, "plans", round_number))
+        return chain(deadlocks, Planner(threads, survey.seconds).draw_plans(random, [*self._opening, *deadlocks]))
 
     def _find_plan(self, number: int) -> Plan:
         """Return the plan of a later schedule, or no plan if the schedule is left to the noise."""
@@ -114,7 +157,7 @@ class MarkedSchedules:
         if turn % period == 0:
             return ()
         if round_number != self._round:
-            self._source = self._planner.draw_plans(Random(keyed_integer(self._seed, "plans", round_number)), self._opening)
+            self._source = self._draw_plans(round_number)
             self._round, self._plans = round_number, []
         index = turn - turn // period - 1
         self._plans += islice(self._source, max(index + 1 - len(self._plans), 0))

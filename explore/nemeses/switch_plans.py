@@ -8,14 +8,15 @@ a small test are soon exhausted, and those of a large test start with the most s
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from itertools import accumulate, islice
+from itertools import accumulate, islice, zip_longest
 from random import Random
 from typing import NamedTuple
 
 from ...sim.base.decisions import Place, PreemptNoise
+from .lock_orders import Cycle
 from .thread_survey import Site, SurveyedThread, find_conflicts, rate_site
 
-__all__ = ["Plan", "Planner", "draw_visit", "plan_reversed_start", "rate_threads"]
+__all__ = ["Plan", "Planner", "draw_visit", "plan_deadlocks", "plan_reversed_start", "rate_threads"]
 
 Plan = tuple[PreemptNoise, ...]
 
@@ -32,6 +33,10 @@ _MARGIN = 5e-5
 """The virtual seconds within which two threads count as simultaneous."""
 _TIMED_SHARE = 0.2
 """The share of plans whose preemptions have random lengths, if the threads sleep."""
+_CROWD_SHARE = 0.08
+"""The share of plans that stop every thread at one place, if the test starts more than two threads."""
+_MOST_CYCLES, _MOST_STOPS = 12, 32
+"""The most lock cycles that get plans, and the most visits to one place that a plan for all threads preempts."""
 
 
 class RatedSite(NamedTuple):
@@ -75,6 +80,45 @@ def plan_reversed_start(threads: Sequence[SurveyedThread]) -> Plan:
     """Return a plan that lets the main thread go first, and then the other threads in the reverse order of their start."""
     others = sorted((thread for thread in threads if thread.number != 1), key=lambda thread: -thread.number)
     return tuple(_preempt(thread, thread.start, 0, round(_TURN * rank, 6)) for rank, thread in enumerate(others, 1))
+
+
+def plan_deadlocks(cycles: Sequence[Cycle], threads: Sequence[SurveyedThread]) -> list[Plan]:
+    """Return distinct plans that stop each thread of a lock cycle as soon as it has its first lock.  The likeliest come first."""
+    reversed_start = plan_reversed_start(threads)
+    by_cycle = []
+    for cycle in sorted(cycles, key=_count_repeated_threads)[:_MOST_CYCLES]:
+        plans = [_stop_everyone(cycle[0].host, [taken.place for taken in cycle]), _stop_cycle(cycle, by_thread=False)]
+        if not _count_repeated_threads(cycle):
+            exact = _stop_cycle(cycle, by_thread=True)
+            plans = [exact, (*reversed_start, *exact), *plans]
+        by_cycle.append(plans)
+    ranked = (plan for plans in zip_longest(*by_cycle) for plan in plans if plan)
+    return list({frozenset(plan): plan for plan in ranked}.values())
+
+
+def _count_repeated_threads(cycle: Cycle) -> int:
+    return len(cycle) - len({taken.thread for taken in cycle})
+
+
+def _stop_cycle(cycle: Cycle, *, by_thread: bool) -> Plan:
+    """Return preemptions that last until the last thread has its lock.  Without `by_thread`, they fit any worker that gets the job."""
+    latest = max(taken.time for taken in cycle)
+    plan = []
+    for taken in cycle:
+        thread, visit = (taken.thread, taken.visit) if by_thread else (0, taken.host_visit)
+        seconds = min(latest - taken.time + 2 * _MARGIN, _LONGEST_PLAN)
+        file, line, call, _ = taken.place
+        plan.append(PreemptNoise(taken.host, 0, 0.0, file, line, visit, round(seconds, 6), thread, call))
+    return tuple(dict.fromkeys(plan))
+
+
+def _stop_everyone(host: str, places: Sequence[Place]) -> Plan:
+    """Return a plan in which all threads wait for a turn at these places."""
+    return tuple(
+        PreemptNoise(host, 0, 0.0, file, line, visit, 0.0, 0, call, store)
+        for file, line, call, store in dict.fromkeys(places)
+        for visit in range(_MOST_STOPS)
+    )
 
 
 class _Switch(NamedTuple):
@@ -121,18 +165,24 @@ class Planner:
         seen = {frozenset(plan) for plan in known}
         repeats = 0
         while self._threads and repeats < _ATTEMPTS:
-            is_blind = not self._rated or random.random() < _BLIND_SHARE
-            depth = random.choices(_DEPTHS, _DEPTH_WEIGHTS)[0]
-            switches = self._draw_blindly(random, depth) if is_blind else self._draw_conflict(random, depth)
-            if self._sleeps and random.random() < _TIMED_SHARE:
-                switches = [switch._replace(seconds=random.uniform(0.0, _LONGEST_PLAN / len(switches))) for switch in switches]
-            plan = _to_plan(switches)
+            plan = self._draw_plan(random)
             if plan and frozenset(plan) not in seen:
                 seen.add(frozenset(plan))
                 repeats = 0
                 yield plan
             else:
                 repeats += 1
+
+    def _draw_plan(self, random: Random) -> Plan:
+        if sum(thread.number != 1 for thread in self._threads) > 2 and random.random() < _CROWD_SHARE:
+            thread = random.choice(self._threads)  # a ring of the program's own locks has no cycle in the lock orders
+            return _stop_everyone(thread.host, [random.choice(thread.sites).place])
+        is_blind = not self._rated or random.random() < _BLIND_SHARE
+        depth = random.choices(_DEPTHS, _DEPTH_WEIGHTS)[0]
+        switches = self._draw_blindly(random, depth) if is_blind else self._draw_conflict(random, depth)
+        if self._sleeps and random.random() < _TIMED_SHARE:
+            switches = [switch._replace(seconds=random.uniform(0.0, _LONGEST_PLAN / len(switches))) for switch in switches]
+        return _to_plan(switches)
 
     def _draw_blindly(self, random: Random, depth: int) -> list[_Switch]:
         switches = []

@@ -8,14 +8,15 @@ Cost: about a microsecond per observed line, and the analysis of each function t
 
 from __future__ import annotations
 
+import sys
 from collections import deque
 from dataclasses import dataclass, field
 from math import inf
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...sim.base.decisions import Place, PreemptNoise
-from ...sim.base.thread_observer import observe_threads
+from ...sim.base.decisions import Place
+from ...sim.base.thread_observer import ThreadObserver, observe_threads
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
@@ -25,6 +26,7 @@ from ...sim.threaded.code_files import classify
 from ...sim.threaded.preemption import HAS_GIL
 from ...sim.threaded.switch_points import Switch, find_switch_points
 from .line_accesses import LinePart, split_line
+from .lock_orders import Cycle, LockOrders
 
 if TYPE_CHECKING:
     from ...sim.threaded.thread import SimThread
@@ -103,8 +105,8 @@ def _stop_observing(thread: SimThread) -> None:
     noise.forced_count += 1  # each host then chooses its watched functions again
 
 
-class ThreadProbe:
-    """A `ThreadObserver` that only finds out whether a host has several threads.  It does not slow the run down."""
+class ThreadProbe(ThreadObserver):
+    """An observer that only finds out whether a host has several threads.  It does not slow the run down."""
 
     found = False
 
@@ -113,12 +115,6 @@ class ThreadProbe:
         if role != "client":
             self.found = True
         return False
-
-    def on_line(self, thread: SimThread, frame: FrameType) -> None:
-        """Do nothing."""
-
-    def on_preemption(self, thread: SimThread, frame: FrameType, decision: PreemptNoise) -> None:
-        """Do nothing."""
 
 
 @dataclass(eq=False, slots=True)
@@ -148,12 +144,13 @@ class _ThreadLog:
         self.length = 0
 
 
-class Survey:
-    """The lines that the threads of a scenario's hosts ran in some runs.  It is a `ThreadObserver`.
+class Survey(ThreadObserver):
+    """The lines that the threads of a scenario's hosts ran in some runs.
 
     Attributes:
         remaining: The number of lines that it may still observe.
         seconds: The virtual time between the first and the last line of the first run.
+        cycles: The cycles in the lock orders of those runs.
     """
 
     def __init__(self, most_lines: float = inf) -> None:
@@ -163,6 +160,8 @@ class Survey:
         self._position = 0
         self._start = inf
         self.seconds = 0.0
+        self._lock_orders = LockOrders()
+        self.cycles: list[Cycle] = []
 
     def __bool__(self) -> bool:
         """Return True if a host has run a line while it had several threads."""
@@ -175,11 +174,9 @@ class Survey:
         with ignoring_breakpoints(), observe_threads(self):
             record = run(schedule, scenario, judge=judge)
         self._runs += 1
+        self.cycles += self._lock_orders.list_cycles()
+        self._lock_orders = LockOrders()
         return record
-
-    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
-        """Ask for the lines of every host."""
-        return True
 
     def on_line(self, thread: SimThread, frame: FrameType) -> None:
         """Count a visit."""
@@ -202,12 +199,19 @@ class Survey:
             line.visits.append(visit)
         log.recent.append(line)
         log.length += 1
-        self.remaining -= 1
+        self.spend(thread, 1)
+
+    def spend(self, thread: SimThread, lines: float) -> None:
+        """Take some lines from the budget, and stop observing if none are left."""
+        self.remaining -= lines
         if self.remaining <= 0:
             _stop_observing(thread)
 
-    def on_preemption(self, thread: SimThread, frame: FrameType, decision: PreemptNoise) -> None:
-        """Do nothing."""
+    def on_lock(self, thread: SimThread, lock: object, *, waits: bool) -> None:
+        """Add an acquisition to the lock orders."""
+        log = self._logs.get((thread.engine.machine.name, thread.number))
+        if log is not None:
+            self._lock_orders.add(thread, lock, sys._getframe(1), log.length, waits=waits)
 
     def _create_line(self, thread: SimThread, frame: FrameType, log: _ThreadLog) -> _Line:
         now = thread.engine.world.now
@@ -282,7 +286,7 @@ def _create_site(line: _Line, number: int, parts: _Parts, *, with_gil: bool) -> 
     before = [each for preceding in line.preceding[0] for each in parts.split(preceding)] + own[:number]
     return Site(
         _place_of(line, part),
-        line.visits,
+        line.visits if part.point is None else list(range(len(line.visits))),  # a `with` line starts twice, but enters once
         line.index,
         line.position,
         line.time,

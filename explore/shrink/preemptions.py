@@ -63,4 +63,5 @@ def _create_fault(decision: PreemptNoise, seconds: float, thread: int = 0, hit: 
         store=decision.store,
         thread=thread,
         free_threaded=decision.free_threaded,
+        under_lock=decision.under_lock,
     )

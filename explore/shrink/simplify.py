@@ -13,7 +13,7 @@ from ...sim.fault import ANY, Fault
 from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
 from ...sim.scenario import OperationSpec, Scenario, unique
-from ...sim.schedule import Action, Call, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
+from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = [
     "arm_at_injection",
@@ -94,8 +94,8 @@ def without_crash(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> 
     ended = sum(host in strike.hosts and strike.index <= stops[place].index for strike in stops.values())
 
     def renumber(noise: Override) -> Override:
-        if isinstance(noise, DiskNoise):
-            return noise  # disk operations are counted across incarnations
+        if isinstance(noise, DiskNoise | CollectionNoise):
+            return noise  # these name no incarnation
         owner = noise.sender if isinstance(noise, MessageNoise | TcpNoise) else noise.host
         return msgspec.structs.replace(noise, incarnation=noise.incarnation - (owner == host and noise.incarnation > ended))
 

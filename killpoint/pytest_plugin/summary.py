@@ -34,9 +34,12 @@ _DETAILED = 5
 def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iterable[Explored], corpus: Path | None) -> None:
     """Write what was explored, what was not tested, and the seed.  `tests` are all the collected tests of machines."""
     passed, failed = _collect_notes(terminal, "passed"), _collect_notes(terminal, "failed")
-    lines = _describe_explored(passed) if config.option.verbose >= 0 else []
-    if config.getoption("killpoint_all"):
-        lines = _count_suite(terminal, passed, failed) + (lines if config.option.verbose > 0 else [])
+    is_suite = config.getoption("killpoint_all")
+    lines = _count_suite(terminal, passed, failed) if is_suite else []
+    if config.option.verbose >= (1 if is_suite else 0):
+        lines += _describe_explored(passed)
+    else:
+        lines += [line for key in ("limited", "threads") for line in _list_notes(key, passed)]  # the details would contain them
     interrupted = config.stash.get(INTERRUPTED, None)
     if interrupted is not None:
         lines += _describe_explored([interrupted], "interrupted: ")

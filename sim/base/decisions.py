@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 __all__ = ["DelayNoise", "DiskNoise", "MessageNoise", "Noise", "Override", "PreemptNoise", "PreemptionScope", "TaskNoise", "TcpNoise"]
-__all__ += ["PACKAGE_PREFIX", "CodeUse", "Place"]
+__all__ += ["PACKAGE_PREFIX", "CodeUse", "CollectionNoise", "Place"]
 
 PACKAGE_PREFIX = "site-packages/"
 """The start of the name that schedules use for a file of an installed package."""
@@ -30,6 +30,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         timers: The probability that a timer of asyncio or trio is late, or that a timeout expires at an `await`.
         jobs: The probability that a job in an executor or a worker thread takes some virtual time.
         threads: How often threads are preempted at random within lines, in operations and in marked tests.
+        mocks: The probability that a call of an `AsyncMock` suspends its task, in a marked test.
     """
 
     latency: float = 0.0
@@ -42,6 +43,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     timers: float = 0.0
     jobs: float = 0.0
     threads: float = 0.0
+    mocks: float = 0.0
 
     def __bool__(self) -> bool:
         return any(msgspec.structs.astuple(self))
@@ -175,6 +177,7 @@ class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt"
             counts the visits of this thread (`SimThread.number`, or 0 for all threads) since the incarnation began.  `time` is then only
             information, and the incarnation 0 means every incarnation.
         free_threaded: Whether the GIL prevents a switch at this place.  In a package, only such a decision applies at such a place.
+        under_lock: Whether it applies in a package of a scenario while the thread holds locks, provided that its host has created them.
     """
 
     host: str
@@ -188,6 +191,7 @@ class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt"
     call: int = 0
     store: int = 0
     free_threaded: bool = False
+    under_lock: bool = False
 
     @property
     def place(self) -> Place:
@@ -200,6 +204,34 @@ class PreemptNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="preempt"
         if self.thread is None:
             return ("preempt", self.host, self.incarnation, self.time, self.file, self.line, self.ordinal)
         return ("preempt visit", self.host, self.incarnation, self.thread, self.place, self.ordinal)
+
+
+class CollectionNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="collect", omit_defaults=True, forbid_unknown_fields=True):
+    """A thread of a marked test collects garbage at a `Place`, and so runs the finalizers.
+
+    Attributes:
+        time: The virtual time at which that is expected.  It is only information.
+        thread: The `SimThread.number`.
+        ordinal: Counts the thread's visits to the place.
+    """
+
+    host: str
+    time: float
+    thread: int
+    file: str
+    line: int
+    ordinal: int
+    call: int = 0
+
+    @property
+    def place(self) -> Place:
+        """The place in the source."""
+        return Place(self.file, self.line, self.call)
+
+    @property
+    def key(self) -> tuple[object, ...]:
+        """The identity of the decision."""
+        return ("collect", self.host, self.thread, self.place, self.ordinal)
 
 
 class TcpNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="tcp", forbid_unknown_fields=True):
@@ -231,6 +263,7 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
 
     Attributes:
         what: `timer` for a late timer, `job` for the duration of an executor's job, `timeout` for a stall that lets a timeout expire.
+            `runtime/delays.py` lists the others.
         time: The virtual time at which the delay is decided.
         ordinal: Counts the host's decisions of this kind at that `time`.
         where: The source line concerned, as `file:line`, for reports.  It is not part of the decision's identity.
@@ -250,4 +283,4 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
         return ("delay", self.host, self.incarnation, self.what, self.time, self.ordinal)
 
 
-Override = DelayNoise | MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise
+Override = CollectionNoise | DelayNoise | MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise

@@ -5,18 +5,25 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 from types import FrameType
-from typing import Any, Protocol
+from typing import Any
 
-from .decisions import PreemptNoise
+from .decisions import CollectionNoise, PreemptNoise
 
 __all__ = ["ThreadObserver", "current_observer", "observe_threads"]
 
 
-class ThreadObserver(Protocol):
-    """The callbacks of a tool.  `thread` is the running `SimThread`.  They must not keep `frame`, which would delay finalizers."""
+class ThreadObserver:
+    """The callbacks of a tool, which do nothing by default.
 
-    def on_threads(self, role: str) -> bool:
+    `thread` is the running `SimThread`.  A callback must not keep `frame`, which would delay finalizers.
+    """
+
+    sees_collection_points = False
+    """Whether to call `on_collection_point`.  That makes a marked test much slower, also while it has only one thread."""
+
+    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # for subclasses
         """Note that a host with this role runs several threads.  Return True to see their lines, which makes the host much slower."""
+        return True
 
     def on_line(self, thread: Any, frame: FrameType) -> None:
         """Note that a thread is about to execute a line of the user's files or of a package that may be preempted."""
@@ -24,13 +31,28 @@ class ThreadObserver(Protocol):
     def on_preemption(self, thread: Any, frame: FrameType, decision: PreemptNoise) -> None:
         """Note that a thread is about to be suspended."""
 
+    def on_lock(self, thread: Any, lock: object, *, waits: bool) -> None:
+        """Note that a thread whose lines are watched is about to take a lock.  `waits` is false if it only tries."""
+
+    def on_collection_point(self, thread: Any, frame: FrameType, decision: CollectionNoise) -> None:
+        """Note that a garbage collection could start here.  `decision` would start it."""
+
+    def on_collection(self, thread: Any, frame: FrameType, decision: CollectionNoise) -> None:
+        """Note that a thread is about to collect garbage."""
+
+    def on_switch(self, engine: Any) -> None:
+        """Note that a `ThreadEngine` is about to run a thread, or that an asyncio loop starts a turn in a marked test."""
+
+    def on_return(self) -> None:
+        """Note that a marked test has returned."""
+
 
 _observers: list[ThreadObserver | None] = [None]
 
 
 @contextmanager
 def observe_threads(observer: ThreadObserver | None) -> Iterator[None]:
-    """Attach an observer, or none, to the runs that start inside the block.  It sees only hosts that have several threads."""
+    """Attach an observer, or none, to the runs that start inside the block."""
     _observers.append(observer)
     try:
         yield

@@ -12,7 +12,19 @@ from typing import TYPE_CHECKING
 
 from ..fault import ANY
 from ..faults.scripted import Split
-from ..schedule import Action, Call, DelayNoise, DiskNoise, MessageNoise, Override, PreemptNoise, Schedule, TaskNoise, TcpNoise
+from ..schedule import (
+    Action,
+    Call,
+    CollectionNoise,
+    DelayNoise,
+    DiskNoise,
+    MessageNoise,
+    Override,
+    PreemptNoise,
+    Schedule,
+    TaskNoise,
+    TcpNoise,
+)
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario
@@ -37,6 +49,8 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         for message in _check_action(action, scenario, hosts, operations):
             yield "actions", place, f"action {place}: {message}"
     for place, override in enumerate(schedule.overrides):
+        if isinstance(override, CollectionNoise) and not (scenario._brief_preemptions and scenario.preemption):
+            yield "overrides", place, f"override {place}: only a marked test with `preemption` collects garbage at a place"
         for host in _hosts_of(override):
             if host not in hosts:
                 yield "overrides", place, f"override {place}: there is no host {host!r}{_list_choices(hosts)}"
@@ -92,7 +106,7 @@ def _hosts_of(override: Override) -> tuple[str, ...]:
     match override:
         case MessageNoise() | TcpNoise():
             return (override.sender, override.to)
-        case TaskNoise() | DiskNoise() | PreemptNoise() | DelayNoise():
+        case TaskNoise() | DiskNoise() | PreemptNoise() | DelayNoise() | CollectionNoise():
             return (override.host,)
 
 

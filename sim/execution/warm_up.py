@@ -17,20 +17,20 @@ from ..base.thread_observer import observe_threads
 from ..faults.preemption import Preemption
 from ..runtime.debugging import ignoring_breakpoints
 from ..scenario import Scenario
-from ..schedule import Action, Inject, PreemptNoise, Schedule
+from ..schedule import Action, CollectionNoise, Inject, PreemptNoise, Schedule
 
 __all__ = ["warm_up"]
 
 
 def warm_up(schedule: Schedule, scenario: type[Scenario], run: Callable[[Schedule, type[Scenario]], object]) -> None:
     """Call `run` with a copy of the schedule that has no preemptions, if the schedule preempts inside a package."""
-    places = [override.place for override in schedule.overrides if isinstance(override, PreemptNoise)]
+    places = [override.place for override in schedule.overrides if isinstance(override, PreemptNoise | CollectionNoise)]
     places += [fault.place for fault in map(_preemption_of, schedule.actions) if fault is not None]
     if not any(place.is_in_package for place in places):
         return
     unpreempted = schedule.replace(
         noise=replace(schedule.noise, tasks=0.0, threads=0.0),
-        overrides=tuple(override for override in schedule.overrides if not isinstance(override, PreemptNoise)),
+        overrides=tuple(override for override in schedule.overrides if not isinstance(override, PreemptNoise | CollectionNoise)),
         actions=tuple(action for action in schedule.actions if _preemption_of(action) is None),
     )
     with observe_threads(None), ignoring_breakpoints():

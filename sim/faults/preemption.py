@@ -28,6 +28,7 @@ class Preemption(Fault, frozen=True):
         store: Moves the preemption to just before the line's n-th store to an attribute, an item or a shared variable.
         thread: Selects the n-th thread that the program started, where the main thread is 1.  0 means any thread.
         free_threaded: Whether the GIL prevents a switch at this place.  Without it, such a place in a package is not preempted.
+        under_lock: Whether a thread of a scenario is preempted in a package while it holds locks that its host has created.
     """
 
     target: str
@@ -39,6 +40,7 @@ class Preemption(Fault, frozen=True):
     store: int = 0
     thread: int = 0
     free_threaded: bool = False
+    under_lock: bool = False
 
     def __post_init__(self) -> None:
         if self.line < 1 or self.hit < 0 or not 0 <= self.seconds < 1e9:
@@ -56,7 +58,7 @@ class Preemption(Fault, frozen=True):
         """Watch the place for `duration` seconds."""
         hosts = tuple(machine.name for machine in world.resolve_several(self.target, world.strike_action))
         for host in hosts:
-            forced = ForcedPreemption(host, self.place, self.seconds, self.hit, self.thread, self.free_threaded)
+            forced = ForcedPreemption(host, self.place, self.seconds, self.hit, self.thread, self.free_threaded, self.under_lock)
             world.noise.force(forced)
             world.watch_effect(world.strike_action, forced.count_preemptions)
             world.end_later(self.duration, partial(world.noise.forced.remove, forced))

@@ -1,8 +1,8 @@
 """Simulated locks, on which `threading` and `queue` build their other primitives.
 
-Only one thread runs at a time (see `threads.py`), so waiting for a real lock would deadlock.  A thread that waits for a simulated lock lets
-the rest of its host run.  The event loop cannot do that.  If it waits with a timeout, the host pauses for that long.  If it waits without
-one, it gets an error.  Locks that were created outside a host, such as at import, are real.
+Only one thread runs at a time, so waiting for a real lock would deadlock.  A thread that waits for a simulated lock lets the rest of its
+host run.  The event loop cannot do that.  If it waits with a timeout, the host pauses for that long.  If it waits without one, it gets an
+error.  Locks that were created outside a host, such as at import, are real.
 """
 
 from __future__ import annotations
@@ -138,14 +138,20 @@ def create_lock(machine: Machine) -> Any:
     """Return a lock for the calling host.  Threaded hosts use real locks, whose methods `threaded/locks.py` replaces."""
     if here.thread is None:
         return HostLock(machine)
-    return _EitherLock(machine) if here.thread.engine.may_run_trio else allocate_lock()
+    engine = here.thread.engine
+    lock = _EitherLock(machine) if engine.may_run_trio else allocate_lock()
+    engine.own_locks.add(lock)
+    return lock
 
 
 def _recursive(_machine: Machine, *_: Any) -> Any:
     """Return a reentrant lock for the calling host.  The pure-Python one is built on `create_lock`."""
     if here.thread is None:
         return threading._PyRLock()  # type: ignore[attr-defined]
-    return _EitherRLock() if here.thread.engine.may_run_trio else RLock()
+    engine = here.thread.engine
+    lock = _EitherRLock() if engine.may_run_trio else RLock()
+    engine.own_locks.add(lock)
+    return lock
 
 
 def simple_queue(_machine: Machine, real: type) -> Any:

@@ -6,15 +6,20 @@ task is a test's margin for its other tasks.  Guards and margins keep some of th
 
 from __future__ import annotations
 
+from asyncio import wait_for
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Sequence
 from types import FrameType
 from typing import Literal, NamedTuple
 
 from ..base.frames import is_installed, is_program
 
-__all__ = ["MAX_PENDING", "Deadline", "Kind", "describe_deadline", "list_forcible", "locate_caller"]
+__all__ = ["MAX_PENDING", "Deadline", "Kind", "Origin", "describe_deadline", "identify_origin", "list_forcible", "locate_caller"]
 
 Kind = Literal["timeout", "sleep", "timer"]
+
+Origin = tuple[int, int]
+"""The address of the frame that set a timeout, and its line.  A reference to the frame would keep the program's objects alive."""
 
 MAX_PENDING = 256
 """How many entries of a loop's heap of timers a decision looks at.  The first entries are mostly the earliest."""
@@ -37,6 +42,7 @@ class Deadline(NamedTuple):
         in_main: Whether the main task or the main thread set it.
         raises: Whether its expiry raises an exception in the program.
         turn: How many turns the host's loops had made when it was set.
+        origin: For a timeout, the frame through which its error will pass, if that is known.
     """
 
     kind: Kind
@@ -46,6 +52,7 @@ class Deadline(NamedTuple):
     in_main: bool
     raises: bool
     turn: int
+    origin: Origin | None = None
 
     @property
     def length(self) -> float:
@@ -55,7 +62,29 @@ class Deadline(NamedTuple):
 
 def describe_deadline(kind: Kind, start: float, end: float, frame: FrameType, *, in_main: bool, turn: int) -> Deadline:
     """Return the description of a timer that the stack of `frame` sets."""
-    return Deadline(kind, start, end, locate_caller(frame), in_main, kind == "timeout" and _is_raising(frame), turn)
+    if kind != "timeout":
+        return Deadline(kind, start, end, locate_caller(frame), in_main, raises=False, turn=turn)
+    return Deadline(kind, start, end, locate_caller(frame), in_main, _is_raising(frame), turn, _find_origin(frame))
+
+
+def identify_origin(frame: FrameType, line: int) -> Origin | None:
+    """Return the origin for a frame of the user's own code, or for one of `asyncio.wait_for`, which can be a task by itself."""
+    code = frame.f_code
+    if code is wait_for.__code__:
+        return id(frame), 0
+    if is_program(code.co_filename) and not is_installed(code.co_filename):
+        return id(frame), line
+    return None
+
+
+def _find_origin(frame: FrameType | None) -> Origin | None:
+    for _ in range(_MAX_FRAMES):
+        if frame is None or frame.f_globals.get("__name__") == "killpoint.sim.world":
+            break
+        if (origin := identify_origin(frame, frame.f_lineno)) is not None:
+            return origin
+        frame = frame.f_back
+    return None
 
 
 def locate_caller(frame: FrameType | None) -> str:

@@ -10,6 +10,7 @@ A `DelayNoise` records each decision.  Its `what` is one of:
 - `timeout`: the loop stalls, or a job lasts, until a short timeout has expired.
 - `job`: a job takes time, before or after its function runs.
 - `order`: asyncio handles the sockets that are ready together in reverse order.
+- `mock`: a call of an `AsyncMock` suspends its task for one turn.
 
 Each chance for a decision is counted whether or not it is taken, so a run with the decisions as overrides finds them under the same keys.
 The drawn delays come out of an allowance, so that many small ones do not add up to a generous timeout.
@@ -20,6 +21,7 @@ Cost: a hash or two per turn and a look at the stack per timer, and nothing in a
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from math import inf
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.decisions import DelayNoise
@@ -27,6 +29,7 @@ from .deadlines import Deadline, list_forcible
 
 if TYPE_CHECKING:
     from .engine import EngineHost
+    from .expiries import ExpiryLog
 
 __all__ = ["DelaySource", "Pending", "create_delay_source"]
 
@@ -94,7 +97,7 @@ class _Allowance:
 def create_delay_source(machine: EngineHost) -> DelaySource | None:
     """Return the source of delays for a new incarnation, or None if the run has none."""
     noise = machine.world.noise
-    if noise.amount.timers or noise.amount.jobs or noise.delays:
+    if noise.amount.timers or noise.amount.jobs or noise.amount.mocks or noise.delays:
         return DelaySource(machine)
     return None
 
@@ -109,7 +112,12 @@ def _choose_limits(machine: EngineHost) -> _Limits:
 
 
 class DelaySource:
-    """The delays of one incarnation.  Each `now` is the time by the clock of the deadlines.  `turns` counts the turns of its loops."""
+    """The delays of one incarnation.  Each `now` is the time by the clock of the deadlines.
+
+    Attributes:
+        turns: The number of turns that its loops have made.
+        expiries: The log of expired timeouts, which only a marked test sets.
+    """
 
     def __init__(self, machine: EngineHost) -> None:
         self._world, self._noise = machine.world, machine.world.noise
@@ -120,6 +128,7 @@ class DelaySource:
         self._time = -1.0
         self._chances: dict[str, int] = {}  # at `_time`
         self.turns = 0
+        self.expiries: ExpiryLog | None = None
 
     def choose_stall(self, now: float, pending: Pending, first: Deadline | None, *, woken: bool) -> float:
         """Return the seconds for which a loop stalls before its next turn.
@@ -162,6 +171,15 @@ class DelaySource:
         """Decide whether the sockets that are ready together are handled in reverse order."""
         return self._decide("order", self._noise.amount.timers, lambda _a, _b: (0.0, "")) is not None
 
+    def suspends_mock(self, where: str) -> bool:
+        """Decide whether the call of an `AsyncMock` in the line `where` waits for a turn."""
+        return self._decide("mock", self._noise.amount.mocks, lambda _a, _b: (0.0, where)) is not None
+
+    def note_expired(self, now: float, pending: Pending, idle: float = inf) -> None:
+        """Log the timeouts that are due.  `idle` is the number of seconds until another thread wakes up."""
+        if self.expiries is not None:
+            self.expiries.add_expired(self._world.now, now, pending(), idle)
+
     def next_step(self, now: float, end: float) -> float | None:
         """Return when a delay that lasts until `end` must call this again, or None if it is over.  The recovery phase ends it."""
         if now >= end or self._noise.calmed:
@@ -186,8 +204,10 @@ class DelaySource:
                 decision = DelayNoise(self._host, self._incarnation, what, time, ordinal, *drawn)
         if decision is None:
             return None
-        if noise.keep or what == "timeout":  # a marked test must know that its timeout was forced
+        if noise.keep or what == "timeout":  # the summary of a marked test distinguishes the runs with a forced timeout
             noise.kept.append(decision)
+        if self.expiries is not None and what == "timeout":
+            self.expiries.add_delay(time, decision.seconds)
         return decision.seconds
 
     def _choose_lateness(self, what: str, now: float, pending: Pending, longest: float, where: str) -> float:

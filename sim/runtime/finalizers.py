@@ -15,6 +15,7 @@ import ctypes
 import gc
 import sys
 import weakref
+from builtins import id  # noqa: A004  # the replacement for hosts is not an address
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from functools import wraps

@@ -90,6 +90,8 @@ class DelayedDeadlines(OrderedDeadlines):
     def end_stall(self) -> None:
         """Note that the loop ticks."""
         self._stall_end, self.idle = None, False
+        if self.next_deadline() <= self._now():
+            self._delays.note_expired(self._now(), self._list_pending)
 
     def slow_job(self, call: Callable[[], object]) -> Callable[[], object]:
         """Return a function that runs `call` with the delays of a job."""

@@ -15,6 +15,7 @@ __all__ = ["CodeFile", "can_suspend", "classify"]
 _ROOTS = dict.fromkeys(f"{top.as_posix()}/" for top in (Path(__file__).parents[2], Path(__file__).resolve().parents[2]))
 _KILLPOINT = tuple(f"{root}{name}/" for root in _ROOTS for name in ("sim", "real", "properties", "explore", "report", "killpoint"))
 _RUNTIME = tuple(f"{root}sim/{name}/" for root in _ROOTS for name in ("threaded", "apps"))
+_LOOP = tuple(f"{root}sim/interpose/threaded/asyncio_api.py" for root in _ROOTS)
 _EVENT_LOG = tuple(f"{root}sim/recording/event_log.py" for root in _ROOTS)
 
 _TOOLS = frozenset(("killpoint", "pytest", "_pytest", "pluggy", "xdist", "execnet", "hypothesis", "coverage", "greenlet", "debugpy"))
@@ -59,15 +60,19 @@ def classify(filename: str) -> CodeFile:
     return file
 
 
-def can_suspend(frame: FrameType | None) -> bool:
-    """Return False inside an import, and in user code that the simulator has called, such as a property or a `__repr__`."""
+def can_suspend(frame: FrameType | None, *, in_loops: bool = False) -> bool:
+    """Return False inside an import, and in user code that the simulator has called, such as a property or a `__repr__`.
+
+    Without `in_loops`, that includes the tasks of an asyncio loop that the program has started.
+    """
+    runtime = _RUNTIME + _LOOP if in_loops else _RUNTIME
     called_by_simulator = False
     while frame is not None:
         filename = frame.f_code.co_filename
         if filename.startswith(("<frozen importlib", *_EVENT_LOG)):
             return False
         if filename.startswith(_KILLPOINT):
-            called_by_simulator |= not filename.startswith(_RUNTIME)
+            called_by_simulator |= not filename.startswith(runtime)
         elif called_by_simulator and is_program(filename):
             return False
         frame = frame.f_back

@@ -13,7 +13,7 @@ from functools import partial
 from heapq import heappop
 from math import inf
 from typing import TYPE_CHECKING, Any
-from weakref import WeakValueDictionary
+from weakref import WeakSet, WeakValueDictionary
 
 from ..base.frames import await_chain, is_program
 from ..runtime.engine import AppProcess, LivelockError, TimeLimiter
@@ -58,6 +58,7 @@ class ThreadEngine:
         in_trio_run: Whether the main thread waits in `trio.run` for that task.
         process: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
+        own_locks: The locks that the incarnation has created.  Other hosts do not use them.
         waiters: The threads that wait for a queue, by that queue.
     """
 
@@ -74,6 +75,7 @@ class ThreadEngine:
         self.timer_count = 0
         self.threads: dict[SimThread, None] = {}
         self.held: dict[object, Hold] = {}
+        self.own_locks: WeakSet[object] = WeakSet()
         self.waiters: dict[object, list[Any]] = {}
         self.asyncio_tasks: WeakValueDictionary[int, asyncio.Task[Any]] = WeakValueDictionary()
         self.task_collector = TaskCollector(self.now())
@@ -220,11 +222,14 @@ class ThreadEngine:
         carrier = thread.carrier
         if carrier is None:
             carrier = thread.carrier = self._carrier(thread.run)
+        noise = self.world.noise
+        if noise.observer is not None:
+            noise.observer.on_switch(self)
         self.current = thread
         if self.process is not None:
             self.process.enter()
         try:
-            if self.world.noise.preempts and len(self.threads) > 1 and not self.poisoned:
+            if ((noise.preempts and len(self.threads) > 1) or noise.collects) and not self.poisoned:
                 self._preemptor = self._preemptor or Preemptor(self)
                 self._preemptor.enter(thread)
             else:

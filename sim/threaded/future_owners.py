@@ -87,7 +87,7 @@ class FutureOwners:
                 for future in _list_submitted(find_running_loop(frames)):
                     jobs[future] = Owners([[thread]], ", whose coroutine needs the event loop that is blocked in {blockers}")
         for queue, workers in pools.items():
-            for item in _list_queued(queue):
+            for item in list_queued(queue):
                 jobs[item.future] = Owners([workers], ", whose job is queued for an executor that is occupied by {blockers}")
         return jobs
 
@@ -134,7 +134,7 @@ def _list_submitted(loop: Any) -> Iterator[Any]:
             yield _read_closure(handle._callback, "future")
 
 
-def _list_queued(queue: Any) -> Iterator[Any]:
+def list_queued(queue: Any) -> Iterator[Any]:
     """Yield the jobs in an executor's queue.  A `SimpleQueue` cannot be iterated over, but the garbage collector sees its items."""
     for part in [queue._queue] if hasattr(queue, "_queue") else gc.get_referents(queue):
         items = part if isinstance(part, list | deque) else [part]

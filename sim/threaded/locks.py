@@ -36,6 +36,8 @@ class Hold:
 def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: float = -1) -> bool:
     if timeout != -1:
         check_timeout(timeout, blocking)
+    if thread.lines is not None:
+        _notify_observer(thread, lock, waits=bool(blocking))
     held = thread.engine.held
     hold = held.get(lock)
     if hold is None:
@@ -51,6 +53,12 @@ def _acquire(thread: SimThread, lock: object, blocking: bool = True, timeout: fl
     finally:
         if thread in waiters:
             waiters.remove(thread)
+
+
+def _notify_observer(thread: SimThread, lock: object, *, waits: bool) -> None:
+    observer = thread.engine.world.noise.observer
+    if observer is not None:
+        observer.on_lock(thread, lock, waits=waits)
 
 
 def _enter(thread: SimThread, lock: object) -> bool:
@@ -92,6 +100,8 @@ def _acquire_reentrant(thread: SimThread, lock: object, blocking: bool = True, t
     if _depth(thread, lock):
         if timeout != -1:
             check_timeout(timeout, blocking)
+        if thread.lines is not None:
+            _notify_observer(thread, lock, waits=False)
         thread.engine.held[lock].count += 1
         return True
     return _acquire(thread, lock, blocking, timeout)

@@ -10,6 +10,8 @@ There are four sources of preemptions:
 - The `tasks` noise, which preempts before the lines of the user's files.  Its decisions are addressed by their time.
 - The `threads` noise, which also preempts inside those lines and in operations.  Its decisions are addressed by the number of the visit.
 
+In a marked test, an override can also make a thread collect garbage at such a place, if CPython could start a collection there.
+
 Cost: a few microseconds per watched line, and only while a host has several threads and the run has preemptions.
 """
 
@@ -19,14 +21,16 @@ import ctypes
 import sys
 from _thread import RLock
 from collections.abc import Callable
+from contextlib import AbstractContextManager, nullcontext, suppress
 from types import FrameType
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from ..base.decisions import CodeUse, Place, PreemptNoise
+from ..base.decisions import CodeUse, CollectionNoise, Place, PreemptNoise
 from ..base.tracing import callback_depth
 from .code_files import CodeFile, can_suspend
+from .garbage import Collector
 from .line_events import FrameState, LineEvents
 from .switch_points import InnerPoint, find_switch_points
 from .thread import EndedError
@@ -36,7 +40,7 @@ if TYPE_CHECKING:
     from .engine import ThreadEngine
     from .thread import SimThread
 
-__all__ = ["HAS_GIL", "Preemptor"]
+__all__ = ["HAS_GIL", "Preemptor", "list_held_locks"]
 
 HAS_GIL: bool = getattr(sys, "_is_gil_enabled", lambda: True)()
 
@@ -48,6 +52,8 @@ _TURN = 1e-6
 """The seconds of the shortest preemption."""
 _TIME_SLICE = 10_000
 """The number of own lines at one instant after which a thread lets preempted threads run.  It may be spinning until one of them has."""
+_COLLECTS_AT_ALLOCATIONS = sys.version_info < (3, 12)
+"""Later versions start a garbage collection only where they can switch threads."""
 
 
 class Preemptor:
@@ -76,14 +82,18 @@ class Preemptor:
         self._deadlines: dict[int, float] = {}  # of the suspended threads, by their numbers
         self._last_turn = 0.0
         self._drawn_seconds = 0.0
-        self._slices_time = False
+        self._slices_time = self._is_alone = False
+        self._collector = Collector() if noise.collects and self._is_brief else None
+        self._collection_places = dict.fromkeys(decision.place for decision in noise.collections.values())
+        self._shows_collection_points = noise.observer is not None and noise.observer.sees_collection_points
+        self._collection_visits: dict[tuple[int, Place], int] = {}  # unlike `_visits`, also of a thread that is alone
 
     def enter(self, thread: SimThread) -> None:
         """Run a thread until it waits, ends or is preempted."""
         assert thread.carrier is not None
         if self._faults_seen != self._noise.forced_count:
             self._update_watchlist(thread.engine)
-        thread.lines = self._lines
+        thread.lines, self._is_alone = self._lines, len(thread.engine.threads) == 1
         try:
             if self._lines is not None and callback_depth():
                 _call_from_prompt(thread.carrier.enter)
@@ -96,7 +106,7 @@ class Preemptor:
         """Stop receiving line events."""
         if self._lines is not None:
             self._lines.close()
-        self._lines = None
+        self._lines = self._collector = None
         vars(self).pop("watchlist", None)  # it refers back to this object
 
     def _update_watchlist(self, engine: ThreadEngine) -> None:
@@ -105,12 +115,14 @@ class Preemptor:
         if self._scope is None:
             noise.threaded_code.add((CodeUse.OPTED_OUT, self._host))
             return
-        places = [*self._planned, *(forced.place for forced in noise.forced if forced.host == self._host)]
+        places = [*self._planned, *self._collection_places, *(forced.place for forced in noise.forced if forced.host == self._host)]
         is_observed = noise.observer is not None and noise.observer.on_threads(engine.machine.role)
         if self._lines is None and not (places or is_observed or self._uses_task_noise or self._uses_thread_noise):
             return
-        self.watchlist = Watchlist(self._scope, places, self._has_inner_noise, all_packages=is_observed)
-        self.tracks_calls = self.watchlist.has_packages or noise.keep
+        self.watchlist = Watchlist(
+            self._scope, places, self._has_inner_noise, all_packages=is_observed, all_calls=self._shows_collection_points
+        )
+        self.tracks_calls = self.watchlist.has_packages or noise.keep or noise.collects
         self._lines = self._lines or LineEvents(self)
         self._lines.include(frame for thread in engine.threads for frame in thread.frames())
 
@@ -130,7 +142,15 @@ class Preemptor:
     def on_line(self, thread: SimThread, frame: FrameType, state: FrameState, line: int) -> None:
         """Preempt the thread before a line if a fault, an override or the noise decides so."""
         file = state.watched.file
-        decision = self._decide(thread, file, Place(file.name, line), has_noise=self._uses_thread_noise and not self._uses_task_noise)
+        place = Place(file.name, line)
+        if self._collector is not None and (collection := self._visit_for_collection(thread, place)) is not None:
+            points = find_switch_points(frame.f_code)
+            allocates = _COLLECTS_AT_ALLOCATIONS and line in points.allocating
+            if allocates or points.state_at_line(frame.f_lasti, state.previous_line).allows_switch(state.python_call):
+                self._collect(thread, frame, file, collection)
+        if self._is_alone:
+            return
+        decision = self._decide(thread, file, place, has_noise=self._uses_thread_noise and not self._uses_task_noise)
         if decision is not None:
             switch = find_switch_points(frame.f_code).state_at_line(frame.f_lasti, state.previous_line)
             self._preempt(thread, frame, file, decision, with_gil=switch.allows_switch(state.python_call))
@@ -145,7 +165,12 @@ class Preemptor:
         """Preempt the thread inside a line if a fault, an override or the noise decides so."""
         file = state.watched.file
         place = Place(file.name, point.line, point.call, point.store)
-        decision = self._decide(thread, file, place, has_noise=state.watched.has_inner_noise and point.is_distinct)
+        collection = None if self._collector is None else self._visit_for_collection(thread, place)
+        if collection is not None and not point.is_entry and point.state.allows_switch(state.python_call):
+            self._collect(thread, frame, file, collection)
+        if self._is_alone:
+            return
+        decision = self._decide(thread, file, place, has_noise=state.watched.has_inner_noise and point.has_noise)
         if decision is not None:
             self._preempt(thread, frame, file, decision, with_gil=point.state.allows_switch(state.python_call))
 
@@ -167,7 +192,7 @@ class Preemptor:
         if noise.forced and (forced := noise.find_forced(self._host, thread.number, place)) is not None:
             is_plain = not (self._is_client or self._is_brief or file.module or forced.thread or place.call or place.store)
             decision = self._create_decision(place, None if is_plain else thread.number, hits, forced.seconds)
-            return replace(decision, time=-1.0, free_threaded=forced.free_threaded)
+            return replace(decision, time=-1.0, free_threaded=forced.free_threaded, under_lock=forced.under_lock)
         if planned and (override := planned.get((thread.number, visit)) or planned.get((0, host_visit))):
             return replace(override, incarnation=self._incarnation, time=now)
         if has_noise and (seconds := self._draw_seconds(thread, place, visit, hits)) is not None:
@@ -196,6 +221,32 @@ class Preemptor:
                 return 0.0
         return seconds
 
+    # -- collecting garbage -----------------------------------------------------------------------
+
+    def _visit_for_collection(self, thread: SimThread, place: Place) -> CollectionNoise | None:
+        """Count a visit to a place.  Return its collection if the schedule has it, or if an observer asks for all possible ones."""
+        if place.store or not (self._shows_collection_points or place in self._collection_places):
+            return None
+        visit = self._collection_visits.get((thread.number, place), 0)
+        self._collection_visits[thread.number, place] = visit + 1
+        decision = CollectionNoise(self._host, thread.engine.world.now, thread.number, place.file, place.line, visit, place.call)
+        return decision if self._shows_collection_points or decision.key in self._noise.collections else None
+
+    def _collect(self, thread: SimThread, frame: FrameType, file: CodeFile, decision: CollectionNoise) -> None:
+        """Show a possible collection to the observer, and carry it out if the schedule has it."""
+        collector, observer = self._collector, self._noise.observer
+        if collector is None or thread.engine.halted or not collector.can_start(thread) or not can_suspend(frame, in_loops=True):
+            return
+        if observer is not None and self._shows_collection_points:
+            observer.on_collection_point(thread, frame, decision)
+        if decision.key not in self._noise.collections:
+            return
+        self._noise.kept.append(decision)
+        if observer is not None:
+            observer.on_collection(thread, frame, decision)
+        with _ending_safely(file):
+            _call_as_program(frame, collector.collect, thread)
+
     # -- suspending -------------------------------------------------------------------------------
 
     def _preempt(self, thread: SimThread, frame: FrameType, file: CodeFile, decision: PreemptNoise, *, with_gil: bool) -> None:
@@ -205,9 +256,11 @@ class Preemptor:
         if file.module and HAS_GIL and not with_gil and not decision.free_threaded:
             return
         # Hosts share the modules of packages, and clients share the scenario.  But a lock excludes only the threads of one host.
-        if (self._is_client or file.module) and not self._is_brief and _holds_lock(thread):
+        locks = list_held_locks(thread) if (self._is_client or file.module) and not self._is_brief else []
+        may_hold = decision.under_lock and not self._is_client
+        if not all(may_hold and lock in thread.engine.own_locks for lock in locks):
             return
-        decision = replace(decision, free_threaded=not with_gil)
+        decision = replace(decision, free_threaded=not with_gil, under_lock=bool(locks))
         if decision.time >= 0:  # kept in every run, so that the shrinker knows the lines
             self._noise.kept.append(decision)
         if file.module:
@@ -219,12 +272,8 @@ class Preemptor:
             self._slices_time = True
             if not decision.seconds:
                 deadline = self._take_turn(thread)
-        try:
+        with _ending_safely(file):
             self._suspend(thread, frame, deadline)
-        except EndedError:
-            # An exception at an arbitrary point could corrupt a package's globals for later runs.  The next wait raises it again.
-            if not file.module:
-                raise
 
     def _take_turn(self, thread: SimThread) -> float:
         """Return the end of a shortest preemption.  Such preemptions end one at a time, in the order in which they began."""
@@ -240,13 +289,9 @@ class Preemptor:
             self._suspend(thread, frame, thread.deadline_after(earliest - engine.now() + _TURN))
 
     def _suspend(self, thread: SimThread, frame: FrameType, deadline: float) -> None:
-        if _write_locals is not None:
-            # If `f_locals` was read, Python writes that copy back after this callback, which would undo other threads' stores to cells.
-            _write_locals(frame, 1)
         self._deadlines[thread.number] = deadline
         try:
-            # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
-            sys.call_tracing(_wait_until, (thread, deadline))
+            _call_as_program(frame, _wait_until, thread, deadline)
         finally:
             self._deadlines.pop(thread.number, None)  # a signal handler may have been preempted meanwhile
 
@@ -256,12 +301,24 @@ if sys.version_info < (3, 12):
     _write_locals = ctypes.PYFUNCTYPE(None, ctypes.py_object, ctypes.c_int)(("PyFrame_LocalsToFast", ctypes.pythonapi))
 
 
-def _holds_lock(thread: SimThread) -> bool:
-    """Return True if the thread is in a critical section.  A `Condition` never releases the private locks that it has waited on."""
-    for lock, hold in thread.engine.held.items():
-        if hold.owner is thread and (hold.scoped or hold.waiters is None or isinstance(lock, RLock)):
-            return True
-    return False
+def _call_as_program(frame: FrameType, function: Callable[..., None], *arguments: object) -> None:
+    """Call a function from the callback for an event of `frame`."""
+    if _write_locals is not None:
+        # If `f_locals` was read, Python writes that copy back after this callback, which would undo other threads' stores to cells.
+        _write_locals(frame, 1)
+    # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
+    sys.call_tracing(function, arguments)
+
+
+def _ending_safely(file: CodeFile) -> AbstractContextManager[None]:
+    """Return a block that keeps `EndedError` out of a package, whose globals it could corrupt.  The next wait raises it again."""
+    return suppress(EndedError) if file.module else nullcontext()
+
+
+def list_held_locks(thread: SimThread) -> list[object]:
+    """Return the locks of the thread's critical sections.  A `Condition` never releases the private locks that it has waited on."""
+    owned = ((lock, hold) for lock, hold in thread.engine.held.items() if hold.owner is thread)
+    return [lock for lock, hold in owned if hold.scoped or hold.waiters is None or isinstance(lock, RLock)]
 
 
 def _call_from_prompt(function: Callable[[], None]) -> None:

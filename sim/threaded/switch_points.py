@@ -3,7 +3,8 @@
 With the GIL, CPython switches only when a function starts, at a backward jump, and after a call that is not a plain Python call.  A later
 point is equivalent to such a switch if the instructions in between touch only local variables.  A forward data-flow analysis finds them.
 
-A point inside a line is numbered by its order in the source, because bytecode offsets differ between versions of Python.
+A point inside a line is numbered by its order in the source, because bytecode offsets differ between versions of Python.  Entering
+the item of a `with` statement counts as a call, and is numbered after the line's written calls.
 
 Cost: about a millisecond per function, once per process.
 """
@@ -17,7 +18,7 @@ from functools import lru_cache, reduce
 from types import CodeType
 from typing import NamedTuple
 
-__all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_switch_points", "list_switching_calls"]
+__all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_point_after", "find_switch_points", "list_switching_calls"]
 
 _CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
 _STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "SUBSCR", "SLICE", "GLOBAL", "DEREF"))
@@ -31,6 +32,7 @@ _TRUTH_TESTS = ("POP_JUMP", "JUMP_IF", "TO_BOOL", "UNARY_NOT")
 _CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", *_CALLS))
 _RETURNS = frozenset(("RETURN_VALUE", "RETURN_CONST"))
 _ENDS = frozenset(("RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", *_RETURNS))
+_ALLOCATIONS = frozenset(("BUILD_LIST", "BUILD_TUPLE", "BUILD_SET", "BUILD_MAP", "BUILD_CONST_KEY_MAP", "MAKE_FUNCTION", "GET_ITER"))
 _JUMPS = frozenset(dis.hasjrel)
 _AWAIT_RESUME = 2
 """From this value on, the low bits of `RESUME`'s argument mean an `await` or `yield from`, where CPython does not switch."""
@@ -63,6 +65,7 @@ class InnerPoint(NamedTuple):
     Attributes:
         event_line: The line of the instruction that follows the point.  It differs from `line` in some statements of several lines.
         is_distinct: False if a preemption here has the same effect as one at a neighbouring point.
+        is_entry: Whether the call enters the item of a `with` statement.
     """
 
     line: int
@@ -71,13 +74,27 @@ class InnerPoint(NamedTuple):
     event_line: int
     state: SwitchState
     is_distinct: bool
+    is_entry: bool = False
+
+    @property
+    def has_noise(self) -> bool:
+        """Whether random noise preempts here.  Entries are left to plans, because saved schedules have noise that did not know them."""
+        return self.is_distinct and not self.is_entry
 
 
 class SwitchPoints(NamedTuple):
-    """The points of one code object, by bytecode offset.  `entries` has the state at a line's start for each line that can precede it."""
+    """The points of one code object, by bytecode offset.
+
+    Attributes:
+        entries: The state at a line's start, for each line that can precede it.
+        calls: The offsets of each call, and the point after it.
+        allocating: The lines that create a container before they store or call anything.
+    """
 
     entries: dict[int, dict[int, SwitchState]]
     inner: dict[int, list[InnerPoint]]
+    calls: list[tuple[range, InnerPoint]]
+    allocating: frozenset[int]
 
     def state_at_line(self, offset: int, previous_line: int) -> SwitchState:
         """Return the state at the start of a line.  If `previous_line` is unknown, return the state that holds on every path."""
@@ -105,15 +122,26 @@ def find_switch_points(code: CodeType) -> SwitchPoints:
     steps = _list_steps(code)
     states, entries = _propagate(steps)
     inner: dict[int, list[InnerPoint]] = {}
-    for index, number in _number_in_lines(steps, (index for index in range(len(steps)) if _is_written_call(steps, index))):
-        after = steps[index + 1]
-        point = InnerPoint(steps[index].line, number, 0, after.line, states[index + 1], _is_distinct_call(steps, index))
+    calls = []
+    written = [index for index in range(len(steps)) if _is_written_call(steps, index)]
+    entering = [index for index in range(len(steps)) if _is_entry(steps, index)]
+    for index, number in _number_in_lines(steps, written + entering):
+        after, is_entry = steps[index + 1], index in entering
+        state = _YES if is_entry else states[index + 1]  # a thread that has to wait for a lock releases the GIL
+        point = InnerPoint(steps[index].line, number, 0, after.line, state, _is_distinct_call(steps, index), is_entry)
         inner.setdefault(after.offsets.start, []).append(point)
+        first = steps[index - 1] if steps[index - 1].name == "PRECALL" else steps[index]  # Python 3.11 may call in either one
+        calls.append((range(first.offsets.start, after.offsets.start), point))
     for index, number in _number_in_lines(steps, (index for index, step in enumerate(steps) if step.name in _STORES)):
         step, state = steps[index], states[index]
         is_distinct = state.switch is not Switch.YES and _follows_read(steps, index)
         inner.setdefault(step.offsets.start, []).append(InnerPoint(step.line, 0, number, step.line, state, is_distinct))
-    return SwitchPoints(entries, inner)
+    return SwitchPoints(entries, inner, calls, _find_allocating_lines(steps))
+
+
+def find_point_after(code: CodeType, offset: int) -> InnerPoint | None:
+    """Return the point after the call at a bytecode offset, or None if there is no call."""
+    return next((point for offsets, point in find_switch_points(code).calls if offset in offsets), None)
 
 
 def list_switching_calls(code: CodeType, line: int) -> list[int]:
@@ -199,12 +227,30 @@ def _is_written_call(steps: list[_Step], index: int) -> bool:
     return earlier[-1].instruction.positions != steps[index].instruction.positions or earlier[-1].name != "LOAD_CONST"
 
 
+def _is_entry(steps: list[_Step], index: int) -> bool:
+    """Return True for the call of `__enter__` in a `with` statement."""
+    if steps[index].name in _CALLS:
+        return steps[index - 1].name == "LOAD_SPECIAL" and steps[index - 1].instruction.argrepr == "__enter__"
+    return steps[index].name == "BEFORE_WITH"
+
+
 def _number_in_lines(steps: list[_Step], indices: Iterable[int]) -> Iterator[tuple[int, int]]:
     """Yield each index with its number in its line.  Copies that the compiler made, as of a `finally` block, get the same number."""
     numbers: dict[int, dict[object, int]] = {}
     for index in indices:
         known = numbers.setdefault(steps[index].line, {})
-        yield index, known.setdefault(steps[index].instruction.positions, len(known) + 1)
+        key: object = steps[index].instruction.positions
+        if _is_entry(steps, index):  # older versions give all items the position of the whole statement
+            key = key, steps[index - 1].instruction.positions
+        yield index, known.setdefault(key, len(known) + 1)
+
+
+def _find_allocating_lines(steps: list[_Step]) -> frozenset[int]:
+    first: dict[int, str] = {}
+    for step in steps:
+        if step.name in _ALLOCATIONS or step.name in _STORES or step.name in _CALLS or step.name == "BEFORE_WITH":
+            first.setdefault(step.line, step.name)
+    return frozenset(line for line, name in first.items() if name in _ALLOCATIONS)
 
 
 def _is_distinct_call(steps: list[_Step], index: int) -> bool:

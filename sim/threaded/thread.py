@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections.abc import Callable, Iterable
 from heapq import heappush
@@ -9,6 +10,7 @@ from math import inf
 from types import FrameType
 from typing import TYPE_CHECKING
 
+from ..runtime.deadlines import describe_deadline
 from ..runtime.engine import Watch, Watched
 from .context import here
 from .deadlocks import check_new_wait
@@ -171,6 +173,8 @@ class SimThread:
         try:
             while not ready():
                 if self.engine.now() >= deadline:
+                    if ready is not bool:  # a sleep is not a timeout
+                        self._note_expired(seconds or 0.0)
                     return False
                 if seconds is None and resource is not None:
                     check_new_wait(self)
@@ -178,6 +182,14 @@ class SimThread:
             return True
         finally:
             self.waiting_for = None
+
+    def _note_expired(self, seconds: float) -> None:
+        """Log the timeout of a wait, for a marked test."""
+        engine, delays = self.engine, self.engine.machine.delays
+        if delays is not None and delays.expiries is not None:
+            now = engine.now()
+            timeout = describe_deadline("timeout", now - seconds, now, sys._getframe(1), in_main=self is engine.main, turn=0)
+            delays.note_expired(now, lambda: [timeout], engine.next_deadline() - now)
 
     def wait_until(self, ready: Callable[[], bool], several: Iterable[Watched], seconds: float | None) -> None:
         """Wait until `ready()` is true, for at most `seconds`.  It is checked again after each event on one of `several`."""
@@ -189,6 +201,8 @@ class SimThread:
             while not ready() and self.engine.now() < deadline:
                 watch.wake = self.wake
                 self.park(deadline)
+            if seconds is not None and self.engine.now() >= deadline:
+                self._note_expired(seconds)
         finally:
             for watches in lists:
                 watches.remove(watch)

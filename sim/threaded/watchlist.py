@@ -39,17 +39,24 @@ class Watchlist:
         places: The places of the overrides and faults.
         has_inner_noise: Returns True for an own function that the `threads` noise preempts inside its lines.
         all_packages: Watch every function in the scope, for an observer.
+        all_calls: Watch the points after all calls too.
     """
 
     def __init__(
-        self, scope: PreemptionScope, places: Iterable[Place], has_inner_noise: Callable[[str, int], bool], *, all_packages: bool
+        self,
+        scope: PreemptionScope,
+        places: Iterable[Place],
+        has_inner_noise: Callable[[str, int], bool],
+        *,
+        all_packages: bool,
+        all_calls: bool,
     ) -> None:
         self._scope = scope
         self._places: dict[str, list[Place]] = {}
         for place in places:
             self._places.setdefault(place.file, []).append(place)
         self._has_inner_noise = has_inner_noise
-        self._all_packages = all_packages
+        self._all_packages, self._all_calls = all_packages, all_calls
         self.has_packages = all_packages or any(places[0].is_in_package for places in self._places.values())
         self._found: dict[int, WatchedCode | None] = {}
         self._codes: list[CodeType] = []  # keeps the keys of `_found` unique; hashing a code object would be slow
@@ -78,11 +85,13 @@ class Watchlist:
         if file.module and not places and not self._all_packages:
             return None
         wanted = {(place.line, place.call, place.store) for place in places if place.call or place.store}
+        if self._all_calls:
+            wanted |= {(point.line, point.call, 0) for _, point in find_switch_points(code).calls}
         has_noise = file.is_own and self._has_inner_noise(file.name, code.co_firstlineno)
         inner = {}
         if wanted or has_noise:
             for offset, points in find_switch_points(code).inner.items():
-                kept = [point for point in points if (has_noise and point.is_distinct) or (point.line, point.call, point.store) in wanted]
+                kept = [point for point in points if (has_noise and point.has_noise) or (point.line, point.call, point.store) in wanted]
                 if kept:
                     inner[offset] = kept
         inner_lines = frozenset(point.event_line for points in inner.values() for point in points)

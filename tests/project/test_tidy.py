@@ -253,6 +253,10 @@ OUTSIDE = {
 ALLOWED = {
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
     ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
+    **{
+        (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"
+        for name in ("marked/overlap", "marked/unfinished", "nemeses/lock_orders")
+    },
     ("sim/runtime/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
         (f"sim/interpose/{name}.py", module): "replaces the module's functions inside hosts only"

@@ -67,12 +67,14 @@ def examine(timeline: Timeline, disturbance: Disturbance) -> Focus:
     essential = [*gap.before[-1:], *gap.after[:1]]
     if disturbance.submission is not None and disturbance.submission.position is not None:
         essential.append(disturbance.submission.position)
-    if disturbance.kind not in ("preemption", "order", "cancellation"):
+    if disturbance.kind not in ("preemption", "order", "cancellation", "mock", "collection"):
         # A delay changes which actors continue next.
         for position in islice(list_turns(timeline, disturbance.position), _TURNS):
             essential += [position, *find_gap(timeline, timeline.steps[position].actor, position).before[-1:]]
     if disturbance.kind in ("cancellation", "timeout", "job"):
         essential += _list_abandoned_work(timeline, gap)
+    if disturbance.kind == "collection":  # the thread itself runs the finalizers
+        essential += [*gap.before[-_CONTEXT:], *gap.after[:_CONTEXT]]
     for other in disturbance.ahead:
         waited = find_gap(timeline, other, disturbance.position)
         essential += [*waited.before[-1:], *waited.after[:1]]
@@ -334,6 +336,8 @@ def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, 
 
 
 def _describe_inner_point(disturbance: Disturbance) -> tuple[InnerPoint | None, str]:
+    if disturbance.after_entry:
+        return "after entry", ""
     if disturbance.place is not None and disturbance.after_call is not None:
         return "after call", quote_operand(disturbance.place[0], disturbance.after_call)
     if disturbance.place is not None and disturbance.before_store is not None:

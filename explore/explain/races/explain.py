@@ -15,7 +15,7 @@ from ....sim.record import Record
 from ....sim.rerun import rerun
 from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
-from ....sim.schedule import DelayNoise, Inject, PreemptNoise, TaskNoise
+from ....sim.schedule import CollectionNoise, DelayNoise, Inject, PreemptNoise, TaskNoise
 from .attribution import attribute_decisions, format_location
 from .excerpts import Focus, build_interleaving, examine, examine_end
 from .instructions import NoToolError, watch_instructions
@@ -91,7 +91,7 @@ def explain_races(record: Record, scenario: type[Scenario]) -> RaceReport | None
 def _find_disturbed_hosts(record: Record) -> set[str]:
     """Return the hosts on which the schedule changes the order of threads or tasks."""
     schedule = record.schedule
-    hosts = {each.host for each in schedule.overrides if isinstance(each, PreemptNoise | TaskNoise | DelayNoise)}
+    hosts = {each.host for each in schedule.overrides if isinstance(each, PreemptNoise | TaskNoise | DelayNoise | CollectionNoise)}
     hosts.update(each.host for each in record.noise if isinstance(each, PreemptNoise))
     for strike in record.strikes:
         action = schedule.actions[strike.action]

@@ -12,11 +12,14 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ....report.races import DisturbanceKind
+from ....sim.base.decisions import Place
 from ....sim.base.frames import is_simulator
+from ....sim.base.thread_observer import ThreadObserver
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
-from ....sim.schedule import DelayNoise, Override, PreemptNoise
+from ....sim.schedule import CollectionNoise, DelayNoise, Override, PreemptNoise
+from ....sim.threaded.switch_points import find_point_after
 from .actors import Actors
 from .bytecode import Instruction, describe_code
 from .files import is_observed
@@ -49,7 +52,7 @@ class _ObservedDecisions(list[Override]):
             call_as_debugger(self._on_delay, decision)
 
 
-class RaceRecorder(Observer):
+class RaceRecorder(Observer, ThreadObserver):
     """The observer of `rerun` and `observe_threads`, and the listener of `watch_instructions`.
 
     Args:
@@ -128,28 +131,34 @@ class RaceRecorder(Observer):
         timeline.disturbances.append(disturbance)
         return disturbance
 
-    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
-        """Ask for the lines of every host."""
-        return True
-
-    def on_line(self, thread: object, frame: FrameType) -> None:
-        """Do nothing, because `execute` sees the instructions of the line."""
-
     def on_preemption(self, thread: object, frame: FrameType, decision: PreemptNoise) -> None:  # noqa: ARG002
         """Record that the running thread is about to be suspended."""
         disturbance = self._disturb("preemption", decision.seconds)
         if disturbance is None:
             return
-        disturbance.place = frame.f_code, decision.line
         disturbance.gil_switches = not decision.free_threaded
         disturbance.actor.preempted = True
+        self._locate(disturbance, frame, decision.place)
+
+    def on_collection(self, thread: object, frame: FrameType, decision: CollectionNoise) -> None:  # noqa: ARG002
+        """Record that the running thread is about to run finalizers."""
+        if (disturbance := self._disturb("collection", 0.0)) is not None:
+            self._locate(disturbance, frame, decision.place)
+
+    def _locate(self, disturbance: Disturbance, frame: FrameType, place: Place) -> None:
+        disturbance.place = frame.f_code, place.line
         instructions = self._describe(frame.f_code)
-        if decision.store:
+        if place.store:
             disturbance.before_store = instructions.get(frame.f_lasti)
-        elif decision.call:
+        elif place.call:
             disturbance.after_call = instructions[max(offset for offset in instructions if offset < frame.f_lasti)]
+            point = find_point_after(frame.f_code, frame.f_lasti - 1)
+            disturbance.after_entry = point is not None and point.is_entry
 
     def _delay(self, decision: DelayNoise) -> None:
+        if decision.what == "mock":  # the only delay that a task decides itself
+            self._disturb("mock", 0.0)
+            return
         timeline, kind = self._find_timeline(), _DELAYS[decision.what]
         if timeline is None:
             return

@@ -117,6 +117,7 @@ class Disturbance:
     Attributes:
         place: The code and line at which the actor was stopped, if that is known.
         after_call: For a preemption inside that line, the call that had just returned.
+        after_entry: Whether that call entered the item of a `with` statement.
         before_store: For a preemption inside that line, the store that came next.
         gil_switches: Whether CPython with the GIL can switch threads at exactly that place.
         ahead: The actors that ran first, although they became runnable later.
@@ -131,6 +132,7 @@ class Disturbance:
     seconds: float = 0.0
     place: tuple[CodeType, int] | None = None
     after_call: Instruction | None = None
+    after_entry: bool = False
     before_store: Instruction | None = None
     gil_switches: bool = False
     ahead: tuple[Actor, ...] = ()

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from ....sim.base.decisions import Place
-from ....sim.base.thread_observer import observe_threads
+from ....sim.base.thread_observer import ThreadObserver, observe_threads
 from ....sim.faults import Preemption
 from ....sim.schedule import Action, Inject, Override, PreemptNoise, Schedule
 from ....sim.threaded.code_files import classify
@@ -34,8 +34,8 @@ NEARBY = 6
 """The number of executed lines on each side of a preemption to which it may move."""
 
 
-class _Surroundings:
-    """A `ThreadObserver` that collects the preemptions, and the lines around the first one at each place that the GIL prevents."""
+class _Surroundings(ThreadObserver):
+    """An observer that collects the preemptions, and the lines around the first one at each place that the GIL prevents."""
 
     def __init__(self) -> None:
         self.decisions: list[PreemptNoise] = []
@@ -43,10 +43,6 @@ class _Surroundings:
         self.after: dict[Place, list[tuple[CodeType, int]]] = {}
         self._recent: dict[tuple[str, int], deque[tuple[CodeType, int]]] = defaultdict(partial(deque, maxlen=NEARBY))
         self._following: dict[tuple[str, int], list[tuple[CodeType, int]]] = {}
-
-    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
-        """Ask for the lines of every host."""
-        return True
 
     def on_line(self, thread: SimThread, frame: FrameType) -> None:
         key, line = (thread.engine.machine.name, thread.number), (frame.f_code, frame.f_lineno)

@@ -94,6 +94,8 @@ def run_once(loop: asyncio.AbstractEventLoop) -> None:
     machine = engine.machine
     if engine.now() >= engine.task_collector.due:
         engine.task_collector.collect(engine)
+    if engine.world.noise.observer is not None:
+        engine.world.noise.observer.on_switch(engine)
     if machine.delays is not None or engine.world.exact_timers:
         adjust_next_poll(thread, machine.delays, loop)
     if machine.cancellations is not None and machine.cancellations.waiting:

@@ -13,7 +13,7 @@ from ...runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
 from ...runtime.delays import DelaySource
 from ...threaded.thread import SimThread
 
-__all__ = ["adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
+__all__ = ["adjust_next_poll", "describe_timer", "is_main_task", "list_loop_deadlines", "list_main_sleep", "wait_out"]
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _CANCELLING = ("_release_waiter", "cancel")
@@ -42,6 +42,11 @@ def _in_main_task(thread: SimThread) -> bool:
     task: Any = None if loop is None else asyncio.current_task(loop)
     if task is None or thread is not thread.engine.main:
         return False
+    return is_main_task(task)
+
+
+def is_main_task(task: Any) -> bool:
+    """Return True for a task that `run_until_complete` waits for."""
     return any(getattr(callback, "__name__", "") == "_run_until_complete_cb" for callback, _context in task._callbacks or ())
 
 
@@ -91,6 +96,9 @@ def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, ti
     if seconds:
         wait_out(thread, delays, seconds)
         events = select(0)  # a selector reports a socket for as long as it is ready
+    engine, now = thread.engine, thread.engine.clock.monotonic()
+    if loop._scheduled and loop._scheduled[0].when() < now + loop._clock_resolution:
+        delays.note_expired(now, partial(list_loop_deadlines, loop), engine.next_deadline() - engine.now())
     if len(events) > 1 and delays.reverses_sockets():
         events.reverse()
     return events

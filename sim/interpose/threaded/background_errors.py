@@ -11,6 +11,7 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
+import sys
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple
 
@@ -74,7 +75,7 @@ class Unretrieved:
         self._old = {(owner, number) for owner, number, _task in self._list_failed_tasks()}
 
     def check(self, machines: Mapping[str, Machine]) -> None:
-        """Report or count every exception that is still not retrieved.  Call this once, at the end of the run."""
+        """Report or count every exception that is still not retrieved.  Call this at the end of the run."""
         for owner, number, task in self._list_failed_tasks():
             machine = machines[owner.host]
             abandoned = (owner, number) in self._old and owner.is_running(machine)
@@ -85,6 +86,14 @@ class Unretrieved:
                 machine.world.errors.counts[Handling.UNRETRIEVED, job.error, job.where] += 1
             elif not machine.world.stopped:
                 machine.world.crash(machine, *job.crash)
+        self.jobs.clear()
+
+
+def _is_failed_assertion(error: BaseException) -> bool:
+    """Return True for an `AssertionError`, for the error of `pytest.fail` and `pytest.raises`, and for a group that contains one."""
+    if isinstance(error, BaseExceptionGroup):
+        return any(map(_is_failed_assertion, error.exceptions))
+    return isinstance(error, AssertionError) or type(error) is getattr(sys.modules.get("_pytest.outcomes"), "Failed", None)
 
 
 def _handle(machine: Machine, error: BaseException, remark: str, *, abandoned: bool) -> None:
@@ -95,7 +104,7 @@ def _handle(machine: Machine, error: BaseException, remark: str, *, abandoned: b
     mark_seen(error)  # the default handler logs it next
     if is_among(error, errors.tolerated):
         errors.count(Handling.TOLERATED, error)
-    elif abandoned or isinstance(error, AssertionError):
+    elif abandoned or _is_failed_assertion(error):
         errors.report(machine, error, remark)
     else:
         errors.count(Handling.UNRETRIEVED, error)
@@ -135,7 +144,7 @@ def _fail_job(future: Any, exception: BaseException | None) -> None:
     if machine is not None and machine.alive and exception is not None:
         world = machine.world
         crash = None
-        if isinstance(exception, AssertionError) and not is_among(exception, world.errors.tolerated):
+        if _is_failed_assertion(exception) and not is_among(exception, world.errors.tolerated):
             crash = describe_crash(exception, "in an executor job whose result was never retrieved")
         key = future._killpoint_job = object()
         world.unretrieved.jobs[key] = _FailedJob(machine.name, type(exception).__name__, locate(exception), crash)

@@ -1,0 +1,85 @@
+"""Say what the passing runs of a marked test have not checked."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from ...report.formatting import clean, format_count
+from ...sim.base.thread_observer import observe_threads
+from ...sim.record import Record
+from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
+from ...sim.session import run
+from .overlap import OverlapWatch
+from .scenario import CONCURRENT, TIMED_OUT, MarkedTest
+
+__all__ = ["GapFinder"]
+
+_SHOWN = 3
+
+
+class GapFinder:
+    """Runs the schedules of one test and seed, and notes what they have tried.
+
+    Attributes:
+        timed_out: The number of runs that a forced timeout has ended.
+    """
+
+    def __init__(self, scenario: type[MarkedTest], seed: int) -> None:
+        self._scenario, self._seed = scenario, seed
+        self._overlap = OverlapWatch()
+        self._runs = self._watched = self.timed_out = 0
+        self._is_concurrent = self._has_forced = self._has_collected = False
+        self._unfinished: Counter[str] = Counter()
+
+    def run(self, schedule: Schedule) -> Record:
+        """Execute a schedule, and add it."""
+        self._watched += 1
+        if self._overlap.found:
+            record = run(schedule, self._scenario)
+        else:
+            with observe_threads(self._overlap):
+                record = run(schedule, self._scenario)
+        self.add(record)
+        return record
+
+    def add(self, record: Record) -> None:
+        """Count a run."""
+        conditions = dict(record.statistics.conditions)
+        self._runs += 1
+        self._is_concurrent |= conditions.pop(CONCURRENT, True)
+        self.timed_out += conditions.pop(TIMED_OUT, False)
+        self._unfinished.update(conditions.keys())
+        self._has_forced |= any(isinstance(each, DelayNoise) and each.what == "timeout" for each in record.noise)
+        self._has_collected |= any(isinstance(each, CollectionNoise) for each in record.noise)
+
+    def list_warnings(self) -> list[str]:
+        """Return a sentence for each gap."""
+        warnings = [self._describe_overlap(), self._describe_unfinished()]
+        if not self._has_collected and self._scenario.find_schedules(self._seed).leaves_garbage:
+            warnings.append("It leaves garbage with finalizers, but no run could start a garbage collection.")
+        return [warning for warning in warnings if warning]
+
+    def _describe_overlap(self) -> str:
+        if self._overlap.found:
+            return ""
+        if (self._has_forced or self._has_collected) and not self._overlap.had_rivals:  # the test is about timeouts or finalizers
+            return ""
+        if not self._is_concurrent:
+            return "It starts no thread and no event loop, so there was nothing to reorder."
+        if not self._watched:
+            return "It ran only in the usual order."
+        if self._overlap.had_empty_thread:
+            return "No two threads or tasks ever overlapped, because a thread has no target: write `target=work`, not `target=work()`."
+        return "No two threads or tasks ever overlapped, so no race could show."
+
+    def _describe_unfinished(self) -> str:
+        if not self._unfinished:
+            return ""
+        ordered = sorted(self._unfinished.items(), key=lambda item: (-item[1], item[0]))
+        phrases = [clean(phrase, 160) + self._describe_share(runs) for phrase, runs in ordered[:_SHOWN]]
+        if len(ordered) > _SHOWN:
+            phrases.append(f"{len(ordered) - _SHOWN:,} more")
+        return f"Still unfinished when the test returned: {', '.join(phrases)}.  Join or await them, or their errors are missed."
+
+    def _describe_share(self, runs: int) -> str:
+        return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"
