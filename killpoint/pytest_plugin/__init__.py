@@ -21,6 +21,7 @@ from ..explore.options import PROFILES, ExploreOptions, as_seed, current, use
 from .marker import MARKED, is_marked
 from .stale_schedules import Explored
 from .summary import INTERRUPTED, PREFIX, write_summary
+from .whole_suite import WholeSuite
 
 if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
@@ -62,6 +63,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure(config: pytest.Config) -> None:
     """Check the options and choose the seed."""
     config.addinivalue_line("markers", "invariants: explores a scenario with Killpoint")
+    if config.getoption("killpoint_all"):
+        config.pluginmanager.register(WholeSuite())
     worker = getattr(config, "workerinput", {})
     config.stash[_SEED] = worker["killpoint_seed"] if "killpoint_seed" in worker else _choose_seed(config)
     _resolve_from_root(config)

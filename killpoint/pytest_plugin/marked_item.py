@@ -8,8 +8,9 @@ import os
 import tempfile
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator
-from functools import partial
+from functools import cache, partial
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -24,6 +25,7 @@ from ..explore.schedule_files import sanitize_name
 from ..sim.base.frames import is_installed
 from ..testing.errors import PropertyFailedError
 from ..testing.marked import MarkedSearch, NotExploredError
+from .django_databases import copy_databases
 
 __all__ = ["MarkedItem"]
 
@@ -33,10 +35,10 @@ _SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assum
 """The marker's arguments that are attributes of the scenario."""
 
 _ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "recwarn", "time_machine", "freezer")
-_NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy")
-"""The plugins of event loops read these fixtures themselves."""
+_NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy", "_django_db_marker", "_live_server_helper")
+"""The plugins of event loops read the first three themselves.  Those of pytest-django request fixtures of the session."""
 
-_UNSUPPORTED = ("capfd", "capfdbinary", "subtests", "pytester", "testdir", "benchmark")
+_UNSUPPORTED = ("capfd", "capfdbinary", "subtests", "pytester", "testdir", "benchmark", "live_server")
 """Fixtures that would see nothing of a simulated host, so that assertions about them could pass by mistake."""
 
 _LOOP_PLUGINS = ("pytest_asyncio", "pytest_trio", "anyio")
@@ -48,6 +50,7 @@ class MarkedItem:
     Attributes:
         originals: The function and the argument names of each fixture.
         failure: The report of a failure whose own exception pytest shows.
+        suspicion: The failure for which the test was skipped, if only a plain run can tell whether the simulation has caused it.
     """
 
     def __init__(self, item: pytest.Function) -> None:
@@ -55,6 +58,7 @@ class MarkedItem:
         self._fixtures: list[PerRunFixture] = []
         self.originals: dict[pytest.FixtureDef[Any], tuple[Callable[..., Any], tuple[str, ...]]] = {}
         self.failure: PropertyFailedError | None = None
+        self.suspicion: str | None = None
 
     def defer_fixture(self, definition: pytest.FixtureDef[Any], request: pytest.FixtureRequest) -> PerRunFixture | None:
         """Return the placeholder of a fixture that each run sets up, or None if pytest sets it up once."""
@@ -97,6 +101,7 @@ class MarkedItem:
             if explicit:
                 raise
             current().notes["unexplored"] = error.category
+            self.suspicion = error.suspicion
             raise pytest.skip.Exception(f"killpoint: {error}", _use_item_location=True) from None
         if failed is None:
             return
@@ -147,9 +152,11 @@ class MarkedItem:
         arguments = {name: item.funcargs[name] for name in item._fixtureinfo.argnames}
         if isinstance(instance, unittest.TestCase):
             function, arguments = partial(_run_case, instance), {}
+        factory = PerRunFixture("tmp_path_factory", _move_temporary_folders, {"config": item.config})
+        fixtures = (factory, *copy_databases(item, self._fixtures), *self._fixtures)
         if instance is None:
-            return Body(function, arguments, tuple(self._fixtures))
-        return Body(function, arguments, tuple(self._fixtures), partial(_restore_attributes, instance, dict(vars(instance))))
+            return Body(function, arguments, fixtures)
+        return Body(function, arguments, fixtures, partial(_restore_attributes, instance, dict(vars(instance))))
 
     def _refuse_unsupported(self, function: object) -> None:
         if hasattr(function, "hypothesis"):
@@ -182,7 +189,7 @@ def _is_per_run(name: str, function: Callable[..., Any], arguments: dict[str, ob
     """Return True for the project's own fixtures, for `setup_method` and its like, and for fixtures that need a run."""
     if name in _ALWAYS_PER_RUN or name.startswith(("_xunit_setup", "_unittest_setup")) or is_async(function):
         return True
-    if any(isinstance(value, PerRunFixture) for value in arguments.values()):
+    if _package_of(function) == "pytest_django" or any(isinstance(value, PerRunFixture) for value in arguments.values()):
         return True
     code = getattr(inspect.unwrap(function), "__code__", None)
     return code is not None and not is_installed(code.co_filename) and _package_of(function) != "_pytest"
@@ -193,6 +200,16 @@ def _create_folder(test: str) -> Path:
     folder = Path(tempfile.gettempdir(), "pytest", sanitize_name(test)[:30])
     folder.mkdir(parents=True)
     return folder
+
+
+def _move_temporary_folders(config: Any) -> Iterator[None]:
+    """Let `tmp_path_factory` create its folders on the host's disk during a run."""
+    factory = getattr(config, "_tmp_path_factory", SimpleNamespace())
+    factory.getbasetemp = cache(partial(_create_folder, "factory-of-the-session"))
+    try:
+        yield
+    finally:
+        vars(factory).pop("getbasetemp", None)
 
 
 def _capture_logs(request: pytest.FixtureRequest, create: Callable[..., Iterator[Any]]) -> Iterator[Any]:
@@ -242,6 +259,6 @@ class _FirstError(unittest.TestResult):
 def _run_case(case: unittest.TestCase) -> None:
     """Run a unittest test with its `setUp`, `tearDown` and cleanups, and raise its first exception."""
     result = _FirstError()
-    case.run(result)
+    case(result)  # Django adds its own setup in `__call__`
     if result.error is not None:
         raise result.error

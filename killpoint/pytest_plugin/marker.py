@@ -14,11 +14,13 @@ import pytest
 if TYPE_CHECKING:
     from .marked_item import MarkedItem
 
-__all__ = ["MARKED", "is_marked"]
+__all__ = ["MARKED", "PLAIN", "is_marked"]
 
 __tracebackhide__ = True
 
 MARKED: pytest.StashKey[MarkedItem] = pytest.StashKey()
+PLAIN = pytest.StashKey[bool]()
+"""Set for a test that now runs without the simulation, to compare."""
 
 _HELP = "killpoint(examples=200, loop='asyncio'): run the test many times in a simulated host, with different thread and task orders"
 
@@ -35,7 +37,7 @@ def pytest_configure(config: pytest.Config) -> None:
 
 def is_marked(item: pytest.Item) -> bool:
     """Return True for a test function that runs in a host.  The tests of machines are simulations already."""
-    if not isinstance(item, pytest.Function) or hasattr(item.cls, "killpoint_machine"):
+    if not isinstance(item, pytest.Function) or hasattr(item.cls, "killpoint_machine") or PLAIN in item.stash:
         return False
     return item.config.getoption("killpoint_all") or item.get_closest_marker("killpoint") is not None
 

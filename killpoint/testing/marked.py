@@ -7,12 +7,14 @@ import unittest
 import warnings
 from collections.abc import Mapping
 from pathlib import Path
+from traceback import walk_tb
 
 import pytest
 
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
+from ..explore.marked.body import BodyRun
 from ..explore.marked.scenario import CONCURRENT, TIMED_OUT, MarkedTest
 from ..explore.options import PROFILES, ExploreOptions
 from ..explore.regressions import SavedFailure, saved_failures
@@ -28,7 +30,8 @@ from ..sim.base.user_errors import SimulatorError
 from ..sim.record import Record
 from ..sim.recording.outcomes import Handling
 from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.runtime.host_errors import NO_REFUSAL
+from ..sim.runtime.host_errors import NO_REFUSAL, locate
+from ..sim.runtime.watchdog import watchdog
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session, run
 from .errors import KillpointWarning, NotDeterministicError, PropertyFailedError, UndecidedError
@@ -52,7 +55,14 @@ _LIMITS = ("crash:NeverYields", "crash:Flood", "crash:LivelockError", "crash:Unf
 
 
 class NotExploredError(AssertionError):
-    """A test cannot be explored.  `category` groups such tests in the summary."""
+    """A test cannot be explored.
+
+    Attributes:
+        category: The group of such tests in the summary.
+        suspicion: The failure, if only a run outside the simulation can tell whether the test is at fault.
+    """
+
+    suspicion: str | None = None
 
     in_its_own_words = True  # the pytest plugin shows the message without a traceback
 
@@ -95,6 +105,7 @@ class MarkedSearch:
         self._tally = Tally(needs_calls=False)
         self._leaks: list[str] = []
         self._concurrent = True
+        self._has_raised = False
         self._started = time.monotonic()
         self.error: BaseException | None = None
 
@@ -132,6 +143,7 @@ class MarkedSearch:
         if isinstance(self.error, _SKIPS):
             raise self.error
         if self.error is not None:
+            self._has_raised = any(frame.f_globals.get("__name__") == BodyRun.__module__ for frame, _ in walk_tb(self.error.__traceback__))
             _hide_simulator(self.error)
         return record
 
@@ -162,21 +174,39 @@ class MarkedSearch:
         assert record.failure is not None
         if self._explicit:
             return
-        reason = record.failure.reason
+        if _exceeds_limit(record):
+            raise NotExploredError.for_unsupported(_describe_limit(record))
+        reason = clean(record.failure.reason, 400)
         if self.error is not None:
             reason = clean(f"{type(self.error).__name__}: {self.error}".partition("\n")[0], 200)
-        raise NotExploredError(_classify(record), reason)
+        if _classify(record) == _UNSUPPORTED:
+            raise NotExploredError.for_unsupported(reason + _list_handled(record, "not simulated", Handling.REFUSED, Handling.ESCAPED))
+        if self.error is not None:
+            reason += f" at {locate(self.error)}"
+        reason += _list_handled(record, "real files that the host did not get", Handling.HIDDEN)
+        if self._tally.schedules > 1:
+            raise NotExploredError(_classify(record), f"with some random numbers or clock readings: {reason}")
+        if self.error is None:
+            raise NotExploredError("hangs in the simulation", reason)
+        if not self._has_raised:  # plain pytest would let the test pass, whatever the cause
+            raise NotExploredError("has a background error in the simulation", reason)
+        error = NotExploredError(_classify(record), reason)
+        error.suspicion = f"it raises {reason}"
+        raise error
 
     def _require_independent_runs(self) -> None:
         """Raise `NotExploredError` if the schedule without noise, which has passed, now fails."""
         record = self._scenario.find_schedules(self._options.seed).repeat_quiet_run()
         if record.failure is None:
             return
+        if _exceeds_limit(record):  # the repetition is traced, and therefore slower
+            raise NotExploredError.for_unsupported(_describe_limit(record))
         cause = "It may keep state in an installed package."
         if self._leaks:
             cause = f"It {self._describe_leaks()}"
         lines = ["it passed at first, and fails when it is repeated in the same order.", cause, *failing_lines(record)]
-        raise NotExploredError("depends on earlier runs", "\n".join(lines if self._explicit else lines[:1]))
+        reason = "\n".join(lines) if self._explicit else "  ".join([*lines[:2], clean(record.failure.reason, 300)])
+        raise NotExploredError("depends on earlier runs", reason)
 
     def _describe_leaks(self) -> str:
         names = ", ".join(f"`{clean(name, 80)}`" for name in self._leaks[:3])
@@ -226,12 +256,15 @@ class MarkedSearch:
             self._options.notes["sequential"] = "yes"
             return None
         due = self._started + SECONDS
+        is_near_watchdog = time.monotonic() - self._started > watchdog.limit / 2
         for number in range(1, self._examples or EXAMPLES):
             if self._examples is None and number >= LEAST and time.monotonic() >= due:
                 break
             record = run(self._draw(number), self._scenario)
             self._tally.add(record)
             if record.failure is not None:
+                if is_near_watchdog and record.failure.signature[1] == _LIMITS[0]:  # a long test, and not an endless loop
+                    raise NotExploredError.for_unsupported(_describe_limit(record))
                 self._note_search()
                 return self._shrink(record)
         self._write_notes()
@@ -288,11 +321,24 @@ class MarkedSearch:
 
 def _classify(record: Record) -> str:
     """Return the category of a failure that needs no noise."""
-    assert record.failure is not None
     refused = any(error.handling in (Handling.REFUSED, Handling.ESCAPED) for error in record.errors)
-    if refused or record.failure.signature[1] in _LIMITS:
+    if refused or _exceeds_limit(record):
         return _UNSUPPORTED
     return "fails without any reordering"
+
+
+def _exceeds_limit(record: Record) -> bool:
+    return record.failure is not None and record.failure.signature[1] in _LIMITS
+
+
+def _describe_limit(record: Record) -> str:
+    return "it exceeds a limit of the simulator: " + clean(" ".join(line.strip() for line in failing_lines(record)), 400)
+
+
+def _list_handled(record: Record, heading: str, *kinds: Handling) -> str:
+    """Return a clause that names the first few calls or files with such a handling, or an empty string."""
+    names = list(dict.fromkeys(clean(error.error, 200) for error in record.errors if error.handling in kinds))
+    return f"; {heading}: {', '.join(names[:3])}" if names else ""
 
 
 def _hide_simulator(error: BaseException) -> None:

@@ -214,3 +214,70 @@ def test_a_timeout_ends_only_its_own_test_wherever_it_strikes(project):
     result = run_tests(project, source, "--tb=no")
     result.assert_outcomes(passed=1, failed=20)
     assert sum(line.startswith("FAILED") and "Timeout" in line for line in result.outlines) == 20
+
+
+DJANGO_TESTS = """
+from django.contrib.auth.models import Group
+from django.db import connection
+from django.test import TestCase, TransactionTestCase
+
+@pytest.mark.django_db
+def test_each_run_begins_with_an_empty_table(settings, client):
+    Group.objects.create(name="only")
+    assert Group.objects.count() == 1
+
+def test_access_without_the_mark_is_still_blocked():
+    with pytest.raises(RuntimeError, match="Database access not allowed"):
+        Group.objects.count()
+
+class TestClassData(TestCase):
+    @classmethod
+    def setUpTestData(cls):
+        cls.group = Group.objects.create(name="shared")
+
+    def test_it(self):
+        assert self.client is not None
+        assert Group.objects.get().delete()[0] == 1
+
+class TestFixtureFile(TransactionTestCase):
+    fixtures = [__file__.replace("test_it.py", "groups.json")]
+
+    def test_it(self):
+        assert Group.objects.get().name == "loaded"
+
+@pytest.mark.django_db(transaction=True)
+def test_check_then_insert():
+    statements = threading.Lock()
+    def create():
+        with statements:
+            is_empty = not Group.objects.exists()
+        with statements:
+            if is_empty:
+                Group.objects.create(name=threading.current_thread().name)
+        connection.close()
+    assert not Group.objects.exists()
+    in_two_threads(create)
+    assert Group.objects.count() == 1
+"""
+
+
+def write_settings(project, database):
+    apps = ["django.contrib.contenttypes", "django.contrib.auth"]
+    project.makepyfile(settings=f"SECRET_KEY = 'test'\nINSTALLED_APPS = {apps}\nDATABASES = {{'default': {database}}}")
+
+
+@pytest.mark.parametrize("test_name", [None, "test.sqlite3"], ids=["memory", "file"])
+def test_django_tests_get_a_copy_of_their_database_and_races_in_it_are_found(project, test_name):
+    write_settings(project, {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:", "TEST": {"NAME": test_name}})
+    project.makefile(".json", groups='[{"model": "auth.group", "pk": 1, "fields": {"name": "loaded"}}]')
+    result = run_tests(project, DJANGO_TESTS, "--ds=settings", "--killpoint-all", "-rsf")
+    result.assert_outcomes(passed=4, failed=1)
+    result.stdout.fnmatch_lines(["*confirmed in a fresh process*", "FAILED*test_check_then_insert - assert 2 == 1"])
+
+
+def test_a_django_database_on_a_server_is_named_as_the_cause(project):
+    write_settings(project, {"ENGINE": "django.db.backends.postgresql", "NAME": "shop", "HOST": str(project.path)})
+    project.makeconftest("import pytest\n@pytest.fixture(scope='session')\ndef django_db_setup(): pass")
+    result = run_tests(project, "@pytest.mark.django_db\ndef test_it(): pass", "--ds=settings", "--killpoint-all", "-rs")
+    assert result.ret == pytest.ExitCode.NO_TESTS_COLLECTED
+    result.stdout.fnmatch_lines(["SKIPPED*cannot be simulated: Django's test database 'default' is on a real PostgreSQL server*"])
