@@ -16,6 +16,8 @@ from pathlib import Path
 
 import msgspec
 
+from ...sim.base.frames import is_installed
+
 __all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "ModuleSource", "edited_since", "is_user_module", "killpoint_digest"]
 
 KILLPOINT = "Killpoint"
@@ -55,7 +57,7 @@ def edited_since(timestamp: float) -> str | None:
 
 def is_user_module(name: str, path: str) -> bool:
     """Return True unless a module belongs to Killpoint, the standard library or an installed package."""
-    return name.partition(".")[0] != _PACKAGE and not _is_library(path) and not path.startswith(_STANDARD)
+    return name.partition(".")[0] != _PACKAGE and not is_installed(path) and not path.startswith(_STANDARD)
 
 
 class LoadedSources:
@@ -65,7 +67,7 @@ class LoadedSources:
     """
 
     def __init__(self) -> None:
-        self._seen = {name for name, path in _module_files() if _is_library(path) and not name.startswith(f"{_PACKAGE}.")}
+        self._seen = {name for name, path in _module_files() if is_installed(path) and not name.startswith(f"{_PACKAGE}.")}
         self._count = 0
         self._sources = {KILLPOINT: ModuleSource("", killpoint_digest())}
 
@@ -100,13 +102,9 @@ class LocalSources:
                 path = _locate(name) or theirs.path
                 self._sources[name] = ModuleSource(path, _file_digest(Path(path)))
             ours = self._sources[name]
-            if ours.digest != theirs.digest and (ours.digest or not _is_library(theirs.path)):
+            if ours.digest != theirs.digest and (ours.digest or not is_installed(theirs.path)):
                 return name if name == KILLPOINT else f"the module {name} ({ours.path})"
         return None
-
-
-def _is_library(path: str) -> bool:
-    return any(part in ("site-packages", "dist-packages") for part in Path(path).parts)
 
 
 def _module_files() -> Iterator[tuple[str, str]]:
@@ -120,7 +118,7 @@ def _belongs_to_scenario(name: str, path: str) -> bool:
     top, _, rest = name.partition(".")
     if top == _PACKAGE:
         return rest.startswith(f"{_SYSTEMS}.")
-    return top not in ("__main__", "__mp_main__") and (_is_library(path) or not path.startswith(_STANDARD))
+    return top not in ("__main__", "__mp_main__") and (is_installed(path) or not path.startswith(_STANDARD))
 
 
 def _locate(name: str) -> str | None:

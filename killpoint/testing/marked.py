@@ -15,13 +15,15 @@ from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
 from ..explore.marked.body import BodyRun
-from ..explore.marked.scenario import CONCURRENT, TIMED_OUT, MarkedTest
+from ..explore.marked.gaps import GapFinder
+from ..explore.marked.scenario import CONCURRENT, MarkedTest
 from ..explore.options import PROFILES, ExploreOptions
 from ..explore.regressions import SavedFailure, saved_failures
 from ..explore.schedule_files import sanitize_name
 from ..properties._support.gc_control import gc_frozen
 from ..properties.verdict import Status
 from ..report.formatting import clean, format_count
+from ..report.handled import describe_errors
 from ..report.stats import Tally
 from ..report.text import failing_lines
 from ..sim import codec
@@ -33,7 +35,7 @@ from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.runtime.host_errors import NO_REFUSAL, locate
 from ..sim.runtime.watchdog import watchdog
 from ..sim.schedule import Noise, Schedule
-from ..sim.session import Session, run
+from ..sim.session import Session
 from .errors import KillpointWarning, NotDeterministicError, PropertyFailedError, UndecidedError
 from .leaks import finding_leaks
 from .reports import Reporter
@@ -103,6 +105,7 @@ class MarkedSearch:
         if self._examples is None and options.profile != "default":
             self._examples = PROFILES[options.profile]
         self._tally = Tally(needs_calls=False)
+        self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
         self._concurrent = True
         self._has_raised = False
@@ -155,6 +158,7 @@ class MarkedSearch:
         with finding_leaks(self._shared) as leaks:
             record = self._run_and_catch(schedule)
         self._tally.add(record)
+        self._gaps.add(record)
         if NO_REFUSAL in self._tally.reasons:
             raise NotExploredError.for_unsupported(self._tally.reasons[NO_REFUSAL])
         if record.failure is not None:
@@ -260,7 +264,7 @@ class MarkedSearch:
         for number in range(1, self._examples or EXAMPLES):
             if self._examples is None and number >= LEAST and time.monotonic() >= due:
                 break
-            record = run(self._draw(number), self._scenario)
+            record = self._gaps.run(self._draw(number))
             self._tally.add(record)
             if record.failure is not None:
                 if is_near_watchdog and record.failure.signature[1] == _LIMITS[0]:  # a long test, and not an endless loop
@@ -295,16 +299,18 @@ class MarkedSearch:
         summary = format_count(tally.schedules, "run")
         if self._examples is None and tally.schedules < EXAMPLES:
             summary += f" (stopped after {SECONDS:g} s; set examples= for more)"
-        if timed_out := tally.conditions.get(TIMED_OUT):
+        if timed_out := self._gaps.timed_out:
             summary += f", of which {timed_out:,} ended in a timeout that was made to expire"
         options.notes["summary"] = summary
         if tally.unpreempted:
             options.notes["threads"] = "  ".join(tally.unpreempted)
-        if not self._concurrent:
-            options.add_note("vacuous", "It starts no thread and no event loop, so there was nothing to reorder.")
-        tally.conditions.pop(CONCURRENT, None)
-        tally.conditions.pop(TIMED_OUT, None)
-        for warning in tally.warnings:
+        if tally.errors:
+            options.notes["errors"] = "\n".join(describe_errors(tally.errors))
+        tally.conditions.clear()  # they are the marker's own, and the gaps describe them
+        warnings = [*self._gaps.list_warnings(), *tally.warnings]
+        if self._leaks:
+            warnings.append(f"It {self._describe_leaks()}")
+        for warning in warnings:
             options.add_note("vacuous", warning)
         if tally.status is Status.UNKNOWN:
             options.notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())

@@ -16,7 +16,6 @@ import ctypes
 import gc
 import sys
 import weakref
-from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
 from collections.abc import Callable, Iterator
 from functools import partial

@@ -424,3 +424,21 @@ def test_sleeps_of_whole_milliseconds_add_up_exactly_in_the_usual_order(run_test
         assert time.monotonic() - began == pytest.approx(0.1, abs=0.0005)
     """
     run_tests(source).assert_outcomes(passed=1)
+
+
+def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
+    source = """
+    from concurrent.futures import ThreadPoolExecutor
+
+    @pytest.mark.killpoint(examples=5)
+    def test_job():
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit({}.pop, "key")
+
+    @pytest.mark.killpoint(examples=5)
+    def test_thread():
+        threading.Thread(target=time.sleep, args=(5,)).start()
+    """
+    result = run_tests(source, "-q")
+    result.assert_outcomes(passed=2)
+    result.stdout.fnmatch_lines(["errors: *test_job: Never retrieved: KeyError*", "vacuous: *test_thread: *Still unfinished*"])
