@@ -31,9 +31,19 @@ def _make_absolute(start: Directory, path: str) -> str:
 
 def mirror_project(machine: Machine, project: ProjectFiles, start: Directory, path: str, *, copy: bool) -> None:
     """Create the project's folders along a path on the disk.  With `copy`, also create the file at its end."""
+    is_relative = not path.startswith("/")
+    names = path.split("/")
+    for position, name in enumerate(names):
+        if name == "..":  # `a/../b` needs the folder `a`, which the normalized path omits
+            folder = _make_absolute(start, "/".join([*names[:position], "."]))
+            _mirror_path(machine, project, folder, is_relative=is_relative, copy=copy)
+    _mirror_path(machine, project, _make_absolute(start, path), is_relative=is_relative, copy=copy)
+
+
+def _mirror_path(machine: Machine, project: ProjectFiles, path: str, *, is_relative: bool, copy: bool) -> None:
     disk = machine.disk
     directory = disk.root
-    for entry in project.list_along(_make_absolute(start, path), is_relative=not path.startswith("/")):
+    for entry in project.list_along(path, is_relative=is_relative):
         name = posixpath.basename(entry.path)
         node = directory.find(name)
         is_removed = entry.path in disk.mirrored and name not in directory.implied

@@ -37,6 +37,19 @@ def test_an_app_lists_and_reads_its_project_except_for_data_and_dot_files(write)
     assert play({"a": app("shop.cli:main")}) == {"a": ["['first']", names, "hello top False"]}
 
 
+@pytest.mark.parametrize("folder", ["os.path.dirname(__file__)", "'.'"])
+def test_a_path_may_leave_a_folder_that_the_host_has_not_used(write, folder):
+    for name in ("first/unused.txt", "second/deep/unused.txt", "data/words.txt"):
+        write(name, "real")
+    source = f"""
+        import os
+
+        print(open({folder} + "/first/../second/deep/../../data/words.txt", "r+").read())
+        print(os.path.exists({folder} + "/absent/../data/words.txt"))
+    """
+    assert play({"a": app(write("script.py", source))}) == {"a": ["real", "False"]}
+
+
 def test_relative_paths_start_in_the_project_but_an_absolute_folder_is_the_hosts_own(write):
     write("VERSION", "1.0")
     write("static/css/site.css", "body")
