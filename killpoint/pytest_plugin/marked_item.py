@@ -34,7 +34,7 @@ __tracebackhide__ = True
 _SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals")
 """The marker's arguments that are attributes of the scenario."""
 
-_ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "recwarn", "time_machine", "freezer")
+_ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "capsysbinary", "capteesys", "recwarn", "time_machine", "freezer")
 _NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy", "_django_db_marker", "_live_server_helper")
 """The plugins of event loops read the first three themselves.  Those of pytest-django request fixtures of the session."""
 
@@ -101,7 +101,8 @@ class MarkedItem:
             if explicit:
                 raise
             current().notes["unexplored"] = error.category
-            self.suspicion = error.suspicion
+            if error.suspicion is not None:
+                self.suspicion = error.suspicion + self._describe_replaced_loop()
             raise pytest.skip.Exception(f"killpoint: {error}", _use_item_location=True) from None
         if failed is None:
             return
@@ -137,6 +138,17 @@ class MarkedItem:
         if backend == "trio" or self._item.get_closest_marker("trio"):
             return "trio"
         return "asyncio"
+
+    def _describe_replaced_loop(self) -> str:
+        """Return a clause that names the loop factory that the test has from pytest-asyncio or anyio, or an empty string."""
+        callspec = getattr(self._item, "callspec", None)
+        factory = None if callspec is None else callspec.params.get("_asyncio_loop_factory")
+        match self._item.funcargs.get("anyio_backend"):
+            case (_, {"loop_factory": chosen}):
+                factory = chosen
+        if factory is None:
+            return ""
+        return f"; the simulated event loop replaces that of {getattr(factory, '__qualname__', 'its loop factory')}"
 
     def _make_scenario(self, settings: dict[str, Any]) -> type[MarkedTest]:
         item = self._item

@@ -182,10 +182,10 @@ class MarkedSearch:
             raise NotExploredError.for_unsupported(_describe_limit(record))
         reason = clean(record.failure.reason, 400)
         if self.error is not None:
-            reason = clean(f"{type(self.error).__name__}: {self.error}".partition("\n")[0], 200)
+            reason = clean(f"{type(self.error).__name__}: {self.error}".partition("\n")[0].removesuffix(": "), 200)
         if _classify(record) == _UNSUPPORTED:
             raise NotExploredError.for_unsupported(reason + _list_handled(record, "not simulated", Handling.REFUSED, Handling.ESCAPED))
-        if self.error is not None:
+        if self.error is not None and locate(self.error):  # an exception from C code may have no traceback
             reason += f" at {locate(self.error)}"
         reason += _list_handled(record, "real files that the host did not get", Handling.HIDDEN)
         if self._tally.schedules > 1:

@@ -120,3 +120,40 @@ def test_the_factory_of_temporary_folders_is_new_in_each_run_and_real_afterwards
         def test_second(real_folder): pass
     """)
     result.assert_outcomes(passed=2)
+
+
+@pytest.mark.parametrize(("fixture", "expected"), [("capsysbinary", b"hello\n"), ("capteesys", "hello\n")])
+def test_each_variant_of_capsys_gets_the_output_of_one_run(run_all, fixture, expected):
+    result = run_all(f"""
+        def test_output({fixture}):
+            print("hello")
+            assert {fixture}.readouterr().out == {expected!r}
+            print("unread")
+    """)
+    result.assert_outcomes(passed=1)
+
+
+def test_a_skip_names_the_loop_factory_that_was_replaced(run_all):
+    source = """
+        import asyncio
+
+        class CountingLoop(asyncio.SelectorEventLoop): pass
+
+        @pytest.mark.anyio
+        @pytest.mark.parametrize("anyio_backend", [("asyncio", {"loop_factory": CountingLoop})])
+        async def test_loop(anyio_backend):
+            assert type(asyncio.get_running_loop()) is CountingLoop
+    """
+    result = run_all(source, "-p", "anyio.pytest_plugin")
+    result.stdout.fnmatch_lines(["SKIPPED*it passes outside*; the simulated event loop replaces that of CountingLoop"])
+
+
+def test_a_skip_has_no_empty_message_or_place(run_all):
+    result = run_all("""
+        def test_no_message(): raise KeyError
+
+        async def test_no_traceback():
+            import asyncio
+            asyncio.get_running_loop().call_exception_handler({"message": "lost", "exception": KeyError()})
+    """)
+    result.stdout.fnmatch_lines(["SKIPPED*: KeyError at *test_no_message", "SKIPPED*background error in the simulation: KeyError"])
