@@ -86,6 +86,9 @@ def as_bytes(data: Any) -> bytes:
     return data if type(data) is bytes else bytes(memoryview(data))
 
 
+_FILE_IO = io.FileIO
+
+
 class HostFile(io.RawIOBase):
     """The `io.FileIO` of a host.  `path` may be a descriptor, and `flags` are those of `os.open`."""
 
@@ -118,6 +121,10 @@ class HostFile(io.RawIOBase):
         self.mode = f"{kind}b{'+' if self._read and self._write else ''}"
         if flags & os.O_APPEND:
             file.position = file.size
+
+    @property  # type: ignore[misc]
+    def __class__(self) -> type:
+        return _FILE_IO  # for `functools.singledispatch`, which ignores the hooks of `isinstance`
 
     def __repr__(self) -> str:
         if self.closed:

@@ -48,9 +48,7 @@ def test_each_skip_names_its_own_cause(run_all, tmp_path_factory, monkeypatch):
 
         def test_unlucky():
             threading.Thread(target=int).start()
-            assert random.random() != first.setdefault("draw", random.random()) and len(first.setdefault(os.urandom(4), first)) < 4
-
-        first = {{}}
+            assert random.random() < 0.3
 
         def test_spin():
             while True: pass

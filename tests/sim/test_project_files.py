@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import functools
+import io
 import shutil
 import subprocess
 
@@ -109,3 +111,14 @@ def test_a_real_file_that_the_app_changes_is_named_and_can_be_hidden(write):
     script = write("script.py", "with open('state.json', 'a+') as file: file.seek(0); print(repr(file.read()))")
     assert str(state) in describe_files(app(script))
     assert play({"a": app(script, hide=["*.json"])}) == {"a": ["''"]}
+
+
+def test_an_unbuffered_file_is_dispatched_as_a_real_one():
+    describe = functools.singledispatch(lambda file: "unknown")
+    describe.register(io.FileIO, lambda file: "raw")
+
+    def program(host):
+        with open("data", "wb", buffering=0) as file:  # noqa: PTH123
+            print(describe(file))
+
+    assert play({"a": program}) == {"a": ["raw"]}
