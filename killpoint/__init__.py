@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from .sim.codec import ScheduleError
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
-    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, operation, planted, unique
+    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, unique
     from .sim.schedule import Boundary, Call, Inject, Noise, Schedule
     from .sim.session import Session
     from .testing.cluster import Cluster
@@ -71,6 +71,7 @@ __all__ = [
     "Unknown",
     "UnknownScenarioError",
     "affords",
+    "any_key",
     "app",
     "check",
     "check_crashes",
@@ -103,7 +104,7 @@ _HOMES = {
     "sim.codec": ("ScheduleError",),
     "sim.host": ("Disk", "Host", "Message"),
     "sim.interpose.escapes": ("EscapeError",),
-    "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "operation", "planted", "unique"),
+    "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "unique"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule"),
     "sim.session": ("Session",),
     "testing.cluster": ("Cluster",),

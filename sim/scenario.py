@@ -65,6 +65,7 @@ __all__ = [
     "Scenario",
     "ScenarioError",
     "Unknown",
+    "any_key",
     "operation",
     "planted",
     "unique",
@@ -98,6 +99,22 @@ class _Unique:
 
 unique = _Unique()
 """An argument generator for `operation` that yields 1, 2, 3, ..., so that no two calls in a run get the same value."""
+
+
+class _AnyKey(tuple[str, ...]):
+    """The type of `any_key`.  It is also a pool of the first few keys, for all code that draws calls one at a time."""
+
+    __slots__ = ()
+
+    def __repr__(self) -> str:
+        return "any_key"
+
+
+any_key = _AnyKey(("k1", "k2", "k3"))
+"""An argument generator for `operation` that lets Killpoint choose among the keys "k1", "k2", ...
+
+Some schedules contend for a few keys, and others write each key once.  The recovery phase reads all written keys back.
+"""
 
 
 class Client(SimHost):
@@ -136,7 +153,7 @@ class Client(SimHost):
 class OperationSpec(msgspec.Struct, frozen=True):
     """The declaration of one client operation.  See `operation` for the meaning of the fields.
 
-    Each `final` operation is called once, on the first client, after the recovery phase.
+    Each `final` operation is called once, on the first client, after the recovery phase.  With `any_key`, it is called for each written key.
     """
 
     name: str
@@ -159,8 +176,9 @@ def operation(
     Args:
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
         weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.
-        final: Call the operation once after all faults have ended, for example to read the final state.
-        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, or a sequence of values to choose from.
+        final: Call the operation once after all faults have ended, for example to read the final state.  An operation that takes
+            `any_key` is called for each written key.
+        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `any_key`, or a sequence of values to choose from.
 
     Returns:
         A decorator that marks the method and returns it.

@@ -32,7 +32,9 @@ from .execution.duration import check_returns, find_returned, is_standalone, lis
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
+from .execution.keys import list_chosen_keys
 from .execution.operations import execute_in_thread, execute_operation
+from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
 from .execution.shared_state import shared_state_of
 from .execution.validation import first_scenario_problem
@@ -580,6 +582,7 @@ class Session:
         if self._header.until_return and self.scenario._duration() is None:
             self._unfinished = check_returns(world, self._header.servers, check_hangs=self.scenario.check_hangs)
         self._check_deadlocks()
+        self._read_back()
         client = next(iter(self._clients.values()), None)
         if client is not None and client.open is not None:
             # The final operations run on this client, so wait until it is idle.
@@ -620,7 +623,16 @@ class Session:
             if machine.engine is not None and not self.stopped:
                 machine.engine.check_deadlocks()
 
+    def _read_back(self) -> None:
+        def list_idle() -> list[str]:
+            return [name for name in self._clients if self.is_idle(name)]
+
+        if not self.stopped:
+            read_keys_back(self.world, self.operations, list_idle, self._call, self.scenario.calm)
+
     def _final(self, client: _ClientState, spec: OperationSpec) -> None:
+        if list_chosen_keys(spec):  # the read-back has called it
+            return
         if self._call(Call(self.world.now, client.machine.name, spec.name)):
             self.world.run_until(lambda: client.open is None, within=spec.timeout + 1.0)
 

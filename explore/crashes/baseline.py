@@ -152,7 +152,8 @@ class BaselineRun(Session):
                 return
 
     def _call_final_operations(self) -> None:
-        """Call the scenario's final operations."""
+        """Read the written keys back, and call the scenario's final operations."""
+        self._read_back()
         client = next(iter(self._clients.values()), None)
         for spec in self.operations.values():
             if spec.final and client is not None and not self.stopped:

@@ -9,8 +9,9 @@ from typing import Protocol
 import msgspec
 
 from ...properties.history import Value
-from ...sim.scenario import OperationSpec, Scenario, unique
+from ...sim.scenario import OperationSpec, Scenario, any_key, unique
 from ...sim.schedule import Action, Call
+from .keys import KeyDrawer
 from .plans import Intent
 
 __all__ = ["NO_OPERATION", "Arguments", "CallDrawer", "drop_placeholders"]
@@ -36,9 +37,10 @@ class CallDrawer:
     """Draws calls of `operations`, which this schedule picks in proportion to `weights`."""
 
     def __init__(
-        self, scenario: type[Scenario], operations: Sequence[OperationSpec], weights: Sequence[float], arguments: Arguments
+        self, scenario: type[Scenario], operations: Sequence[OperationSpec], weights: Sequence[float], arguments: Arguments, keys: KeyDrawer
     ) -> None:
         self.arguments = arguments
+        self._keys = keys
         self._hosts = tuple(scenario.hosts)
         self._clients = scenario.client_names()
         self._operations = operations
@@ -61,6 +63,8 @@ class CallDrawer:
             if description is unique:
                 self._unique += 1
                 values[name] = self._unique
+            elif description is any_key:
+                values[name] = self._keys.draw(spec, name, random, shared)
             elif shared is not None and name in shared:
                 values[name] = shared[name]
             else:

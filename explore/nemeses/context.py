@@ -18,6 +18,7 @@ from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inje
 from ..calibration import FailoverMeasurement, InjectionPoint
 from ..reloading import find_reloaded
 from .calls import NO_OPERATION, Arguments, CallDrawer
+from .keys import KeyDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
@@ -105,7 +106,7 @@ class Context:
         """Whether faults outside the mix may be added.  They are not if the mix is empty or was chosen with `--faults`."""
         self.swarm = Swarm(random, self.kinds, operations, points())
         self.place = Placement(self.cast, self.swarm)
-        self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments)
+        self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments, KeyDrawer(self._operations, self.stream("keys")))
         self.used: list[str] = []
         """The names of the nemeses that have contributed to this schedule."""
         self.refusals: dict[str, str] = {}

@@ -1,0 +1,58 @@
+"""Choose the keys of one schedule's `any_key` arguments."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from random import Random
+
+from ...properties.history import Value
+from ...sim.execution.keys import list_chosen_keys, list_writers
+from ...sim.scenario import OperationSpec, any_key, unique
+
+__all__ = ["KeyDrawer"]
+
+FRESH = 0.6
+"""The share of schedules in which each write has a key of its own, so that no later write hides its loss."""
+RECENT = 0.8
+"""With fresh keys, the share of reads that take one of the last few keys."""
+
+
+class KeyDrawer:
+    """Draws either from a few contended keys, or a fresh key for each write.  `mode` decides which."""
+
+    def __init__(self, operations: Mapping[str, OperationSpec], mode: Random) -> None:
+        self._creators = _list_creators(operations)
+        self._is_fresh = mode.random() < FRESH and bool(self._creators)
+        self._contended = any_key[: mode.choice([1, 2, 2, 3])]
+        self._written = 0
+
+    def draw(self, spec: OperationSpec, name: str, random: Random, shared: dict[str, Value] | None) -> Value:
+        """Draw the key for argument `name`.  Related calls pass the same `shared`, so that their reads follow their writes."""
+        shared = {} if shared is None else shared
+        if self._is_fresh and self._creators.get(spec.name) == name:
+            self._written += 1
+            shared[name] = f"k{self._written}"
+        elif name not in shared:
+            shared[name] = self._draw_written(random) if self._is_fresh else self._draw_contended(spec, random)
+        return shared[name]
+
+    def _draw_contended(self, spec: OperationSpec, random: Random) -> str:
+        has_several_keys = len(list_chosen_keys(spec)) > 1
+        return random.choice(any_key if has_several_keys else self._contended)
+
+    def _draw_written(self, random: Random) -> str:
+        last = max(self._written, 1)
+        if random.random() < RECENT:
+            return f"k{max(last - random.choice([0, 0, 0, 1, 1, 2]), 1)}"
+        return f"k{random.randint(1, last)}"
+
+
+def _list_creators(operations: Mapping[str, OperationSpec]) -> dict[str, str]:
+    """Return the argument that gets a fresh key, by the name of the operation.
+
+    If some writes carry a value, only they get fresh keys.  A write such as `delete(key)` would do nothing with one.
+    """
+    writers = [spec for spec in list_writers(operations) if spec.weight > 0]
+    with_unique = [spec for spec in writers if any(description is unique for description in spec.arguments.values())]
+    with_value = [spec for spec in writers if len(spec.arguments) > len(list_chosen_keys(spec))]
+    return {spec.name: list_chosen_keys(spec)[-1] for spec in with_unique or with_value or writers}
