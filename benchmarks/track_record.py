@@ -35,7 +35,7 @@ from killpoint.cli.scenarios import installed
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario, reference_to
 from killpoint.explore.finding import LIMIT
-from killpoint.explore.generate import find_injection_points, generate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.ordering import READABLE
 from killpoint.properties._support.atomic_write import write_atomically
@@ -167,7 +167,7 @@ def enough(result: Hunt, limits: Limits) -> bool:
 def explored(scenario: type[Scenario], mutant: str | None, job: Hunt, limits: Limits) -> tuple[Hunt, Record | None]:
     """Explore until the first failure."""
     result = Hunt(job.scenario, job.mutant, job.seed, code())
-    find_injection_points(scenario)  # calibrate outside the measured time
+    _ = calibrate(scenario).points  # calibrate outside the measured time
     began = time.process_time()
 
     def count(_number: int, _record: Record) -> None:

@@ -7,40 +7,42 @@ few runs, and then aims faults at each observed situation with equal probability
 ALICE (Pillai et al. 2014) and CrashTuner (Lu et al. 2019) also place faults at observed events.  Killpoint needs no program analysis for
 this, because hosts report their role and phase.
 
-The result depends only on the scenario's code.  Cost: up to `RUNS` traced runs, once per process, and less than twice `event_budget`
-events.  The runs are the first schedules of seed 0, so a campaign that has checked those does not repeat them.
+A `Calibration` holds these points and all other measurements of a scenario.  It depends only on the scenario's code.  Cost of the points: up
+to `RUNS` traced runs, once per process, and less than twice `event_budget` events.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from functools import cached_property
 from random import Random
-from typing import TYPE_CHECKING, NamedTuple
+from typing import NamedTuple
+from weakref import ref
 
 import msgspec
 
 from ..properties.history import Observe
-from ..sim.base.thread_observer import observe_threads
+from ..sim.base.decisions import Place
+from ..sim.base.thread_observer import ThreadObserver, observe_threads
 from ..sim.execution.duration import await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
-from ..sim.schedule import UNLIMITED, Inject
+from ..sim.schedule import UNLIMITED, Inject, Schedule
 from ..sim.session import Session, run
 from .cost import is_expensive
-from .nemeses.thread_survey import ThreadProbe
 from .reloading import find_reloaded
-
-if TYPE_CHECKING:
-    from ..sim.schedule import Schedule
 
 __all__ = [
     "RUNS",
+    "Calibration",
     "FailoverMeasurement",
     "InjectionPoint",
     "ProgramMeasurement",
     "RunObservation",
+    "Target",
     "choose",
     "collect_injection_points",
     "event_budget",
@@ -49,12 +51,11 @@ __all__ = [
     "measure_failover",
     "measure_programs",
     "merge_points",
-    "observe_checked_run",
     "observe_run",
 ]
 
 RUNS = 6
-"""The number of opening schedules of each seed.  For seed 0 they are the calibration runs."""
+"""The number of calibration runs, and of the opening schedules of each seed."""
 
 EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 """The number of traced events after which calibration ends, in general and for an expensive scenario without roles and phases."""
@@ -106,6 +107,21 @@ class ProgramMeasurement(NamedTuple):
     servers: tuple[str, ...]
 
 
+class Target(NamedTuple):
+    """A place at which the threads of a host may be preempted.
+
+    Attributes:
+        visits: An estimate of how often they reach it in one run.
+        is_shared: Whether they conflict there on an object that they were seen to share.
+    """
+
+    host: str
+    place: Place
+    visits: int
+    weight: float
+    is_shared: bool
+
+
 class RunObservation(NamedTuple):
     """The findings of one calibration run.
 
@@ -120,6 +136,91 @@ class RunObservation(NamedTuple):
     events: int
     has_threads: bool
     aborted: bool
+
+
+@dataclass(frozen=True, eq=False)
+class Calibration:
+    """The measurements of a scenario.  Each is made when it is first read and never changes, so a search pays only for those that it uses.
+
+    `generate.calibrate` creates it, and supplies the two functions that need the generator.
+    """
+
+    _scenario: ref[type[Scenario]]
+    """A weak reference, so that a cache of calibrations does not keep scenarios alive."""
+    _draw_runs: Callable[[Calibration], Sequence[Schedule]]
+    _survey_threads: Callable[[Calibration, str | None], tuple[Target, ...]]
+    _observations: dict[int, RunObservation] = field(default_factory=dict)
+    _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
+
+    @property
+    def scenario(self) -> type[Scenario]:
+        """The measured scenario."""
+        scenario = self._scenario()
+        assert scenario is not None, "keep a reference to the scenario while its calibration is in use"
+        return scenario
+
+    @cached_property
+    def points(self) -> tuple[InjectionPoint, ...]:
+        """The injection points that the hosts reach in the calibration runs."""
+        return merge_points(self.scenario, self.observe())
+
+    @cached_property
+    def failover(self) -> FailoverMeasurement | None:
+        """How the scenario replaces its leader, or None if it has no single leader."""
+        return measure_failover(self.scenario)
+
+    @cached_property
+    def programs(self) -> ProgramMeasurement:
+        """How the programs of the system's hosts end."""
+        return measure_programs(self.scenario)
+
+    @cached_property
+    def _schedules(self) -> Sequence[Schedule]:
+        return self._draw_runs(self)
+
+    def find_targets(self, mutant: str | None) -> tuple[Target, ...]:
+        """Return the places for planned preemptions.  A scenario without threads needs no runs beyond those for its points."""
+        if mutant not in self._targets:
+            observations = list(self.observe())
+            has_threads = any(observation.has_threads for observation in observations)
+            self._targets[mutant] = self._survey_threads(self, mutant) if has_threads else ()
+        return self._targets[mutant]
+
+    def observe(self, stop: Callable[[], bool] = lambda: False) -> Iterator[RunObservation]:
+        """Yield the observations of the calibration runs, until the budget of events is spent or `stop` returns True."""
+        remaining = event_budget(self.scenario)
+        for number, schedule in enumerate(self._schedules):
+            if remaining <= 0 or stop():
+                return
+            if number not in self._observations:
+                self._observations[number] = observe_run(schedule, self.scenario)
+            observation = self._observations[number]
+            yield observation
+            if observation.aborted:  # every further run might also wait for the watchdog
+                return
+            remaining -= observation.events
+
+    def run(self, schedule: Schedule, number: int) -> Record:
+        """Run and check a campaign's schedule.  If it is also the calibration run of that number, observe it, to spare a second run."""
+        is_pending = 0 <= number < RUNS and number not in self._observations and schedule.mutant is None
+        if not is_pending or schedule != self._schedules[number].replace(scenario=schedule.scenario):
+            return run(schedule, self.scenario)
+        record, observation = _observe_checked_run(schedule, self.scenario)
+        if observation is not None:
+            self._observations[number] = observation
+        return record
+
+
+class _ThreadProbe(ThreadObserver):
+    """An observer that only finds out whether a host has several threads.  It does not slow the run down."""
+
+    found = False
+
+    def on_threads(self, role: str) -> bool:
+        """Note the host, unless it is a client."""
+        if role != "client":
+            self.found = True
+        return False
 
 
 class _BoundedTrace(list[TraceEvent]):
@@ -164,12 +265,12 @@ def choose(random: Random, among: Sequence[InjectionPoint]) -> InjectionPoint:
 
     Kill points have twice the weight of each other sort, because the scenario's author marked them as dangerous.
     """
-    for field in ("phase", "role", "sort", "event"):
-        values = sorted({getattr(point, field) for point in among})
-        if field == "sort" and "killpoint" in values:
+    for name in ("phase", "role", "sort", "event"):
+        values = sorted({getattr(point, name) for point in among})
+        if name == "sort" and "killpoint" in values:
             values.append("killpoint")
         value = random.choice(values)
-        among = [point for point in among if getattr(point, field) == value]
+        among = [point for point in among if getattr(point, name) == value]
     return among[0]
 
 
@@ -185,7 +286,7 @@ def event_budget(scenario: type[Scenario]) -> int:
 
 def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     """Run a schedule for at most `event_budget` events.  Properties are not checked, so a slow one cannot delay this."""
-    probe = ThreadProbe()
+    probe = _ThreadProbe()
     with observe_threads(probe):
         session = Session.under(schedule, scenario, trace=True, judge=False)
         world = session.world
@@ -207,9 +308,9 @@ def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     return _summarize(record, scenario, probe)
 
 
-def observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[Record, RunObservation | None]:
+def _observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[Record, RunObservation | None]:
     """Run and check a whole schedule.  Return its record, and the result of `observe_run` if this run is known to be the same."""
-    probe = ThreadProbe()
+    probe = _ThreadProbe()
     budget = event_budget(scenario)
     with observe_threads(probe):
         traced = run(schedule, scenario, trace_to=_BoundedTrace(budget), trace=True)
@@ -220,7 +321,7 @@ def observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[R
     return record, observation
 
 
-def _summarize(record: Record, scenario: type[Scenario], probe: ThreadProbe) -> RunObservation:
+def _summarize(record: Record, scenario: type[Scenario], probe: _ThreadProbe) -> RunObservation:
     trace = record.trace or ()
     points = frozenset(point for _, point in injection_point_hits(trace, scenario))
     return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None)

@@ -23,7 +23,7 @@ from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from ..sim.session import Session
-from .crashes.reasons import same_reason
+from .reasons import same_reason
 
 if TYPE_CHECKING:
     from ..sim.machine import Machine

@@ -15,7 +15,7 @@ The package has these parts, lowest first.  A part imports only from earlier one
 9. Executing and storing schedules: `execution`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
-`tests/project/test_sim_layers.py` checks the order.
+`tests/project/test_layers.py` checks the order.
 """
 
 import os

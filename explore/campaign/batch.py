@@ -18,12 +18,12 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..schedule_files import encode_run
+from ..sources import LoadedSources, ModuleSource
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .coverage import make_empty_tally
 from .loop import search
 from .profiler import Sampler
 from .sampling_timer import sample_main_thread
-from .sources import LoadedSources, ModuleSource
 
 __all__ = ["Batch", "Campaign", "CampaignFailure", "run_batch", "run_for_parent"]
 

@@ -21,9 +21,9 @@ import msgspec
 
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ..catalog import find_scenario
+from ..sources import LocalSources, killpoint_digest
 from ..workers import Worker, WorkerDiedError, WorkerPool, answer_calls
 from .batch import Batch, Campaign, run_for_parent
-from .sources import LocalSources, killpoint_digest
 
 __all__ = ["Pool", "PoolError", "cluster", "processes"]
 

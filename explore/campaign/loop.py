@@ -1,4 +1,4 @@
-"""The campaign loop: run the numbered schedules of a seed until one fails or all have passed.
+"""The search loop of `explore`, of pytest and of marked tests: run the numbered schedules of a seed until one fails or all have passed.
 
 Schedule n depends only on the seed and on n.  So an interrupted campaign can resume, and a campaign can be split between machines.
 """
@@ -15,7 +15,9 @@ from ...properties._support.interruption import check_watcher
 from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ..generate import generate_named, run_numbered
+from ...sim.schedule import Schedule
+from ...sim.session import run
+from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
 from .fault_free import find_fault_free_failure
 
@@ -33,13 +35,14 @@ def search(
     nemesis: str | NemesisLike | None = None,
     max_actions: int | None = None,
     reference: str | None = None,
+    execute: Callable[[Schedule], Record] | None = None,
     each: Callable[[int, Record], None] = lambda _number, _record: None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Record | None:
     """Run schedules `first` to `examples - 1`, and return the first failing record or None.
 
     `each` is called with the number and record of every run, including the failing one.  `stop` is called before every run, and ends the
-    search by returning True.
+    search by returning True.  `execute` replaces `run`, for a caller that watches the runs.
     """
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
@@ -49,7 +52,12 @@ def search(
                 return None
             schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
-            record = run_numbered(schedule, scenario, seed, number)
+            if execute is not None:
+                record = execute(schedule)
+            elif nemeses:
+                record = calibrate(scenario).run(schedule, number)
+            else:  # a script or a marked test draws its own schedules, and needs no calibration
+                record = run(schedule, scenario)
             if record.failure is None and not check_watcher.stopped:
                 record = find_fault_free_failure(scenario, number, record) or record
             record = msgspec.structs.replace(record, nemeses=nemeses)

@@ -9,7 +9,7 @@ import msgspec
 
 from ...report.crashes import DiskStateCoverage
 from ...sim.disk.states import COUNTLESS
-from ..campaign.sources import ModuleSource
+from ..sources import ModuleSource
 from .dedupe import CoveredStates, Sampling
 from .points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome, Point
 

@@ -13,9 +13,9 @@ import msgspec
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.crashes import Row
-from ..campaign.sources import LocalSources, ModuleSource
+from ..reasons import reason_pattern
+from ..sources import LocalSources, ModuleSource
 from .points import KILL, KINDS, Crash, CrashOutcome
-from .reasons import reason_pattern
 from .sweep import BoundaryCount
 
 __all__ = ["DETAILED", "FORMAT", "SweepState", "SweepStateError", "SweepTally", "SweepViolation", "load_sweep_state", "save_sweep_state"]

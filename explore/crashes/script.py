@@ -29,8 +29,8 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.threaded.waiter import calling_thread
 from ..errors import NemesisRefusedError
+from ..reasons import CheckEvidence, pattern_of
 from .imports import script_imports
-from .reasons import CheckEvidence, pattern_of
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
 from .script_schedules import ENDED, draw_schedule, find_points
 

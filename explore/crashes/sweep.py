@@ -28,13 +28,13 @@ from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
 from ...sim.servers import prepare_servers
-from ..campaign.sources import LoadedSources
+from ..reasons import place_of
+from ..sources import LoadedSources
 from ..workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
 from .fork import ForkPool, fork_is_safe
 from .plan import BoundaryCount, BoundaryStep, CrashChooser, SweepPlan
 from .points import KINDS, Crash, CrashOutcome, Point, crash_action
-from .reasons import place_of
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine

@@ -28,7 +28,7 @@ import msgspec
 from ..calibration import InjectionPoint
 from ..campaign.coverage import make_empty_tally
 from ..catalog import find_scenario, with_faults
-from ..generate import find_injection_points
+from ..generate import calibrate
 from ..workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
 from .job import Event, Request, ScheduleResult, run_schedules
@@ -189,7 +189,7 @@ def check_determinism(
     kind = with_faults(find_scenario(scenario), faults)
     pinned = kind.mutant(mutant).hash_seed
     seeds = HASH_SEEDS if pinned is None else (pinned, pinned)
-    parameters = _CheckParameters(scenario, seed, mutant, numbers, find_injection_points(kind), faults, python, seeds)
+    parameters = _CheckParameters(scenario, seed, mutant, numbers, calibrate(kind).points, faults, python, seeds)
     answers: tuple[dict[int, ScheduleResult], dict[int, ScheduleResult]] = ({}, {})
     differing: list[int] = []
     backwards = parameters.numbers[::-1]

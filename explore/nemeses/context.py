@@ -15,7 +15,7 @@ from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Schedule
-from ..calibration import FailoverMeasurement, InjectionPoint
+from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
 from ..reloading import find_reloaded
 from .calls import NO_OPERATION, Arguments, CallDrawer
 from .keys import KeyDrawer
@@ -61,17 +61,17 @@ class Context:
 
     def __init__(
         self,
-        scenario: type[Scenario],
+        calibration: Calibration,
         random: Random,
         *,
         seed: int,
         mutant: str | None,
         budget: str | None,
-        points: Callable[[], Sequence[InjectionPoint]],
-        failover: Callable[[], FailoverMeasurement | None] | None,
+        where: Sequence[InjectionPoint] | None,
         selects: Callable[[str, int], bool],
         arguments: Arguments,
     ) -> None:
+        scenario = calibration.scenario
         problem = first_scenario_problem(scenario)
         if problem is not None:
             raise ScenarioError(problem)
@@ -81,6 +81,9 @@ class Context:
         operations = operations or [NO_OPERATION]
         self.random = random
         self.scenario = scenario
+        self.calibration = calibration
+        self.calibrating = where is not None
+        """True if the injection points are given instead of measured, as they are for the calibration runs themselves."""
         self.cast = scenario.cast()
         self.hosts = self.cast.hosts
         self.clients = scenario.client_names()
@@ -97,21 +100,20 @@ class Context:
             persistence=scenario.persistence,
             reload=find_reloaded(scenario, mutant),
         )
-        if failover is not None:  # calibration runs get neither, so that the injection points do not depend on them
+        if not self.calibrating:  # calibration runs get neither, so that the injection points do not depend on them
             self.header = add_preemptions(self.header, scenario, self.stream("preemptions"))
             self.header = add_timing_noise(self.header, self.stream("timing"), WITH_CLIENTS if self.clients else 1.0)
         self.budget_is_free = budget is None
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
         self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
         """Whether faults outside the mix may be added.  They are not if the mix is empty or was chosen with `--faults`."""
-        self.swarm = Swarm(random, self.kinds, operations, points())
+        self.swarm = Swarm(random, self.kinds, operations, calibration.points if where is None else where)
         self.place = Placement(self.cast, self.swarm)
         self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments, KeyDrawer(self._operations, self.stream("keys")))
         self.used: list[str] = []
         """The names of the nemeses that have contributed to this schedule."""
         self.refusals: dict[str, str] = {}
         """Why each user's nemesis that raised `NotApplicableError` does not apply."""
-        self._failover = failover
 
     # -- for any nemesis --------------------------------------------------------------------------
 
@@ -208,14 +210,9 @@ class Context:
     # -- for the built-in nemeses -----------------------------------------------------------------
 
     @property
-    def calibrating(self) -> bool:
-        """True while the calibration runs themselves are drawn."""
-        return self._failover is None
-
-    @property
     def failover(self) -> FailoverMeasurement | None:
         """The calibration's measurement of a change of leader, or None if there is no single leader."""
-        return None if self._failover is None else self._failover()
+        return None if self.calibrating else self.calibration.failover
 
     def with_tag(self, *tags: str) -> list[Kind]:
         """Return the entries of the mix that have at least one of the tags."""

@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from math import sqrt
 from random import Random
-from typing import NamedTuple
 
 import msgspec
 
@@ -19,11 +18,12 @@ from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Noise, Schedule
 from ...sim.session import run
+from ..calibration import Target
 from .shared_objects import SharingSurvey
 from .switch_plans import rate_threads
 from .thread_survey import SurveyedThread, rate_site
 
-__all__ = ["SURVEY_RUNS", "Target", "add_preemptions", "find_targets", "plan_preemptions"]
+__all__ = ["SURVEY_RUNS", "add_preemptions", "find_targets", "plan_preemptions"]
 
 SURVEY_RUNS = 3
 """The number of schedules whose calls a survey makes."""
@@ -43,21 +43,6 @@ _IN_WINDOW, _IN_CYCLE = 4.0, 12.0
 """The weights of a place between two accesses to a shared object, as in a loop over it, and of one after the first lock of a cycle."""
 _LOCKED = 0.3
 """The factor on the weight of a place under a lock.  It matters only if another thread does not take that lock."""
-
-
-class Target(NamedTuple):
-    """A place at which the threads of a host may be preempted.
-
-    Attributes:
-        visits: An estimate of how often they reach it in one run.
-        is_shared: Whether they conflict there on an object that they were seen to share.
-    """
-
-    host: str
-    place: Place
-    visits: int
-    weight: float
-    is_shared: bool
 
 
 def add_preemptions(schedule: Schedule, scenario: type[Scenario], random: Random) -> Schedule:

@@ -19,8 +19,8 @@ from typing import TYPE_CHECKING
 from ...sim.base.decisions import Place
 from ...sim.threaded.code_files import classify
 from ...sim.threaded.preemption import list_held_locks
-from ..explain.races.identities import Identities
-from ..explain.races.operands import EMPTY, read_slot
+from ..objects.identities import Identities
+from ..objects.operands import EMPTY, read_slot
 from .thread_survey import Survey
 
 if TYPE_CHECKING:

@@ -31,7 +31,7 @@ from .lock_orders import Cycle, LockOrders
 if TYPE_CHECKING:
     from ...sim.threaded.thread import SimThread
 
-__all__ = ["Site", "Survey", "SurveyedThread", "ThreadProbe", "find_conflicts", "rate_site"]
+__all__ = ["Site", "Survey", "SurveyedThread", "find_conflicts", "rate_site"]
 
 _WINDOW = 12
 """The number of preceding lines in which an access opens a window."""
@@ -103,18 +103,6 @@ def _stop_observing(thread: SimThread) -> None:
     noise = thread.engine.world.noise
     noise.observer = None
     noise.forced_count += 1  # each host then chooses its watched functions again
-
-
-class ThreadProbe(ThreadObserver):
-    """An observer that only finds out whether a host has several threads.  It does not slow the run down."""
-
-    found = False
-
-    def on_threads(self, role: str) -> bool:
-        """Note the host, unless it is a client."""
-        if role != "client":
-            self.found = True
-        return False
 
 
 @dataclass(eq=False, slots=True)

@@ -24,13 +24,13 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Inject, Schedule
 from ...sim.session import LINGER
 from ..calibration import InjectionPoint
-from ..generate import cached_failover, has_quorum_contention
+from ..generate import calibrate
 from .denoise import disturb_calls
 from .idle_actions import without_idle
 from .mutations import mutate_schedule, mutate_without_noise, other_calls, tail
 from .ordering import DRAWN, READABLE, has_noise, load
 from .resample import named_calls
-from .restarts import generate_contention_prefix, generate_prefix, leader_crashes, one_round, quick_failovers
+from .restarts import generate_contention_prefix, generate_prefix, has_quorum_contention, leader_crashes, one_round, quick_failovers
 
 __all__ = ["Population"]
 
@@ -99,9 +99,9 @@ class Population:
         faults = sum(isinstance(action, Inject) for action in parent.actions)
         if faults > 2:
             sources.append(leader_crashes)
-        if faults > READABLE and cached_failover(self._scenario) is not None:
+        if faults > READABLE and calibrate(self._scenario).failover is not None:
             sources.append(one_round)
-        if cached_failover(self._scenario) is not None and len(named_calls(record)) > 2:
+        if calibrate(self._scenario).failover is not None and len(named_calls(record)) > 2:
             sources.append(quick_failovers)
         if len(parent.actions) - faults > max(faults, 3):
             sources.append(other_calls)

@@ -15,12 +15,16 @@ from random import Random
 from msgspec.structs import replace
 
 from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
+from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
 from ..calibration import InjectionPoint, log_uniform
-from ..generate import cached_failover, fault_mix, find_injection_points, generate_calibrated, generate_contention
+from ..generate import apply_nemesis, calibrate, draw_argument, draw_schedule, fault_mix
+from ..nemeses.context import Context
+from ..nemeses.default import DEFAULT_WITHOUT_REWRITES
 from ..nemeses.double_crash import CRASHES
+from ..nemeses.kinds import with_tag
 from ..nemeses.leader_churn import prefer_killpoints
 from .denoise import without_noise
 from .idle_actions import without_idle
@@ -29,7 +33,15 @@ from .ordering import READABLE
 from .resample import named_calls
 from .simplify import time_of
 
-__all__ = ["generate_contention_prefix", "generate_prefix", "leader_crashes", "one_round", "quick_failovers"]
+__all__ = [
+    "generate_contention",
+    "generate_contention_prefix",
+    "generate_prefix",
+    "has_quorum_contention",
+    "leader_crashes",
+    "one_round",
+    "quick_failovers",
+]
 
 PREFIX = 20
 """The number of actions that a random restart takes from a generated schedule."""
@@ -37,8 +49,27 @@ PREFIX = 20
 
 def generate_prefix(record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return the first actions of a newly generated schedule."""
-    fresh = generate_calibrated(scenario, random.getrandbits(32), 0, mutant=record.schedule.mutant).schedule
+    fresh = draw_schedule(calibrate(scenario), random.getrandbits(32), 0, mutant=record.schedule.mutant).schedule
     return without_noise(record.schedule).replace(seed=fresh.seed, actions=fresh.actions[:PREFIX])
+
+
+def has_quorum_contention(scenario: type[Scenario]) -> bool:
+    """Return True if clients can contend for quorums: a majority leaves a host out, and no leader orders their requests."""
+    return scenario._draws_calls() and scenario.clients > 1 and len(scenario.hosts) > 2 and calibrate(scenario).failover is None
+
+
+def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | None = None, bridged: bool = False) -> Schedule:
+    """Return a schedule with partial broadcasts, usually from `quorum-contention`.  If `bridged`, prefer `bridge-restart`."""
+    random = Random(keyed_integer(seed, "contended"))
+    mix = fault_mix(scenario, mutant)
+    bridged = bridged and "partition" in mix.names() and bool(with_tag(mix, scenario.cast(), "crash")) and has_quorum_contention(scenario)
+    chosen = "bridge" if bridged else "partial"
+
+    def selects(key: str, _count: int) -> bool:
+        return key == chosen
+
+    ctx = Context(calibrate(scenario), random, seed=seed, mutant=mutant, budget=None, where=None, selects=selects, arguments=draw_argument)
+    return apply_nemesis(ctx, DEFAULT_WITHOUT_REWRITES)
 
 
 def generate_contention_prefix(record: Record, scenario: type[Scenario], _points: Sequence[InjectionPoint], random: Random) -> Schedule:
@@ -51,7 +82,7 @@ def generate_contention_prefix(record: Record, scenario: type[Scenario], _points
 
 def leader_crashes(record: Record, scenario: type[Scenario], points: Sequence[InjectionPoint], random: Random) -> Schedule:
     """Return a schedule that crashes each new leader at a boundary.  Fall back to a mutation if the scenario has no leader to crash."""
-    known = cached_failover(scenario)
+    known = calibrate(scenario).failover
     if known is None or not known.after or (crash := _draw_leader_crash(record, scenario, random)) is None:
         return mutate_schedule(record, scenario, points, random)
     leader = scenario.roles[0]
@@ -69,7 +100,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], points: Sequence[I
     The first leader usually crashes during the first call, so that its client retries.  A restart changes the leader faster than a timeout,
     and may replace a slow network and several partitions.  Fall back to a mutation if the scenario has no leader to crash.
     """
-    known, crash = cached_failover(scenario), _draw_leader_crash(record, scenario, random)
+    known, crash = calibrate(scenario).failover, _draw_leader_crash(record, scenario, random)
     if known is None or crash is None:
         return mutate_schedule(record, scenario, points, random)
     leader, clients = scenario.roles[0], scenario.client_names()
@@ -82,7 +113,7 @@ def quick_failovers(record: Record, scenario: type[Scenario], points: Sequence[I
         actions.append(replace(call, at=round(at, 3), client=random.choice(clients[1:] or clients) if place else clients[0]))
         at += gap * random.random()
     times = [action.at for action in actions[:-1]]
-    places = [point for point in find_injection_points(scenario) if point.role == leader]
+    places = [point for point in calibrate(scenario).points if point.role == leader]
     serving = [point for point in places if point.sort == "killpoint"] or places
     for number in range(READABLE - len(calls)):
         fault = replace(crash, duration=AT_ONCE)
@@ -119,7 +150,7 @@ def one_round(record: Record, scenario: type[Scenario], points: Sequence[Injecti
 
     Repeated failovers may be needed only under a particular setting, so each setting is reset to its simplest value with probability 0.5.
     """
-    known, actions = cached_failover(scenario), without_idle(record)
+    known, actions = calibrate(scenario).failover, without_idle(record)
     faults = [action for action in actions if isinstance(action, Inject)]
     timed, waiting = [one for one in faults if one.boundary is None], [one for one in faults if one.boundary is not None]
     if known is None or not timed or not waiting:

@@ -10,7 +10,7 @@ from typing import Any
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
 
-from ..explore.generate import find_injection_points
+from ..explore.generate import calibrate
 from ..explore.nemeses.context import fault_mix
 from ..explore.options import current
 from ..properties.history import Value
@@ -224,7 +224,7 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     ]
     if "kill" in kinds:
         points = st.deferred(
-            lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in find_injection_points(scenario))])))
+            lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in calibrate(scenario).points)])))
         )
         rules += [rule(host=hosts)(base.kill), rule(host=st.just(ANY) | hosts, point=points)(base.kill_at)]
     if "power-loss" in kinds:

@@ -11,6 +11,7 @@ from traceback import walk_tb
 
 import pytest
 
+from ..explore.campaign.loop import search
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
@@ -128,9 +129,6 @@ class MarkedSearch:
         except SimulatorError as error:
             raise NotExploredError.for_unsupported(str(error)) from error
 
-    def _draw(self, number: int) -> Schedule:
-        return generate(self._scenario, self._options.seed, number)
-
     def _run_and_catch(self, schedule: Schedule) -> Record:
         """Execute a schedule, and keep the test's exception in `error`."""
         errors: list[BaseException] = []
@@ -154,7 +152,7 @@ class MarkedSearch:
 
     def _run_quietly(self) -> PropertyFailedError | None:
         """Run the schedule without noise twice, to find failures that need no reordering and state that leaks between runs."""
-        schedule = self._draw(0)
+        schedule = generate(self._scenario, self._options.seed, 0)
         with finding_leaks(self._shared) as leaks:
             record = self._run_and_catch(schedule)
         self._tally.add(record)
@@ -261,16 +259,25 @@ class MarkedSearch:
             return None
         due = self._started + SECONDS
         is_near_watchdog = time.monotonic() - self._started > watchdog.limit / 2
-        for number in range(1, self._examples or EXAMPLES):
-            if self._examples is None and number >= LEAST and time.monotonic() >= due:
-                break
-            record = self._gaps.run(self._draw(number))
-            self._tally.add(record)
-            if record.failure is not None:
-                if is_near_watchdog and record.failure.signature[1] == _LIMITS[0]:  # a long test, and not an endless loop
-                    raise NotExploredError.for_unsupported(_describe_limit(record))
-                self._note_search()
-                return self._shrink(record)
+
+        def is_out_of_time() -> bool:
+            return self._examples is None and self._tally.schedules >= LEAST and time.monotonic() >= due
+
+        record = search(
+            self._scenario,
+            seed=self._options.seed,
+            first=1,
+            examples=self._examples or EXAMPLES,
+            execute=self._gaps.run,
+            each=lambda _number, record: self._tally.add(record),
+            stop=is_out_of_time,
+        )
+        if record is not None:
+            assert record.failure is not None
+            if is_near_watchdog and record.failure.signature[1] == _LIMITS[0]:  # a long test, and not an endless loop
+                raise NotExploredError.for_unsupported(_describe_limit(record))
+            self._note_search()
+            return self._shrink(record)
         self._write_notes()
         self._check_determinism()
         return None

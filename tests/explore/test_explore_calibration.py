@@ -12,7 +12,7 @@ from replicated_register import ReplicatedRegister
 
 from killpoint import Host, faults
 from killpoint.explore.calibration import InjectionPoint, choose
-from killpoint.explore.generate import find_injection_points, generate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import ANY
 from killpoint.sim.schedule import Inject
@@ -40,7 +40,7 @@ class Changing(OneServer):
 
 
 def test_points_are_distinguished_by_declared_roles_and_phases() -> None:
-    found = find_injection_points(Changing)
+    found = calibrate(Changing).points
     assert InjectionPoint("starting", "", "disk", "disk:write") in found
     assert InjectionPoint("working", "leader", "killpoint", "tick") in found
     assert InjectionPoint("", "", "killpoint", "unreached") in found
@@ -49,15 +49,15 @@ def test_points_are_distinguished_by_declared_roles_and_phases() -> None:
 
 
 def test_a_scenario_without_declarations_gets_its_observed_points() -> None:
-    found = find_injection_points(ReplicatedRegister)
+    found = calibrate(ReplicatedRegister).points
     assert {crossing.event for crossing in found} == {"send", "deliver"}
     assert {(crossing.phase, crossing.role) for crossing in found} == {("", "")}
 
 
 def test_calibration_is_cached_and_deterministic() -> None:
-    assert find_injection_points(CivicTrust) is find_injection_points(CivicTrust)
+    assert calibrate(CivicTrust).points is calibrate(CivicTrust).points
     again = type("Again", (Changing,), {"name": "Changing"})
-    assert find_injection_points(again) == find_injection_points(Changing)
+    assert calibrate(again).points == calibrate(Changing).points
 
 
 def test_rare_situations_are_chosen_as_often_as_common_ones() -> None:

@@ -11,7 +11,7 @@ from killpoint import Call, Inject, Scenario, app, faults, operation
 from killpoint.explore import calibration
 from killpoint.explore.calibration import RUNS, event_budget, observe_run
 from killpoint.explore.campaign.loop import search
-from killpoint.explore.generate import find_injection_points, generate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.sim.session import run
 
 
@@ -98,7 +98,7 @@ def test_calibration_ends_in_the_middle_of_a_busy_run(monkeypatch):
             await trio.sleep(0.001)
 
     scenario = type("Busy", (make_scenario([]),), {"hosts": {"a": busy}})
-    assert "disk:write" in {point.event for point in find_injection_points(scenario)}
+    assert "disk:write" in {point.event for point in calibrate(scenario).points}
     assert len(writes) <= 100
     assert observe_run(generate(scenario, 0, 0), scenario).events == 100
 

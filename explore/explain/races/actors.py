@@ -12,9 +12,9 @@ from ....sim.interpose.threaded import asyncio_api
 from ....sim.runtime import host_threads
 from ....sim.threaded.context import here
 from ....sim.threaded.thread import SimThread
+from ...objects.identities import Identities
+from ...objects.operands import read_slot
 from .files import is_observed
-from .identities import Identities
-from .operands import read_slot
 from .timeline import Actor, Timeline
 
 __all__ = ["Actors"]

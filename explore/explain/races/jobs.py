@@ -8,8 +8,8 @@ from types import FrameType
 
 from ....sim.interpose.threaded import jobs
 from ....sim.runtime.trio_delays import DelayedDeadlines
-from .identities import Identities
-from .operands import read_slot
+from ...objects.identities import Identities
+from ...objects.operands import read_slot
 from .timeline import Actor, Submission
 
 __all__ = ["JobTracker"]

@@ -29,9 +29,9 @@ from typing import Any, NamedTuple
 
 from ....sim.base.frames import is_simulator
 from ....sim.interpose.mutexes import HostLock
+from ...objects.identities import Identities
+from ...objects.operands import EMPTY, read_slot
 from .bytecode import Instruction
-from .identities import Identities
-from .operands import EMPTY, read_slot
 from .timeline import LOCK, WHOLE, Variable
 
 __all__ = ["ObjectKey", "Use", "VariableFinder", "get_type_name"]

@@ -12,7 +12,7 @@ from explore_scenarios import OneServer
 
 from killpoint.explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from killpoint.explore.campaign.sampling_timer import is_sampling, sample_main_thread
-from killpoint.explore.generate import find_injection_points
+from killpoint.explore.generate import calibrate
 from killpoint.properties import (
     Complete,
     History,
@@ -204,7 +204,7 @@ def test_an_existing_alarm_handler_is_left_alone():
 
 
 def test_calibration_checks_no_properties():
-    assert find_injection_points(Patient) == find_injection_points(OneServer)
+    assert calibrate(Patient).points == calibrate(OneServer).points
 
 
 @pytest.mark.parametrize(("given", "seconds"), [("", 60.0), ("2.5", 2.5), ("0", float("inf"))])

@@ -8,7 +8,7 @@ import pytest
 
 from killpoint import faults
 from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
-from killpoint.explore.generate import cached_failover, generate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.explore.nemeses.default import DEFAULT, ONE_IN
 from killpoint.explore.nemeses.leader_churn import LeaderChurn
 from killpoint.model.civictrust.scenario import CivicTrust
@@ -61,7 +61,7 @@ def test_successive_leaders_are_killed_at_injection_points_and_at_random_times()
 
 
 def test_calibration_finds_the_points_during_and_after_a_failover() -> None:
-    known = cached_failover(CivicTrust)
+    known = calibrate(CivicTrust).failover
     assert known is not None
     assert 0.1 < known.seconds < 1.0
     assert InjectionPoint("election", "follower", "killpoint", "raft-after-send") in known.meanwhile

@@ -12,7 +12,7 @@ import trio
 from killpoint import Client, Host, Scenario, faults, operation
 from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.campaign import search
-from killpoint.explore.generate import generate, generate_calibrated
+from killpoint.explore.generate import calibrate, draw_schedule, generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.leader_pause import LeaderPause
 from killpoint.properties import NoDuplicates
@@ -136,6 +136,6 @@ def test_the_nemesis_needs_a_leader_that_can_be_paused(monkeypatch: pytest.Monke
     monkeypatch.setitem(ONE_IN, "burst", 10**9)
     monkeypatch.setitem(ONE_IN, "partial", 10**9)
     monkeypatch.setitem(ONE_IN, "rivals", 10**9)
-    schedules = [generate_calibrated(Tickets, 1, number).schedule for number in range(10)]
+    schedules = [draw_schedule(calibrate(Tickets), 1, number).schedule for number in range(10)]
     struck = [one.fault for schedule in schedules for one in schedule.actions if isinstance(one, Inject)]
     assert {(type(fault), fault.target) for fault in struck} == {(Pause, "leader"), (Partition, "leader")}

@@ -7,7 +7,7 @@ from random import Random
 
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.calibration import InjectionPoint
-from killpoint.explore.generate import cached_failover, generate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.explore.nemeses.pause_race import PauseRace
 from killpoint.sim.fault import AT_ONCE, Cast
 from killpoint.sim.faults import Kill, Partition, Pause
@@ -90,6 +90,6 @@ def raced(scenario: type[Scenario]) -> int:
 
 
 def test_the_nemesis_needs_several_hosts_without_a_leader() -> None:
-    assert cached_failover(Peers) is None
+    assert calibrate(Peers).failover is None
     assert raced(Peers) > 8
     assert raced(OneHost) == 0

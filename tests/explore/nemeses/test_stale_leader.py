@@ -9,7 +9,7 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
-from killpoint.explore.generate import Draft, Traits, generate, generate_calibrated
+from killpoint.explore.generate import Draft, Traits, calibrate, draw_schedule, generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.stale_leader import StaleLeader
@@ -122,7 +122,7 @@ class LongestLogWins(Replicated):
 
 
 def rivalries(scenario, examples):
-    return (generate_calibrated(scenario, 0, number).schedule for number in range(examples) if Traits.of(0, number).rivals)
+    return (draw_schedule(calibrate(scenario), 0, number).schedule for number in range(examples) if Traits.of(0, number).rivals)
 
 
 def test_planned_calls_mostly_share_a_key_and_the_network_is_not_slow():

@@ -10,7 +10,7 @@ import trio._core._run
 
 from killpoint.explore.explain.races.bytecode import describe_code
 from killpoint.explore.explain.races.instructions import watch_instructions
-from killpoint.explore.explain.races.operands import read_slot
+from killpoint.explore.objects.operands import read_slot
 
 
 def walk_code(code):

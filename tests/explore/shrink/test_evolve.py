@@ -9,7 +9,7 @@ from explore_scenarios import Forgetful, OneServer, Rough
 
 from killpoint import operation, unique
 from killpoint.explore.catalog import find_scenario, with_faults
-from killpoint.explore.generate import find_injection_points, generate
+from killpoint.explore.generate import calibrate, generate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.evolve import Population
 from killpoint.explore.shrink.mutations import mutate_without_noise, other_calls
@@ -28,7 +28,7 @@ KILL = Inject(0.3, Kill(target="n1", duration=0.1))
 
 
 def proposed(schedule, scenario, number=0):
-    population = Population(run(schedule, scenario), scenario, find_injection_points(scenario), number)
+    population = Population(run(schedule, scenario), scenario, calibrate(scenario).points, number)
     return [population.propose()[1] for _ in range(200)]
 
 

@@ -11,7 +11,7 @@ import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
 
-from ....sim.base.platform import require_platform
+from ...sim.base.platform import require_platform
 
 __all__ = ["EMPTY", "read_slot"]
 

@@ -7,18 +7,18 @@ from multiprocessing.connection import Connection
 
 import msgspec
 
-from ...properties.history import Value
-from ...properties.verdict import Status
-from ...report.crashes import DiskStateCoverage
-from ...sim.runtime.watchdog import watchdog
-from ...sim.schedule import Schedule
-from ...sim.session import run
-from ..campaign.sources import LoadedSources, ModuleSource
-from ..catalog import find_scenario
-from ..schedule_files import encode_run
-from .points import KINDS, Crash, CrashOutcome
-from .sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
-from .workload import workload
+from ..properties.history import Value
+from ..properties.verdict import Status
+from ..report.crashes import DiskStateCoverage
+from ..sim.runtime.watchdog import watchdog
+from ..sim.schedule import Schedule
+from ..sim.session import run
+from .catalog import find_scenario
+from .crashes.points import KINDS, Crash, CrashOutcome
+from .crashes.sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
+from .crashes.workload import workload
+from .schedule_files import encode_run
+from .sources import LoadedSources, ModuleSource
 
 __all__ = ["CrashFinished", "SweepRequest", "SweepStarted", "rerun", "run_sweep"]
 

@@ -1,0 +1,1 @@
+"""Identify the objects that running code accesses, for the survey of threads and for the explanation of races."""

@@ -1,0 +1,91 @@
+"""Released ways to draw a schedule that the generator no longer uses.  `_moved.py` serves them under their old paths."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from random import Random
+from typing import NamedTuple
+
+from .explore.arguments import draw_argument
+from .explore.calibration import FailoverMeasurement, InjectionPoint, merge_points
+from .explore.generate import apply_nemesis, calibrate
+from .explore.nemeses.calls import Arguments
+from .explore.nemeses.context import Context
+from .explore.nemeses.default import DEFAULT_WITHOUT_REWRITES, ONE_IN
+from .sim.noise import keyed_integer
+from .sim.scenario import Scenario
+from .sim.schedule import Action
+
+__all__ = ["Draft", "Traits", "find_failover", "find_injection_points"]
+
+
+class Traits(NamedTuple):
+    """Flags that enable optional built-in nemeses for one schedule.  A `Draft` ignores those that do not apply."""
+
+    sleepy: bool = False
+    """Use the `leader-pause` nemesis."""
+    limping: bool = False
+    """Use the `slow-disk` nemesis."""
+    straggling: bool = False
+    """Use the `late-messages` nemesis."""
+    relapses: bool = False
+    """Use the `double-crash` nemesis."""
+    once: bool = False
+    """Use the `single-failover` nemesis."""
+    partial: bool = False
+    """Use the `partial-broadcasts` and `quorum-contention` nemeses."""
+    rivals: bool = False
+    """Use the `stale-leader` nemesis."""
+    bridged: bool = False
+    """Use the `bridge-restart` nemesis."""
+
+    @classmethod
+    def of(cls, seed: int, number: int) -> Traits:
+        """Return the traits of a numbered schedule."""
+        return cls(*(keyed_integer(seed, key, number) % ONE_IN[key] == 0 for key in _TRAIT_KEYS))
+
+
+_TRAIT_KEYS = ("sleep", "limp", "straggle", "relapse rounds", "once", "partial", "rivals", "bridge")
+
+
+class Draft:
+    """A schedule of the default nemeses, without rewrites, whose actions are taken one at a time.  `header` holds all other fields."""
+
+    def __init__(
+        self,
+        scenario: type[Scenario],
+        random: Random,
+        *,
+        seed: int,
+        mutant: str | None = None,
+        budget: str | None = None,
+        where: Sequence[InjectionPoint] | None = None,
+        traits: Traits = Traits(),  # noqa: B008  # immutable
+    ) -> None:
+        selected = dict(zip(_TRAIT_KEYS, traits, strict=True))
+
+        def selects(key: str, _count: int) -> bool:
+            return selected.get(key, False)
+
+        calibration = calibrate(scenario)
+        ctx = Context(calibration, random, seed=seed, mutant=mutant, budget=budget, where=where, selects=selects, arguments=draw_argument)
+        if ctx.has_calls and scenario.mutant(mutant)._duration() is None:
+            self._actions: Iterator[Action] = iter(DEFAULT_WITHOUT_REWRITES(ctx) or ())
+        else:  # the times of the actions depend on the last one
+            self._actions = iter(apply_nemesis(ctx, DEFAULT_WITHOUT_REWRITES).actions)
+        self._ctx, self.header = ctx, ctx.header
+
+    def next(self, random: Random, arguments: Arguments = draw_argument) -> Action | None:
+        """Draw the next action, or return None at the end."""
+        self._ctx.random, self._ctx.calls.arguments = random, arguments
+        return next(self._actions, None)
+
+
+def find_injection_points(scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> tuple[InjectionPoint, ...]:
+    """Return the injection points of the scenario's calibration.  `stop` is called before each run."""
+    return merge_points(scenario, calibrate(scenario).observe(stop))
+
+
+def find_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
+    """Return the failover of the scenario's calibration."""
+    return calibrate(scenario).failover
