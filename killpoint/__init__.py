@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
     from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, unique
-    from .sim.schedule import Boundary, Call, Inject, Noise, Schedule
+    from .sim.schedule import Boundary, Call, Inject, Noise, Schedule, Trigger
     from .sim.session import Session
     from .testing.cluster import Cluster
     from .testing.cluster_machine import ClusterMachine
@@ -68,6 +68,7 @@ __all__ = [
     "Schedule",
     "ScheduleError",
     "Session",
+    "Trigger",
     "Unknown",
     "UnknownScenarioError",
     "affords",
@@ -105,7 +106,7 @@ _HOMES = {
     "sim.host": ("Disk", "Host", "Message"),
     "sim.interpose.escapes": ("EscapeError",),
     "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "unique"),
-    "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule"),
+    "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule", "Trigger"),
     "sim.session": ("Session",),
     "testing.cluster": ("Cluster",),
     "testing.cluster_machine": ("ClusterMachine",),

@@ -13,6 +13,7 @@
 from .explore.nemeses.base import Nemesis, any_of, chance, first_of, when, with_background, with_rewrites
 from .explore.nemeses.bridge_restart import bridge_restart
 from .explore.nemeses.bursts import bursts
+from .explore.nemeses.chains import chains, held_messages
 from .explore.nemeses.context import Context, NotApplicableError
 from .explore.nemeses.default import DEFAULT
 from .explore.nemeses.double_crash import crash_pairs, double_crash
@@ -35,11 +36,13 @@ __all__ = [
     "any_of",
     "bridge_restart",
     "bursts",
+    "chains",
     "chance",
     "crash_pairs",
     "double_crash",
     "fault_pairs",
     "first_of",
+    "held_messages",
     "key_theft",
     "late_messages",
     "leader_churn",

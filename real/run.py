@@ -33,9 +33,10 @@ from ..sim.injecting.targeting import ArmedFault
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.recording.monitoring import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
-from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule
+from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule, Trigger
 from ..sim.servers import find_servers
 from ..sim.session import LINGER
+from ..sim.session import run as simulate
 from .bridge import ThreadedClient, TrioBridge
 from .client_threads import needs_threads
 from .clients import ClientRunner, LocalChannel
@@ -78,7 +79,7 @@ def run_for_real(
     """Execute a schedule on real processes on this machine.
 
     Args:
-        schedule: The actions to execute.  Their times are real seconds.
+        schedule: The actions to execute.  Their times are real seconds.  A simulated run first decides when triggered faults strike.
         scenario: The scenario class, without a mutant applied.
         folder: The folder for the hosts' files.  It must be empty or not exist.
         reference: The name by which the host processes find the scenario.
@@ -101,6 +102,8 @@ def run_for_real(
     if servers := find_servers(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")
+    if any(isinstance(action, Inject) and isinstance(action.boundary, Trigger) for action in schedule.actions):
+        schedule = simulate(schedule, scenario, judge=False).pinned or schedule
     try:
         folder.mkdir(parents=True, exist_ok=True)
         if any(folder.iterdir()):

@@ -18,6 +18,7 @@ from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
     Action,
+    Boundary,
     Call,
     CollectionNoise,
     DelayNoise,
@@ -30,6 +31,7 @@ from ..sim.schedule import (
     Schedule,
     TaskNoise,
     TcpNoise,
+    Trigger,
 )
 from .formatting import clean, duration, event_text, format_action_time, format_count, idle_text, instant, loss_text, seconds, value_text
 from .hosts import TracedHostState, states_at
@@ -228,11 +230,22 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
     if action.boundary is None:
         return what, length
-    boundary = action.boundary
+    return what, clean(", ".join(filter(None, (_describe_boundary(action.boundary), length))), 120)
+
+
+def _describe_boundary(boundary: Boundary) -> str:
+    if isinstance(boundary, Trigger):
+        return _describe_trigger(boundary)
     host = "any host" if boundary.host == "any" else boundary.host
     where = f"when {host} reaches {boundary.event} the {_ordinal(boundary.ordinal)} time"
-    where += f" in phase {boundary.phase}" if boundary.phase else ""
-    return what, clean(", ".join(filter(None, (where, length))), 120)
+    return f"{where} in phase {boundary.phase}" if boundary.phase else where
+
+
+def _describe_trigger(trigger: Trigger) -> str:
+    if trigger.event == "time":
+        return f"next, after {duration(trigger.within)}"
+    events = {"send": "unusual send", "deliver": "unusual delivery", "role": "change of role", "restart": "effect of a restarted host"}
+    return f"next, {'after' if trigger.delay else 'before'} the {_ordinal(trigger.ordinal)} {events[trigger.event]}"
 
 
 def _describe_fault(fault: Fault) -> str:

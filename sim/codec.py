@@ -54,6 +54,7 @@ from .schedule import (
     Schedule,
     TaskNoise,
     TcpNoise,
+    Trigger,
 )
 
 if TYPE_CHECKING:
@@ -158,7 +159,7 @@ def _plain(item: Action | Override) -> object:
     plain: dict[str, object] = {"at": item.at, "fault": item.fault.kind(), **fault}
     plain |= {name: getattr(item.fault, name) for name in item.fault.if_not_stored}
     if item.boundary is not None:
-        plain["boundary"] = msgspec.to_builtins(item.boundary)
+        plain["trigger" if isinstance(item.boundary, Trigger) else "boundary"] = msgspec.to_builtins(item.boundary)
     return plain
 
 
@@ -386,14 +387,15 @@ class _Decoder:
         if kind is None:
             raise ValueError(f"unknown fault {str(name)[:40]!r}; known are {', '.join(sorted(Fault.registry))}")
         at = msgspec.convert(fields.pop("at", None), float)
-        boundary = fields.pop("boundary", None)
+        boundary_type = Trigger if "trigger" in fields else Boundary
+        boundary = fields.pop("trigger" if "trigger" in fields else "boundary", None)
         unknown = sorted(set(fields) - set(kind.__struct_fields__))
         if unknown:
             raise ValueError(f"fault {name} has no field {unknown[0][:40]!r}; it has {', '.join(kind.__struct_fields__)}")
         fault = msgspec.convert({**kind.if_not_stored, **fields}, kind)
         if not 0 <= fault.duration < 1e9:
             raise ValueError(f"a duration of {fault.duration} s is invalid: it must be at least 0 and below 1e9")
-        return Inject(at, fault, None if boundary is None else msgspec.convert(boundary, Boundary))
+        return Inject(at, fault, None if boundary is None else msgspec.convert(boundary, boundary_type))
 
     def _overrides(self, document: dict[str, object]) -> tuple[Override, ...]:
         overrides: list[Override] = []

@@ -396,7 +396,7 @@ class SimHost:
         machine.sends += 1
         if machine.armed:
             machine.addressee = to
-            machine.world.targeting.hit(machine, "send")
+            machine.world.targeting.hit(machine, "send", peer=to, body=body)
             if machine.handle is not self:
                 return
         machine.world.network.send(machine, to, body, form, request)

@@ -78,6 +78,8 @@ class Record(msgspec.Struct, frozen=True):
     """What each property judged, by its name."""
     errors: tuple[HandledError, ...] = ()
     """The exceptions that did not end a program."""
+    pinned: Schedule | None = None
+    """If faults had a `Trigger`, the schedule with those that took effect as ordinary actions."""
 
     @property
     def failure(self) -> Verdict | None:

@@ -20,7 +20,7 @@ from .fault import Fault
 from .fs.models import POSIX
 
 __all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Schedule", "TaskNoise"]
-__all__ += ["BUDGETS", "QUORUM_SAFE", "UNLIMITED", "CollectionNoise", "DelayNoise", "PreemptNoise", "TcpNoise"]
+__all__ += ["BUDGETS", "QUORUM_SAFE", "UNLIMITED", "CollectionNoise", "DelayNoise", "PreemptNoise", "TcpNoise", "Trigger"]
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -38,6 +38,51 @@ class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_f
     event: str
     ordinal: int = 1
     phase: str = ""
+
+
+class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """A boundary that follows the run.  Its fault waits until the earlier triggered faults have struck, and then for an event.
+
+    | `event` | counts |
+    | --- | --- |
+    | `send`, `deliver` | a message of a kind that its link has not carried for `quiet` seconds |
+    | `role` | the first boundary of a host after its role has changed |
+    | `restart` | the sends and disk changes of a host that has just restarted |
+    | `time` | nothing, so the fault strikes after `within` seconds |
+
+    Attributes:
+        quiet: See above.
+        distinct: Whether each kind of message counts only once.
+        novel: Whether only kinds count that were not seen before the first triggered fault.
+        after: The seconds from the previous fault during which no event counts.
+        served: The number of calls that must succeed after the previous fault, before any event counts.
+        within: The seconds after which the fault strikes even without its event.
+        delay: With 0 the fault strikes just before its event, and otherwise this many seconds after it.
+        effects: If positive, a delay ends early, just before the host's n-th further send or disk change.
+        aim: The meaning of the target `any`: the `host` of the latest event, its `peer` on the link, or an `other` host.
+        replaces: Whether the earlier triggered faults end when this one strikes.
+    """
+
+    quiet: float = 0.0
+    distinct: bool = False
+    novel: bool = False
+    after: float = 0.0
+    served: int = 0
+    within: float = 1.0
+    delay: float = 0.0
+    effects: int = 0
+    aim: str = "host"
+    replaces: bool = False
+
+    def __post_init__(self) -> None:
+        if self.event not in ("send", "deliver", "role", "restart", "time"):
+            raise ValueError(f"a trigger has no event {self.event!r}; use send, deliver, role, restart or time")
+        if self.aim not in ("host", "peer", "other"):
+            raise ValueError(f"a trigger cannot aim at {self.aim!r}; use host, peer or other")
+        if self.phase or self.ordinal < 1:
+            raise ValueError("a trigger has no phase, and its ordinal is at least 1")
+        if not all(0 <= number < 1e9 for number in (self.quiet, self.after, self.served, self.within, self.delay, self.effects)):
+            raise ValueError("the times and counts of a trigger must be at least 0 and below 1e9")
 
 
 class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

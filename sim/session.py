@@ -37,6 +37,7 @@ from .execution.operations import execute_in_thread, execute_operation
 from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
 from .execution.shared_state import shared_state_of
+from .execution.triggers import TriggerQueue
 from .execution.validation import first_scenario_problem
 from .execution.warm_up import warm_up
 from .fault import ANY, FaultOutcome
@@ -52,7 +53,7 @@ from .recording.payload import copy_values, encode_recorded
 from .recording.trace import TraceEvent
 from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
-from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule
+from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger
 from .servers import prepare_servers
 from .state.resets import Resets
 from .world import World
@@ -168,6 +169,7 @@ class Session:
         self._actions: list[Action] = []
         self._strikes: list[Strike] = []
         self._waiting: dict[int, Inject] = {}
+        self._triggers: TriggerQueue | None = None
         self._canceller = Canceller()
         self._operations = 0
         self._busy = 0
@@ -335,6 +337,9 @@ class Session:
                 self._missed[number] = self._skip_reason(self._clients[action.client])
         elif action.boundary is None:
             self._strike(number, action)
+        elif isinstance(action.boundary, Trigger):
+            self._triggers = self._triggers or TriggerQueue(world, self._strike)
+            self._triggers.add(number, action, action.boundary)
         else:
             self._arm(number, action)
 
@@ -488,6 +493,8 @@ class Session:
             log.traced(index, "complete", client.machine.name, invoke.index, detail)
         if ended is not OK:
             self._last_unanswered = world.now
+        elif self._triggers is not None:
+            self._triggers.count_success()
         if ended is INFO:
             client.processes += 1
             client.process = f"{client.machine.name}.{client.processes}"
@@ -534,6 +541,8 @@ class Session:
             self._cut_short = self.world.stopped
         for client in self._clients.values():
             client.waiter = None  # the task would keep its whole host alive
+        if self._triggers is not None:
+            self._triggers.close()
         self.world.tear_down()
 
     def calm(self) -> None:
@@ -545,6 +554,8 @@ class Session:
 
     def linger(self) -> None:
         """Advance from the last action to the start of the recovery phase."""
+        if self._triggers is not None:
+            self._triggers.drain()
         start = self.world.now if self._lingers_from is None else self._lingers_from
         earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
         with self.world.drive:
@@ -712,6 +723,7 @@ class Session:
             else {},
             judged=judged,
             errors=world.errors.summarize(),
+            pinned=None if self._triggers is None else self._triggers.pin(self.schedule, LINGER),
         )
 
 
@@ -760,6 +772,7 @@ def run(
     finally:
         session.close()
     session.world.dissolve()
+    session._triggers = None
     session._clients.clear()  # breaks the cycle through the clients' programs
     del session.world
     return record

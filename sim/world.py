@@ -388,6 +388,14 @@ class World:
                     hosts.update(dict.fromkeys(self.injected[action][1]))
                 end()
 
+    def end_action(self, action: int) -> bool:
+        """End now the fault of action number `action`.  Return False if it was not active."""
+        outer, self.strike_action = self.strike_action, action
+        try:
+            return bool(self.end_early(lambda _fault, _hosts: False))
+        finally:
+            self.strike_action = outer
+
     # -- slices -----------------------------------------------------------------------------------
 
     def run_now(self, machine: Machine) -> None:

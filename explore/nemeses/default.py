@@ -8,6 +8,7 @@ from __future__ import annotations
 from .base import Nemesis, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart
 from .bursts import bursts
+from .chains import chains, held_messages
 from .double_crash import crash_pairs, double_crash
 from .fault_pairs import fault_pairs
 from .late_messages import late_messages
@@ -22,7 +23,7 @@ from .stale_leader import stale_leader
 __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
 
 ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
-ONE_IN |= {"relapse": 12, "burst": 8}
+ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "held": 3}
 """For each key, the N such that the key selects one schedule in N."""
 
 
@@ -32,6 +33,7 @@ def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
 
 
 DEFAULT_MAIN = first_of(
+    _if_selected("chains", chains),
     _if_selected("partial", when(lambda ctx: ctx.adds_faults and can_contend(ctx), chance(0.7, quorum_contention))),
     _if_selected("bridge", bridge_restart),
     _if_selected("rivals", stale_leader),
@@ -58,4 +60,5 @@ DEFAULT = with_rewrites(
     DEFAULT_WITHOUT_REWRITES,
     when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
     _if_selected("burst", bursts),
+    when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages)),
 )

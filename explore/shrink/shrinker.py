@@ -139,7 +139,16 @@ class Shrinker(CandidateRunner):
         if self._first == 0 and shape_of(self.schedule) is Shape.OVER_40:
             self.run_pass(delete_large_chunks)  # this may save most of the work
 
+    def _pin_triggers(self) -> None:
+        """Continue with ordinary actions in place of triggered ones, which every deletion would move."""
+        pinned = self.record.pinned
+        record = None if pinned is None else self.reproduce(pinned)
+        if record is not None:
+            self._original = record.schedule
+            self.keep(record)
+
     def _run_rounds(self) -> None:
+        self._pin_triggers()
         self._cut_roughly()
         steps = self._steps()
         stalled = 0

@@ -24,6 +24,7 @@ from ..schedule import (
     Schedule,
     TaskNoise,
     TcpNoise,
+    Trigger,
 )
 
 if TYPE_CHECKING:
@@ -91,7 +92,7 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
     for host in action.fault.hosts if isinstance(action.fault, Split) else ():
         if host not in (*scenario.hosts, *scenario.spares):
             yield f"there is no host {host!r}{_list_choices(scenario.hosts)}"
-    if action.boundary is not None and scenario.killpoints:
+    if action.boundary is not None and not isinstance(action.boundary, Trigger) and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
         if action.boundary.event not in events and not action.boundary.event.startswith("disk:"):
             yield f"there is no boundary {action.boundary.event!r}{_list_choices(events)}, and disk:fsync, disk:write, ..."

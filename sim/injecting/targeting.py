@@ -87,6 +87,8 @@ class Targeting(Generic[_Machine]):
         self.trigger: _Machine | None = None
         self.after_strike: Callable[..., None] | None = None
         """Stops a simulated thread at the injection point where its host was killed or paused."""
+        self.watcher: Callable[[_Machine, str, str, object], Callable[[], None] | None] | None = None
+        """Sees each boundary with its peer and message, and may return a function that injects a fault there."""
 
     def resolve(self, target: str) -> _Machine | None:
         """Return the live machine that a host name or a role such as `leader` refers to, or None.
@@ -117,10 +119,13 @@ class Targeting(Generic[_Machine]):
         chosen = sorted(system, key=lambda machine: keyed_integer(self.world.seed, "several", key, machine.name))[:count]
         return [machine for machine in chosen if machine.alive]
 
-    def hit(self, machine: _Machine, *events: str) -> None:
-        """Count a boundary of `machine` for its armed faults, and inject the first fault that is due."""
+    def hit(self, machine: _Machine, *events: str, peer: str = "", body: object = None) -> None:
+        """Count a boundary of `machine`, and inject the first fault that is due.  A send or a delivery has a `peer` and a `body`."""
+        if self.watcher is not None and (strike := self.watcher(machine, events[-1], peer, body)) is not None:
+            self._strike(machine, strike, events[0])
+            return
         ready: ArmedFault | None = None
-        if any(armed.counts(machine) for armed in machine.armed.get(UNSYNCED, ())) and self.has_unsynced(machine):
+        if UNSYNCED in machine.armed and any(armed.counts(machine) for armed in machine.armed[UNSYNCED]) and self.has_unsynced(machine):
             events = (*events, UNSYNCED)
         for event in events:
             for armed in machine.armed.get(event, ()):
@@ -132,15 +137,18 @@ class Targeting(Generic[_Machine]):
             # Inject one fault per boundary.  Others that are due wait for the next boundary, so that they happen in sequence.
             for other in self.world.machines.values():
                 other.disarm(ready)
-            outer, self.trigger = self.trigger, machine
-            try:
-                ready.strike()
-            except Exception as error:  # noqa: BLE001  # a fault can be user code
-                self.world.fail(error)
-            finally:
-                self.trigger = outer
-            if self.after_strike is not None:
-                self.after_strike(pausable=events[0] not in ("send", "deliver"))
+            self._strike(machine, ready.strike, events[0])
+
+    def _strike(self, machine: _Machine, strike: Callable[[], None], event: str) -> None:
+        outer, self.trigger = self.trigger, machine
+        try:
+            strike()
+        except Exception as error:  # noqa: BLE001  # a fault can be user code
+            self.world.fail(error)
+        finally:
+            self.trigger = outer
+        if self.after_strike is not None:
+            self.after_strike(pausable=event not in ("send", "deliver"))
 
     def has_unsynced(self, machine: _Machine) -> bool:
         """Return True if a power loss could lose data.  Always False for real processes.  Cost: linear in the pending changes."""

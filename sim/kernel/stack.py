@@ -144,14 +144,17 @@ class NetworkStack:
         here, there = self.machine.name, machine.name
         return machine.powered and not self.network.is_cut(here, there) and not self.network.is_cut(there, here)
 
-    def leaves_host(self, address: str) -> bool:
-        """Pass the `send` boundary for a send to `address`.  Return False if a fault killed the program there."""
+    def leaves_host(self, address: str, data: object) -> bool:
+        """Pass the `send` boundary for a send to `address`.  Return False if a fault killed the program there.
+
+        `data` is None if it is encrypted, because it then differs from run to run.
+        """
         machine = self.machine
         if machine.armed:
             handle = machine.handle
             target = machine_at(self.world, machine, address)
             machine.addressee = "" if target is None else target.name
-            self.world.targeting.hit(machine, "send")
+            self.world.targeting.hit(machine, "send", peer=machine.addressee, body=data)
             return machine.handle is handle
         return True
 
@@ -328,7 +331,7 @@ class NetworkStack:
         """
         if machine_at(self.world, self.machine, target[0]) is None:
             raise_errno(ENETUNREACH)
-        if self.leaves_host(target[0]):
+        if self.leaves_host(target[0], data):
             self.transmit(Segment(DATAGRAM, source, target, self, 0, data))
 
     def _datagram(self, segment: Segment) -> None:

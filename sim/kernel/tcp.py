@@ -163,8 +163,9 @@ class TcpConnection:
             raise would_block()
         if len(data) > room:
             data = data[:room]
-        if data and self.stack.leaves_host(self.remote[0]):
-            if not self.sent and data[:2] == _TLS_HANDSHAKE:
+        is_handshake = not self.sent and data[:2] == _TLS_HANDSHAKE
+        if data and self.stack.leaves_host(self.remote[0], None if self.secret or is_handshake else data):
+            if is_handshake:
                 self.secret = True
                 if self.other is not None:
                     self.other.secret = True

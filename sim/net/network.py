@@ -296,7 +296,7 @@ class Network:
             return
         target.deliveries += 1
         if target.armed:
-            world.targeting.hit(target, "deliver")
+            world.targeting.hit(target, "deliver", peer=message.sender, body=message.body)
             if target.handle is not handle:
                 self._drop(message, "dead")
                 return
@@ -327,7 +327,7 @@ class Network:
         world, segment = self._world, message.body
         target.deliveries += 1
         if target.armed and target.alive:
-            world.targeting.hit(target, "deliver")
+            world.targeting.hit(target, "deliver", peer=message.sender, body=None if segment.secret else segment.data or None)
         if not target.powered:
             self._drop(message, "dead")
             return
