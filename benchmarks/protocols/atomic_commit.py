@@ -12,10 +12,9 @@ from functools import partial
 import msgspec
 import trio
 
-from killpoint import Boundary, Call, Failed, Inject, Message, Scenario, Schedule, faults, operation, planted, unique
+from killpoint import Boundary, Call, Failed, Inject, Message, Scenario, Schedule, any_key, faults, operation, planted, unique
 from killpoint.properties import KeyValue, Linearizable
 
-KEYS = ("x", "y")
 COORDINATOR = "tm"
 PARTICIPANTS = ("p1", "p2", "p3")
 TICK = 0.1
@@ -262,7 +261,7 @@ class AtomicCommit(Scenario):
     calm = 1.0
     mutants = planted(__name__, "RefusalInMemory", "LazyCommitRecord", "RecoveryWithoutSync", "TornTailKept", "OutcomesForgotten")
 
-    @operation(key=KEYS, value=unique)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key on all participants."""
         try:
@@ -272,7 +271,7 @@ class AtomicCommit(Scenario):
         if await client.request(COORDINATOR, ("put", txn, key, value), timeout=VOTE_TIMEOUT + 0.2) == "abort":
             raise Failed("aborted")
 
-    @operation(key=KEYS)
+    @operation(key=any_key)
     async def get(self, client, key):
         """Read a key.  Each client takes the participants in turn."""
         for _ in PARTICIPANTS:

@@ -12,10 +12,9 @@ from functools import partial
 import msgspec
 import trio
 
-from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, planted, unique
+from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, planted, unique
 from killpoint.properties import KeyValue, Linearizable
 
-KEYS = ("x", "y")
 NODES = ("n1", "n2", "n3")
 SERVICE = "config"
 HEARTBEAT = 0.1
@@ -278,12 +277,12 @@ class ChainReplication(Scenario):
     calm = 1.0
     mutants = planted(__name__, "ForwardBeforeSync", "JoinerKeepsSuffix", "EarlyPromotion", "UncleanRestart", "RenameNotSynced")
 
-    @operation(key=KEYS, value=unique)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key."""
         await _ask(client, "put", key, value)
 
-    @operation(key=KEYS)
+    @operation(key=any_key)
     async def get(self, client, key):
         """Read a key."""
         return await _ask(client, "get", key)

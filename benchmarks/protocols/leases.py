@@ -12,10 +12,9 @@ from functools import partial
 import msgspec
 import trio
 
-from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, planted, unique
+from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, planted, unique
 from killpoint.properties import KeyValue, Linearizable
 
-KEYS = ("x", "y")
 WORKERS = ("w1", "w2")
 LEASE = 0.5
 MARGIN = 0.05
@@ -222,13 +221,13 @@ class Leases(Scenario):
     calm = 1.0
     mutants = planted(__name__, "GraceOnlyOnce", "TokenNotSynced", "FenceInMemory", "WarmCache", "WallClockExpiry")
 
-    @operation(key=KEYS, value=unique)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key.  The number of the call lets the store ignore repeats."""
         client.memory["calls"] = client.memory.get("calls", 0) + 1
         await _ask(client, ("put", client.memory["calls"], key, value), Unknown)
 
-    @operation(key=KEYS)
+    @operation(key=any_key)
     async def get(self, client, key):
         """Read a key."""
         return await _ask(client, ("get", key), Failed)

@@ -60,8 +60,18 @@ def search(
                 record = run(schedule, scenario)
             if record.failure is None and not check_watcher.stopped:
                 record = find_fault_free_failure(scenario, number, record) or record
-            record = msgspec.structs.replace(record, nemeses=nemeses)
+            record = msgspec.structs.replace(_pin_failure(record, scenario), nemeses=nemeses)
             each(number, record)
             if record.failure is not None:
                 return record
     return None
+
+
+def _pin_failure(record: Record, scenario: type[Scenario]) -> Record:
+    """Return a failing run with ordinary actions in place of triggered faults, so that reports and files list what really struck."""
+    if record.failure is None or record.pinned is None:
+        return record
+    pinned = run(record.pinned, scenario)
+    if pinned.failure is None or pinned.failure.signature != record.failure.signature:
+        return record
+    return pinned

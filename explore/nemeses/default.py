@@ -5,10 +5,12 @@ Each key of `ONE_IN` is part of a hash.  Changing one changes which numbered sch
 
 from __future__ import annotations
 
+from ..cost import is_expensive
 from .base import Nemesis, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart
 from .bursts import bursts
 from .chains import chains, held_messages
+from .context import Context
 from .double_crash import crash_pairs, double_crash
 from .fault_pairs import fault_pairs
 from .late_messages import late_messages
@@ -23,7 +25,7 @@ from .stale_leader import stale_leader
 __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
 
 ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
-ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "held": 3}
+ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "other chains": 8, "held": 3}
 """For each key, the N such that the key selects one schedule in N."""
 
 
@@ -32,8 +34,13 @@ def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
     return when(lambda ctx: ctx.selects(key, ONE_IN[key]), nemesis)
 
 
-DEFAULT_MAIN = first_of(
-    _if_selected("chains", chains),
+def _is_chained(ctx: Context) -> bool:
+    """Return True for the schedules that `chains` draws.  They are long, and gain most where several cheap hosts run a protocol."""
+    is_protocol = len(ctx.hosts) > 1 and not is_expensive(ctx.scenario)
+    return ctx.selects("chains", ONE_IN["chains"] if is_protocol else ONE_IN["other chains"])
+
+
+_TIMED = first_of(
     _if_selected("partial", when(lambda ctx: ctx.adds_faults and can_contend(ctx), chance(0.7, quorum_contention))),
     _if_selected("bridge", bridge_restart),
     _if_selected("rivals", stale_leader),
@@ -49,16 +56,24 @@ DEFAULT_MAIN = first_of(
     poisson,
 )
 
-DEFAULT_WITHOUT_REWRITES = with_background(
-    DEFAULT_MAIN,
-    when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)),
+_BACKGROUNDS = (
     when(lambda ctx: ctx.adds_faults, _if_selected("straggle", late_messages)),
     when(lambda ctx: ctx.adds_faults, _if_selected("partial", partial_broadcasts)),
 )
 
-DEFAULT = with_rewrites(
-    DEFAULT_WITHOUT_REWRITES,
-    when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
-    _if_selected("burst", bursts),
-    when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages)),
+DEFAULT_MAIN = first_of(when(_is_chained, chains), _TIMED)
+
+DEFAULT_WITHOUT_REWRITES = with_background(_TIMED, when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)), *_BACKGROUNDS)
+
+DEFAULT = first_of(
+    # The other rewrites and a slow disk would undo the aim of a chain.
+    when(
+        _is_chained,
+        with_rewrites(with_background(chains, *_BACKGROUNDS), when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages))),
+    ),
+    with_rewrites(
+        DEFAULT_WITHOUT_REWRITES,
+        when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
+        _if_selected("burst", bursts),
+    ),
 )
