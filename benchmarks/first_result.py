@@ -43,6 +43,7 @@ def read_children_cpu() -> float:
 def explore(checkout: Path, examples: int, seed: int) -> Timing:
     """Explore this checkout's example with the Killpoint of `checkout`."""
     command = [sys.executable, "-m", "killpoint", "explore", "scenario.py:Orders", "--json", f"--examples={examples}", f"--seed={seed}"]
+    command.append("--jobs=1")
     environment = {**os.environ, "PYTHONPATH": str(checkout)}
     with tempfile.TemporaryDirectory() as folder:
         shutil.copytree(ROOT / "examples" / "fastapi_orders", folder, dirs_exist_ok=True)

@@ -54,6 +54,7 @@ def explore(checkout: Path, examples: int, seed: int, totals: Totals) -> None:
             f"--seed={seed}",
             f"--out={out}",
             "--json",
+            "--jobs=1",
         ]
         environment = {**os.environ, "PYTHONPATH": str(checkout)}
         done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, text=True, check=False)

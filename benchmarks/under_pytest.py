@@ -85,7 +85,7 @@ def main() -> None:
     for label, (source, schedules) in SCENARIOS.items():
         with tempfile.TemporaryDirectory() as folder:
             Path(folder, "test_measured.py").write_text(source + TEST, encoding="utf-8")
-            explore = ("killpoint", "explore", "test_measured.py:Measured", "--seed", "1", "--examples")
+            explore = ("killpoint", "explore", "test_measured.py:Measured", "--seed", "1", "--jobs", "1", "--examples")
             pytest = ("pytest", "--killpoint-seed=1", "--killpoint-examples")
             pairs = [(per_schedule(folder, schedules, *explore), per_schedule(folder, schedules, *pytest)) for _ in range(rounds)]
         ratio = statistics.median(second / first for first, second in pairs)

@@ -25,6 +25,7 @@ _FAULTS = "comma-separated fault kinds, or all, to use instead of the scenario's
 _PERSISTENCE = "disk model for power losses: posix guarantees only synced data, ext4 adds its ordering (default: the scenario's, or posix)"
 _BUDGET = "inject only faults that leave a quorum, or any faults (default: chosen at random for each schedule)"
 _JOBS = "run on N processes; the result is the same (default 1)"
+_EXPLORE_JOBS = "run on N processes; the result is the same (default: one, and all cores after a few seconds)"
 _OUT = "folder for failing schedules (default .killpoint)"
 _NEMESIS = "draw schedules with these nemeses only, separated by commas (see `killpoint nemeses`)"
 
@@ -101,7 +102,7 @@ def _add_explore_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("--faults", metavar="KINDS", help=_FAULTS)
     command.add_argument("--nemesis", action=_Joined, metavar="NAMES", help=_NEMESIS)
     command.add_argument("--persistence", choices=("posix", "ext4"), help=_PERSISTENCE)
-    command.add_argument("--jobs", "-j", type=_count, default=1, metavar="N", help=_JOBS)
+    command.add_argument("--jobs", "-j", type=_count, metavar="N", help=_EXPLORE_JOBS)
     command.add_argument("--dask", metavar="ADDRESS", help="run on the workers of this dask.distributed scheduler")
     command.add_argument(
         "--results", type=Path, metavar="FILE", help="continue after failures and store all results in FILE (see `killpoint campaign`)"

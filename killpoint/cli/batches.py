@@ -18,6 +18,7 @@ from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
+from ..report.formatting import clean
 from ..report.stats import Tally
 from .console import tell
 from .interrupt import is_interrupted
@@ -58,10 +59,13 @@ def tallies_of(
     examples: int,
     stop: Callable[[], bool] = lambda: False,
     found: Counter[str] | None = None,
+    *,
+    has_results: bool = False,
 ) -> Generator[tuple[int, Tally], None, bool]:
     """Run schedules `first` to `examples - 1` in the pool, and yield (schedule number, tally) in order.
 
-    End early at a failure or when `stop` returns True.  Add the workers' profile samples to `found`.
+    End early at a failure or when `stop` returns True.  Add the workers' profile samples to `found`.  A run whose check was interrupted
+    is yielded only if it is the campaign's first, which it is not if the campaign `has_results`.
 
     Returns:
         True if a schedule failed or a batch raised.  The caller must then rerun from the first schedule that was not yielded.
@@ -71,11 +75,13 @@ def tallies_of(
         if start != due:  # an earlier batch was stopped without a result, and a resumed campaign must not skip it
             return False
         if isinstance(batch, BaseException):
+            tell(f"The search continues in one process, because a worker failed: {clean(str(batch), 300)}")
             return True
         if found is not None:
             found.update(batch.found)
         failed = batch.failures[0].number if batch.failures else None
-        if batch.stopped and start + len(batch.tallies) > first + 1:  # drop the interrupted run, unless it is the only one
+        is_only_run = not has_results and start + len(batch.tallies) == first + 1
+        if batch.stopped and batch.tallies and not is_only_run:
             batch.tallies.pop()
         for number, tally in enumerate(batch.tallies, start):
             if number == failed:

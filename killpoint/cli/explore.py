@@ -1,7 +1,7 @@
 """`killpoint explore SCENARIO`: run schedules until one fails, the limit is reached, or the user presses Ctrl-C.
 
 The limit is `--examples` schedules, or one minute by default.  Without `--examples` and `--start`, saved failures are rerun first.  With
-either option, only the requested schedules run.
+either option, only the requested schedules run.  Without `--jobs`, a search starts in this process and moves to workers if it lasts.
 """
 
 from __future__ import annotations
@@ -12,13 +12,14 @@ import tempfile
 import time
 from argparse import Namespace
 from collections import Counter
-from collections.abc import Generator
+from collections.abc import Callable, Generator
 from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
 from rich.progress import Progress
 
+from ..explore.calibration import RUNS
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.coverage import Novelty, make_empty_tally
 from ..explore.campaign.loop import search
@@ -29,17 +30,20 @@ from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.finding import Finding, format_saved_notice, shrink_and_save
 from ..explore.generate import check_nemesis
 from ..explore.regressions import SavedFailure, saved_failures
+from ..explore.sources import edited_since
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
-from ..report.formatting import format_count
+from ..report.formatting import clean, format_count
 from ..report.stats import Tally, as_json
 from ..report.summary import short_summary, summary_table
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
+from ..sim.runtime.debugging import is_traced
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import tallies_of
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, result_console, show, tell, verdict_to_dict
+from .cores import count_usable_cores, is_worth_workers
 from .explore_results import campaign_of, describe_failed_call, pool_for, run_into_results
 from .interrupt import Interruptible, is_interrupted
 from .scenarios import load_valid_scenario
@@ -74,8 +78,12 @@ class _Campaign:
         self._progress = progress
         self._pulse = ProgressLog(quiet=options.json)
         self._found: Counter[str] = options.heartbeat.sampler.found
-        self._size = 1
-        self._started = time.monotonic()
+        self._in_workers = False
+        self._started, self._loaded_at = time.monotonic(), time.time()
+        self._calibrating: float | None = None
+        """The seconds until the first calibrated schedule had run."""
+        self._extra_seconds = 0.0
+        """The time of all worker processes but one."""
         self._struck = 0
         self._timed = options.examples is None
         self._task = progress.add_task(
@@ -103,30 +111,20 @@ class _Campaign:
 
         asked, check_watcher.stop = check_watcher.stop, is_out_of_time  # a check that is still running then ends as unknown
         try:
-            if options.jobs > 1 or options.dask:
-                campaign = campaign_of(options)
-                options.heartbeat.begin("")  # the pool reports its own progress
-                self._found = Counter()  # profile the workers, since this process only waits
-                with pool_for(options, campaign) as pool:
-                    self._size = pool.size
-                    ending = stop if pool.end is None else is_overdue
-                    if not self._merge_all(tallies_of(pool, campaign, options.start, self.examples, ending, self._found)):
-                        return None
+            jobs = options.jobs or 1
+            if options.jobs is None and not options.dask and not is_traced():  # a debugger would not see the workers
+                jobs = count_usable_cores()
+                record = self._search_here(lambda: stop() or (jobs > 1 and self._is_worth_workers()))
+                if record is not None or stop() or self.next >= self.examples:
+                    return record
+                if (edited := edited_since(self._loaded_at)) is not None:
+                    tell(f"The search stays in one process, because {clean(edited, 300)} has changed since it was loaded.")
+                    jobs = 1
+            if jobs > 1 or options.dask:
+                if not self._search_in_workers(stop, is_overdue):
+                    return None
                 owed = self.next  # a worker saw this schedule fail, so rerun it here even if time is up
-            if self.next < self.examples:
-                options.heartbeat.begin(f"schedule {self.next}")
-            return search(
-                self.scenario,
-                seed=options.seed,
-                examples=self.examples,
-                first=self.next,
-                mutant=options.mutant,
-                budget=options.budget,
-                nemesis=options.nemesis,
-                reference=options.scenario,
-                each=self._count,
-                stop=stop,
-            )
+            return self._search_here(stop)
         except RunAbandoned:
             return None
         except AuthorError as error:
@@ -138,6 +136,47 @@ class _Campaign:
             self.tally.wall_seconds = time.monotonic() - self._started
             self._progress.stop_task(self._task)
 
+    def _search_here(self, stop: Callable[[], bool]) -> Record | None:
+        """Run the next schedules in this process, and return the first failing record or None."""
+        options = self.options
+        if self.next < self.examples:
+            options.heartbeat.begin(f"schedule {self.next}")
+        return search(
+            self.scenario,
+            seed=options.seed,
+            examples=self.examples,
+            first=self.next,
+            mutant=options.mutant,
+            budget=options.budget,
+            nemesis=options.nemesis,
+            reference=options.scenario,
+            each=self._count,
+            stop=stop,
+        )
+
+    def _is_worth_workers(self) -> bool:
+        if self._calibrating is None:  # this process needs the calibration too, to rerun and shrink a failure
+            return False
+        elapsed = time.monotonic() - self._started
+        remaining = MINUTE - elapsed if self._timed else (self.examples - self.next) * elapsed / self.tally.schedules
+        return is_worth_workers(elapsed=elapsed, calibrating=self._calibrating, remaining=remaining)
+
+    def _search_in_workers(self, stop: Callable[[], bool], is_overdue: Callable[[], bool]) -> bool:
+        """Run the next schedules in a pool.  Return True if the search must continue in this process."""
+        options, campaign, began = self.options, campaign_of(self.options), time.monotonic()
+        options.heartbeat.begin("")  # the pool reports its own progress
+        has_results = self.tally.schedules > 0
+        self._found = Counter(self._found if has_results else ())  # from now on profile the workers, since this process only waits
+        with pool_for(options, campaign) as pool:
+            ending = stop if pool.end is None else is_overdue
+            tallies = tallies_of(pool, campaign, self.next, self.examples, ending, self._found, has_results=has_results)
+            self._in_workers = True
+            try:
+                return self._merge_all(tallies)
+            finally:
+                self._in_workers = False
+                self._extra_seconds = (pool.size - 1) * (time.monotonic() - began)
+
     def _count(self, number: int, record: Record) -> None:
         # its check was cut short, so a resumed campaign starts with it
         if check_watcher.stopped and self.tally.schedules and record.failure is None:
@@ -146,6 +185,8 @@ class _Campaign:
         alone.add(record)
         self.novelty.add(alone)
         self.tally.add(record)
+        if self._calibrating is None and number >= RUNS:
+            self._calibrating = time.monotonic() - self._started
         self._report_progress(number, sum(strike.struck for strike in record.strikes))
 
     def _merge_all(self, tallies: Generator[tuple[int, Tally], None, bool]) -> bool:
@@ -163,7 +204,7 @@ class _Campaign:
 
     def _report_progress(self, number: int, struck: int) -> None:
         self.next = number + 1
-        if self._size == 1:
+        if not self._in_workers:
             self.options.heartbeat.begin(f"schedule {self.next}")
         self._struck += struck
         passed = max(time.monotonic() - self._started, 1e-9)
@@ -184,7 +225,7 @@ class _Campaign:
 
     def slowness(self) -> str:
         """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
-        return why_slow(self.tally.schedules, self.tally.wall_seconds * self._size, self._found)
+        return why_slow(self.tally.schedules, self.tally.wall_seconds + self._extra_seconds, self._found)
 
     def known(self, interrupt: Interruptible) -> SavedFailure | None:
         """Rerun the saved failures.  Return the first one that still fails, or None."""
@@ -234,7 +275,7 @@ class _Campaign:
         words += ["--faults", options.faults] if options.faults else []
         words += ["--nemesis", options.nemesis] if options.nemesis else []
         words += ["--persistence", options.persistence] if options.persistence else []
-        words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
+        words += ["--jobs", str(options.jobs)] if options.jobs is not None else []
         words += ["--dask", options.dask] if options.dask else []
         words += ["--verbose"] if options.verbose else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []

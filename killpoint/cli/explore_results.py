@@ -25,6 +25,7 @@ from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches
 from .campaign import show_report
 from .console import ProgressLog, exit_code_for, progress_bar, show
+from .cores import count_usable_cores
 from .heartbeat import judging_limit
 from .interrupt import Interruptible
 
@@ -44,8 +45,10 @@ def describe_failed_call(options: Namespace, scenario: type[Scenario], tally: Ta
 
 
 def pool_for(options: Namespace, campaign: Campaign) -> AbstractContextManager[Pool]:
-    """Return the pool that runs the batches: the `--dask` cluster, or `--jobs` local processes."""
-    return cluster(options.dask, campaign) if options.dask else processes(options.jobs)
+    """Return the pool that runs the batches: the `--dask` cluster, or `--jobs` local processes, by default one per core."""
+    if options.dask:
+        return cluster(options.dask, campaign)
+    return processes(options.jobs or count_usable_cores())
 
 
 def run_into_results(options: Namespace, scenario: type[Scenario], limit: float) -> int:

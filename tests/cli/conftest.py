@@ -30,3 +30,9 @@ def killpoint(capsys: pytest.CaptureFixture[str]) -> Killpoint:
 def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
     """Limit shrinking, because these tests check the report of a failure and not its size."""
     monkeypatch.setattr("killpoint.explore.shrink.shrinker.BUDGET", 150)
+
+
+@pytest.fixture(autouse=True)
+def one_process(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Keep a search in this process on a slow machine too, because workers would lack a test's patches."""
+    monkeypatch.setattr("killpoint.cli.cores.ALONE", float("inf"))

@@ -45,7 +45,7 @@ def test_the_default_campaign_is_timed_and_prints_a_resume_command(capsys: pytes
     assert time.monotonic() - began >= 0.5
     assert "verdict valid" in out
     (ran,) = re.findall(r"OneServer +(\d+) schedules?,", out)
-    assert f"To continue: killpoint explore {ONE_SERVER} --seed 2{' --jobs 2' if jobs > 1 else ''} --start {ran}\n" in out
+    assert f"To continue: killpoint explore {ONE_SERVER} --seed 2 --jobs {jobs} --start {ran}\n" in out
 
 
 @pytest.mark.slow
