@@ -21,6 +21,7 @@ from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context
 from .kinds import Kind, cut_from_peers
+from .plans import Intent
 from .swarm import SLOW_NETWORK
 
 __all__ = ["chains", "held_messages"]
@@ -92,6 +93,10 @@ class _Style:
         """The share of the following faults that ignore the messages of ordinary operation."""
         self._handling = round((0.43 + 2 * ctx.header.noise.disk) * LATENCY, 6)
         """The seconds that a host needs for one message."""
+        self._focus = random.choice([ANY, ANY, random.choice(ctx.hosts)])
+        """The host whose events count most of the time.  Some bugs need several faults on one host."""
+        self._writes = random.choice([0.0, 0.5, 0.8])
+        """The share of calls that are meant to be writes.  The others follow the schedule's weights."""
         self._calls = random.choice([1.0, 2.0, 3.0])
 
     def draw_chains(self, start: float, seconds: float) -> tuple[list[Inject], float]:
@@ -118,7 +123,10 @@ class _Style:
             clients = random.sample(ctx.clients, len(ctx.clients))[: random.choice([1, 1, 1, 2, 3])]
             for client in clients:
                 at += random.choice([0.0, LATENCY, 3 * LATENCY])
-                yield replace(ctx.calls.any_call(round(at, 4), random), client=client)
+                if random.random() < self._writes:
+                    yield ctx.calls.fill_in(Intent(round(at, 4), client, changing=True, subject=count), random)
+                else:
+                    yield replace(ctx.calls.any_call(round(at, 4), random), client=client)
             count += max(len(clients), 1)
             at += random.expovariate(1.0 / gap)
 
@@ -129,23 +137,22 @@ class _Style:
         trigger = self._draw_trigger(random.choice(["deliver", "send"]), within=rest + 3 * self._unit)
         served = random.choice([0, 1, 1, 2]) if ctx.has_calls else 0
         trigger = replace(trigger, after=round(rest, 4), served=served, quiet=round(random.choice([0.0, 0.1]) * self._unit, 4))
+        if self._brief and not ctx.failover and random.random() < self._brief_share:  # a leader would not be replaced so quickly
+            return self._aim(at, self._draw_brief(), trigger)
         return self._draw_lasting(at, target, trigger)
 
     def _draw_followers(self, previous: Inject) -> list[Inject]:
         """Draw the one or two faults that strike at the next event."""
         random, at = self._random, previous.at
         (event,) = random.choices(list(self._events), list(self._events.values()))
-        if "crash" in previous.fault.tagged() and random.random() < 0.2:
+        if "crash" in previous.fault.tagged() and random.random() < 0.3:
             event = "restart"
         trigger = self._draw_trigger(event, within=2.0 * self._unit)
         if random.random() < self._novel:
             trigger = replace(trigger, novel=True, quiet=round(0.2 * self._unit, 4))
         if random.random() >= self._brief_share:
             return [self._draw_lasting(at, ANY, trigger)]
-        fault = self._draw_brief()
-        if "crash" in fault.tagged() and random.random() < 0.7:  # in the middle of the host's reaction
-            trigger = replace(trigger, aim="host", delay=self._handling, effects=random.choice([0, 1, 2, 2, 2, 3, 3, 4]))
-        brief = Inject(at, fault, trigger)
+        brief = self._aim(at, self._draw_brief(), trigger)
         if random.random() < 0.4:
             return [brief]
         soon = round(random.choice([0.01, 0.6, 0.6, 1.2]) * LATENCY, 6)
@@ -162,7 +169,7 @@ class _Style:
             delay = self._handling + random.choice([0.0, 0.0, LATENCY])
             effects = random.choice([0, 0, 0, 2, 3])
         return Trigger(
-            ANY,
+            self._focus if event != "restart" and random.random() < 0.7 else ANY,
             event,
             1 + min(int(random.expovariate(self._patience)), 8),
             quiet=round(0.9 * self._unit, 4),
@@ -177,7 +184,14 @@ class _Style:
         random = self._random
         replaces = random.random() < self._replaces
         fault = self._draw_fault(self._lasting, target, random.uniform(1.5, 8.0) * self._unit)
-        return Inject(at, fault, replace(trigger, replaces=replaces))
+        return self._aim(at, fault, replace(trigger, replaces=replaces))
+
+    def _aim(self, at: float, fault: Fault, trigger: Trigger) -> Inject:
+        """Return the action.  A crash usually strikes in the middle of its host's reaction to the event."""
+        random = self._random
+        if "crash" in fault.tagged() and trigger.event != "time" and random.random() < 0.7:
+            trigger = replace(trigger, aim="host", delay=self._handling, effects=random.choice([0, 1, 2, 2, 2, 3, 3, 4]))
+        return Inject(at, fault, trigger)
 
     def _draw_brief(self) -> Fault:
         fault = self._draw_fault(self._brief, ANY, AT_ONCE)

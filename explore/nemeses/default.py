@@ -65,12 +65,11 @@ DEFAULT_MAIN = first_of(when(_is_chained, chains), _TIMED)
 
 DEFAULT_WITHOUT_REWRITES = with_background(_TIMED, when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)), *_BACKGROUNDS)
 
+# The other rewrites and a slow disk would undo the aim of a chain.
+_CHAINS = with_rewrites(with_background(chains, *_BACKGROUNDS), when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages)))
+
 DEFAULT = first_of(
-    # The other rewrites and a slow disk would undo the aim of a chain.
-    when(
-        _is_chained,
-        with_rewrites(with_background(chains, *_BACKGROUNDS), when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages))),
-    ),
+    when(_is_chained, _CHAINS),
     with_rewrites(
         DEFAULT_WITHOUT_REWRITES,
         when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
