@@ -17,6 +17,7 @@ from .explore.nemeses.chains import chains, held_messages
 from .explore.nemeses.context import Context, NotApplicableError
 from .explore.nemeses.default import DEFAULT
 from .explore.nemeses.double_crash import crash_pairs, double_crash
+from .explore.nemeses.evidence import read_again, stop_writing
 from .explore.nemeses.fault_pairs import fault_pairs
 from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.late_messages import late_messages
@@ -51,9 +52,11 @@ __all__ = [
     "pause_race",
     "poisson",
     "quorum_contention",
+    "read_again",
     "single_failover",
     "slow_disk",
     "stale_leader",
+    "stop_writing",
     "targeted",
     "when",
     "with_background",

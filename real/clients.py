@@ -48,6 +48,8 @@ class ClientRunner:
         self.threads = ClientThreads()
         self._execute = self.threads.execute if isinstance(client, ThreadedClient) else execute_operation
         self.dead = False
+        self.is_ok = False
+        """Whether the last operation has succeeded."""
         self.idle = trio.Event()
         self.idle.set()
         self._scenario = scenario
@@ -59,6 +61,7 @@ class ClientRunner:
 
     def mark_busy(self) -> None:
         """Mark the client as busy before its operation starts."""
+        self.is_ok = False
         self.idle = trio.Event()
 
     async def call(self, spec: OperationSpec, action: Call) -> None:
@@ -84,6 +87,7 @@ class ClientRunner:
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)
+        self.is_ok = outcome is Outcome.OK
         if outcome is Outcome.INFO:
             self._processes += 1
             self._process = f"{self.client.name}.{self._processes}"

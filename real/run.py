@@ -26,6 +26,8 @@ from ..sim import codec
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, find_returned, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
+from ..sim.execution.keys import list_chosen_keys, list_readers
+from ..sim.execution.read_back import PAUSE, ReadBack, follows_read_back, list_written_keys
 from ..sim.execution.validation import first_scenario_problem
 from ..sim.fault import ANY
 from ..sim.injecting.membership import SPARE
@@ -342,10 +344,30 @@ class _RealRun:
             machine.disarm_all()
         if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and has_active_faults(world.as_world())):
             self.calmed = world.now
+        for number, action in list(self.waiting.items()):
+            if follows_read_back(action) and list_readers(self.operations):
+                await self._recover()
+                await self._read_back(desks)
+                self._inject_fault(number, self.waiting.pop(number))
+                await self._sleep_until(world.now + (action.fault.duration or LINGER))
         index = world.incident("calm")
         for number, action in self.waiting.items():
             self.strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, index))
         self.waiting.clear()
+        await self._recover()
+        if self.schedule.until_return and self.kind._duration() is None:
+            await self._await_programs()
+        await self._read_back(desks)
+        first = next(iter(desks.values()), None)
+        if first is not None:
+            await self._wait_idle(first)
+            for spec in self.operations.values():
+                if spec.final and not list_chosen_keys(spec) and self._start_call(desks, Call(world.now, first.client.name, spec.name)):
+                    await self._wait_idle(first)
+
+    async def _recover(self) -> None:
+        """End all faults, restart the dead hosts, and wait for the scenario's `calm` seconds."""
+        world = self.world
         while world.troubled:
             world.end_faults()
             while world.is_any_stopping():
@@ -360,14 +382,29 @@ class _RealRun:
             while any(machine.state == "starting" for machine in world.machines.values()):
                 await self._sleep_and_check_stop()
         await self._sleep_until(world.now + self.scenario.calm)
-        if self.schedule.until_return and self.kind._duration() is None:
-            await self._await_programs()
-        first = next(iter(desks.values()), None)
-        if first is not None:
-            await self._wait_idle(first)
-            for spec in self.operations.values():
-                if spec.final and self._start_call(desks, Call(world.now, first.client.name, spec.name)):
-                    await self._wait_idle(first)
+
+    async def _read_back(self, desks: Mapping[str, ClientRunner]) -> None:
+        """Read every key that was written with `any_key`."""
+        readers = list_readers(self.operations)
+        if not readers:
+            return
+        for desk in desks.values():
+            await self._wait_idle(desk)
+        plan = ReadBack(readers, list_written_keys(self.operations, self.world.diary.sort_events()[0]))
+        for attempt in plan.attempts():
+            if attempt:
+                await self._sleep_until(self.world.now + PAUSE)
+            while True:
+                idle = [desk for desk in desks.values() if desk.idle.is_set() and not desk.dead]
+                reads = list(zip(plan.take(len(idle)), idle, strict=False))
+                if not reads:
+                    break
+                for read, desk in reads:
+                    self._start_call(desks, read.call(self.world.now, desk.client.name))
+                for read, desk in reads:
+                    await self._wait_idle(desk)
+                    plan.report(read, is_ok=desk.is_ok)
+        await self._sleep_until(self.world.now + min(self.scenario.calm, LINGER))  # reads may have changed the hosts' states
 
     async def _await_programs(self) -> None:
         """Wait for the programs that are to return.  A real process that is stuck looks like a slow one, so there is a limit."""

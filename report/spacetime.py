@@ -37,9 +37,11 @@ from .text import (
     action_text,
     cut_short,
     describe_action_effects,
+    list_decisive_reads,
     noise_text,
     operation_lines,
     override_text,
+    read_back_text,
     settings_text,
     strike_text,
     verdict_lines,
@@ -208,6 +210,9 @@ def _schedule_html(record: Record) -> str:
     if record.calmed is not None:
         calm = next((f' data-event="{event.index}"' for event in record.trace or () if event.kind == "calm"), "")
         rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{RECOVERY_LABEL}</td></tr>")
+    for read in list_decisive_reads(record):
+        what = f'{escape_html(read_back_text(read))}<br><span class="became">in the read-back</span>'
+        rows.append(f'<tr data-event="{read.invoked}"><td>{seconds(read.invoked_at)}</td><td>{what}</td></tr>')
     rows += [f"<tr><td></td><td>{escape_html(override_text(override))}</td></tr>" for override in record.schedule.overrides]
     return f'<table class="plan">{"".join(rows)}</table>'
 

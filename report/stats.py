@@ -20,12 +20,14 @@ import msgspec
 from ..properties.history import Complete, Invoke, Observe, Outcome
 from ..properties.judged import Judged
 from ..properties.verdict import Status, Verdict
-from ..sim.record import Handling, Record
+from ..sim.execution.read_back import READ_BACK
+from ..sim.record import Handling, KeyUse, Record
 from ..sim.recording.last_output import list_last_output
 from ..sim.schedule import UNLIMITED, Action, Inject
 from .checked import describe_idle, describe_unmet
 from .formatting import clean, format_count
 from .handled import describe_call_errors, describe_refusals, label_call_error, label_error
+from .key_use import describe_key_use
 from .threaded_code import describe_unpreempted
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
@@ -66,6 +68,7 @@ class Tally(msgspec.Struct):
         call_errors: For each operation that never succeeded, the number of calls that ended with each `Failed` or `Unknown` message.
         servers: For each real server, the number of runs in which a host sent it a request.
         unlimited: The number of faults that were injected in runs without a budget, by kind.
+        key_use: How many writes were never read.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
@@ -104,6 +107,7 @@ class Tally(msgspec.Struct):
     call_errors: dict[str, dict[str, int]] = {}
     servers: dict[str, int] = {}
     unlimited: dict[str, int] = {}
+    key_use: KeyUse = KeyUse()
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -124,7 +128,7 @@ class Tally(msgspec.Struct):
     def _expect_kill_point(self, action: Action) -> None:
         """Register the kill point that a fault waited for in vain, because a nemesis may have misspelt it."""
         event = action.boundary.event if isinstance(action, Inject) and action.boundary is not None else None
-        if event is not None and event.partition(":")[0] not in ("send", "deliver", "disk") and event not in self.boundaries:
+        if event is not None and event.partition(":")[0] not in ("send", "deliver", "disk", READ_BACK) and event not in self.boundaries:
             self.aims.setdefault(f"kill point {event}", 0)
 
     def add(self, record: Record) -> None:
@@ -136,6 +140,7 @@ class Tally(msgspec.Struct):
         self.messages += record.statistics.messages_sent
         self.dropped += record.statistics.messages_dropped
         self.busy += record.statistics.busy
+        self.key_use = self.key_use.add(record.statistics.key_use)
         for strike in record.strikes:
             phases = self.struck.setdefault(strike.fault, {})
             if strike.struck:
@@ -246,6 +251,7 @@ class Tally(msgspec.Struct):
         self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
+        self.key_use = self.key_use.add(other.key_use)
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
         self.shared_state = list(dict.fromkeys([*self.shared_state, *other.shared_state]))
         self.observed = sorted({*self.observed, *other.observed})
@@ -356,7 +362,7 @@ class Tally(msgspec.Struct):
             found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
         found += describe_refusals(self.errors)
         if not self.has_failed and self.dead is None:
-            found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped()]
+            found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped(), *describe_key_use(self.key_use)]
         found += [self.dead] if self.dead is not None and not cut_short else []
         return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
 

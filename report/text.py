@@ -9,8 +9,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
-from ..properties.history import History, Value
+from ..properties.history import History, Operation, Value
 from ..properties.verdict import Status
+from ..sim.execution.read_back import follows_read_back
 from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
 from ..sim.fs.models import EXT4
@@ -45,11 +46,13 @@ __all__ = [
     "describe_action_effects",
     "failing_lines",
     "failure_lines",
+    "list_decisive_reads",
     "noise_text",
     "operation_lines",
     "operations_table",
     "output_lines",
     "override_text",
+    "read_back_text",
     "run_lines",
     "schedule_lines",
     "settings_text",
@@ -173,33 +176,59 @@ def run_lines(record: Record) -> list[str]:
     """Return the schedule of a run, with the effect of each action.  Actions after its end are only counted, unless they are few."""
     schedule = record.schedule
     later = sum(action.at > record.ended for action in schedule.actions)
+    reads = list_decisive_reads(record)
     if later <= _FEW_LATER:
-        return schedule_lines(schedule, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
+        return schedule_lines(schedule, record.strikes, others=describe_action_effects(record), calmed=record.calmed, reads=reads)
     reached = schedule.replace(actions=schedule.actions[:-later])
     lines = schedule_lines(reached, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
     return [*lines, *indent_lines([f"(the run ended at {seconds(record.ended)}, before {later:,} more actions)"])]
 
 
+def list_decisive_reads(record: Record) -> list[Operation]:
+    """Return the reads of the read-back that the evidence of the failure names."""
+    failure = record.failure
+    if not record.read_back or failure is None or failure.evidence is None:
+        return []
+    named = set(failure.evidence.operations).intersection(record.read_back)
+    return [operation for operation in record.history.operations if operation.id in named]
+
+
+def read_back_text(read: Operation) -> str:
+    """Describe a read of the read-back like a call: `c1 get k1`."""
+    values = read.argument if isinstance(read.argument, tuple) else (read.argument,)
+    return clean(" ".join([read.process.partition(".")[0], read.function, *(value_text(value, 40) for value in values)]), 100)
+
+
 def schedule_lines(
-    schedule: Schedule, strikes: Sequence[Strike] = (), *, others: Mapping[int, str] = _NONE, calmed: float | None = None
+    schedule: Schedule,
+    strikes: Sequence[Strike] = (),
+    *,
+    others: Mapping[int, str] = _NONE,
+    calmed: float | None = None,
+    reads: Iterable[Operation] = (),
 ) -> list[str]:
     """Return one line per action and override, in time order, with the effect of each action.
 
     `others` maps the position of an action to an effect that is not in `strikes` (see `describe_action_effects`).  `calmed` is the time at
-    which all faults were ended (see `Record`).
+    which all faults were ended (see `Record`).  `reads` are the reads of the read-back to show.
     """
     results = {place: [what] for place, what in others.items()}
+    times = [action.at for action in schedule.actions]
     for strike in strikes:
         action = schedule.actions[strike.action]
         waits = isinstance(action, Inject) and (action.boundary is not None or isinstance(action.fault, Cancellation))
         waited = waits and seconds(strike.time) != seconds(action.at)
+        if strike.struck and follows_read_back(action):
+            times[strike.action] = round(strike.time, 3)
+            waited = False
         results.setdefault(strike.action, []).append(strike_text(strike, at_length=True, when=waited))
     rows: list[tuple[float, tuple[str, ...]]] = []
     short = cut_short(schedule, strikes, calmed)
     for place, action in enumerate(schedule.actions):
         what = action_text(action, at_length=True, cut_short=place in short)
-        rows.append((action.at, (format_action_time(action.at), *what, "; ".join(results.get(place, ())))))
+        rows.append((times[place], (format_action_time(times[place]), *what, "; ".join(results.get(place, ())))))
     rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
+    rows += [(read.invoked_at, (seconds(read.invoked_at), read_back_text(read), "in the read-back", "")) for read in reads]
     timed = [override for override in schedule.overrides if not isinstance(override, DiskNoise | TaskNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row[0])
@@ -212,7 +241,7 @@ def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | Non
     if calmed is None:
         return frozenset()
     lengths = {place: action.fault.duration for place, action in enumerate(schedule.actions) if isinstance(action, Inject)}
-    return frozenset(strike.action for strike in strikes if strike.struck and strike.time + lengths[strike.action] > calmed)
+    return frozenset(strike.action for strike in strikes if strike.struck and strike.time <= calmed < strike.time + lengths[strike.action])
 
 
 def action_text(action: Action, *, at_length: bool = False, cut_short: bool = False) -> tuple[str, str]:
@@ -230,6 +259,8 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     what = clean(_describe_fault(action.fault) if at_length else action.fault.describe(), 100)
     if action.boundary is None:
         return what, length
+    if follows_read_back(action):
+        return what, ", ".join(filter(None, ("after a read-back", length)))
     return what, clean(", ".join(filter(None, (_describe_boundary(action.boundary), length))), 120)
 
 

@@ -18,10 +18,32 @@ from .recording.outcomes import HandledError, Handling, LogLine, Strike
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
 
-__all__ = ["ENDED", "HandledError", "Handling", "LogLine", "Record", "Statistics", "Strike"]
+__all__ = ["ENDED", "HandledError", "Handling", "KeyUse", "LogLine", "Record", "Statistics", "Strike"]
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""
+
+
+class KeyUse(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Counts that show whether reads could have seen the loss of writes.
+
+    Attributes:
+        writes: The acknowledged writes of a scenario without `any_key`.
+        overwritten: The writes among those that were replaced before any read returned them.
+        keys: The keys that were to be read back.
+        unread: The keys among those for which no read succeeded.
+        without_reader: The written keys of a scenario that has no operation to read them back.
+    """
+
+    writes: int = 0
+    overwritten: int = 0
+    keys: int = 0
+    unread: int = 0
+    without_reader: int = 0
+
+    def add(self, other: KeyUse) -> KeyUse:
+        """Return the sum of both counts."""
+        return KeyUse(*map(sum, zip(msgspec.structs.astuple(self), msgspec.structs.astuple(other), strict=True)))
 
 
 class Statistics(msgspec.Struct, frozen=True):
@@ -46,6 +68,7 @@ class Statistics(msgspec.Struct, frozen=True):
     """The hosts among `servers` that got no request."""
     shared_state: tuple[str, ...] = ()
     """The attributes of shared modules that the scenario's runs in this process have changed.  Only some runs look for more."""
+    key_use: KeyUse = KeyUse()
 
 
 class Record(msgspec.Struct, frozen=True):
@@ -80,6 +103,8 @@ class Record(msgspec.Struct, frozen=True):
     """The exceptions that did not end a program."""
     pinned: Schedule | None = None
     """If faults had a `Trigger`, the schedule with those that took effect as ordinary actions."""
+    read_back: tuple[int, ...] = ()
+    """The ids of the operations that read keys back."""
 
     @property
     def failure(self) -> Verdict | None:

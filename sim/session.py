@@ -32,9 +32,10 @@ from .execution.duration import check_returns, find_returned, is_standalone, lis
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
-from .execution.keys import list_chosen_keys
+from .execution.key_use import count_key_use
+from .execution.keys import list_chosen_keys, list_readers
 from .execution.operations import execute_in_thread, execute_operation
-from .execution.read_back import read_keys_back
+from .execution.read_back import follows_read_back, read_keys_back
 from .execution.reloading import choose_reload
 from .execution.shared_state import shared_state_of
 from .execution.triggers import TriggerQueue
@@ -172,6 +173,7 @@ class Session:
         self._triggers: TriggerQueue | None = None
         self._canceller = Canceller()
         self._operations = 0
+        self._read_back_ids: list[int] = []
         self._busy = 0
         self._missed: dict[int, str] = {}
         self._calm = False
@@ -570,23 +572,20 @@ class Session:
             return
         for machine in world.machines.values():
             machine.armed.clear()
-        for number, action in self._waiting.items():
-            self._strikes.append(Strike(number, action.fault.kind(), "never-reached", world.now, world.event_log.index))
-        self._waiting.clear()
+        failovers = [number for number, action in self._waiting.items() if follows_read_back(action) and list_readers(self.operations)]
+        for number in [number for number in self._waiting if number not in failovers]:
+            self._strikes.append(Strike(number, self._waiting.pop(number).fault.kind(), "never-reached", world.now, world.event_log.index))
         self._canceller.disarm()
         if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
             self._calmed = world.now
+        for number in failovers:
+            self._strike_after_read_back(number)
+            if self.stopped:
+                return
         world.incident("calm")
         began = world.now
         world.unretrieved.begin_recovery()
-        world.noise.calm()
-        world.end_faults()
-        world.network.heal_all()
-        returned = find_returned(world.event_log.history) if is_standalone(type(self.scenario), self._header) else {}
-        for machine in world.machines.values():
-            world.resume(machine)
-            if machine.name not in returned:
-                world.restart(machine)
+        self._end_faults()
         self._survived = len(impaired(world)) <= self.scenario.survives()
         world.advance(self.scenario.calm)
         self.scenario._prolong_phase(world)
@@ -605,6 +604,28 @@ class Session:
         world.unretrieved.check(world.machines)
         if self._last_unanswered >= began or self._has_open_call():
             self._waits = describe_waits(world.machines.values())
+
+    def _end_faults(self) -> None:
+        """Stop the noise, end all faults and restart the dead hosts."""
+        world = self.world
+        world.noise.calm()
+        world.end_faults()
+        world.network.heal_all()
+        returned = find_returned(world.event_log.history) if is_standalone(type(self.scenario), self._header) else {}
+        for machine in world.machines.values():
+            world.resume(machine)
+            if machine.name not in returned:
+                world.restart(machine)
+
+    def _strike_after_read_back(self, number: int) -> None:
+        """Let the system recover and read the keys back.  Then inject a waiting fault and let it last."""
+        self._end_faults()
+        self.world.advance(self.scenario.calm)
+        self._read_back(is_last=False)
+        if not self.stopped:
+            action = self._waiting.pop(number)
+            self._strike(number, action)
+            self.world.advance(action.fault.duration or LINGER)
 
     def _has_open_call(self) -> bool:
         return any(client.open is not None for client in self._clients.values())
@@ -634,12 +655,14 @@ class Session:
             if machine.engine is not None and not self.stopped:
                 machine.engine.check_deadlocks()
 
-    def _read_back(self) -> None:
+    def _read_back(self, *, is_last: bool = True) -> None:
         def list_idle() -> list[str]:
             return [name for name in self._clients if self.is_idle(name)]
 
         if not self.stopped:
-            read_keys_back(self.world, self.operations, list_idle, self._call, self.scenario.calm)
+            first = self._operations + 1
+            read_keys_back(self.world, self.operations, list_idle, self._call, self.scenario.calm if is_last else 0.0)
+            self._read_back_ids += range(first, self._operations + 1)
 
     def _final(self, client: _ClientState, spec: OperationSpec) -> None:
         if list_chosen_keys(spec):  # the read-back has called it
@@ -690,11 +713,12 @@ class Session:
                 boundaries[name] = boundaries.get(name, 0) + number
         network = world.network
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)
+        history = History.simulated(world.event_log.history)
         return Record(
             schedule=self.schedule,
             digest=world.event_log.digest.hexdigest(),
             ended=world.now,
-            history=History.simulated(world.event_log.history),
+            history=history,
             verdicts=tuple(verdicts),
             strikes=world.fault_ends.annotate(self._strikes),
             statistics=Statistics(
@@ -710,6 +734,7 @@ class Session:
                 unused_servers=tuple(name for name, each in world.machines.items() if each.server is not None and not each.server.is_used),
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
                 shared_state=() if self._shared is None else self._shared.inspect(),
+                key_use=count_key_use(self.operations, world.system, history, set(self._read_back_ids)),
             ),
             logs=tuple(world.event_log.logs),
             hosts=tuple(world.machines),
@@ -724,6 +749,7 @@ class Session:
             judged=judged,
             errors=world.errors.summarize(),
             pinned=None if self._triggers is None else self._triggers.pin(self.schedule, LINGER),
+            read_back=tuple(self._read_back_ids),
         )
 
 

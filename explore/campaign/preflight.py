@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from ...properties.invariants.recovery import Progress
+from ...sim.execution.keys import list_readers
 from ...sim.execution.validation import list_spelling_warnings
 from ...sim.scenario import Scenario
 from ...sim.servers import find_servers, list_refused_kinds
@@ -28,7 +29,8 @@ def preflight_warnings(scenario: type[Scenario]) -> list[str]:
         why = "the disk and the memory of a real server are not simulated; use kill to test its recovery"
         lines.append(f"{', '.join(refused)} cannot be injected into {', '.join(dict.fromkeys(servers))}: {why}")
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
-    if checks_progress and not any(operation.final for operation in scenario.operations().values()):
+    operations = scenario.operations()
+    if checks_progress and not any(operation.final for operation in operations.values()) and not list_readers(operations):
         what = "it checks the calls made after all faults have ended, and there are none"
         lines.append(f"Progress cannot fail: {what}; give {scenario.label()} an @operation(final=True)")
     return lines

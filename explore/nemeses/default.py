@@ -12,6 +12,7 @@ from .bursts import bursts
 from .chains import chains, held_messages
 from .context import Context
 from .double_crash import crash_pairs, double_crash
+from .evidence import read_again, stop_writing
 from .fault_pairs import fault_pairs
 from .late_messages import late_messages
 from .leader_churn import leader_churn, single_failover
@@ -25,7 +26,7 @@ from .stale_leader import stale_leader
 __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
 
 ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
-ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "other chains": 8, "held": 3}
+ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "other chains": 8, "held": 3, "stop writing": 4, "read again": 3}
 """For each key, the N such that the key selects one schedule in N."""
 
 
@@ -68,7 +69,7 @@ DEFAULT_WITHOUT_REWRITES = with_background(_TIMED, when(lambda ctx: ctx.adds_fau
 # The other rewrites and a slow disk would undo the aim of a chain.
 _CHAINS = with_rewrites(with_background(chains, *_BACKGROUNDS), when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages)))
 
-DEFAULT = first_of(
+_FAULTS = first_of(
     when(_is_chained, _CHAINS),
     with_rewrites(
         DEFAULT_WITHOUT_REWRITES,
@@ -76,3 +77,5 @@ DEFAULT = first_of(
         _if_selected("burst", bursts),
     ),
 )
+
+DEFAULT = with_rewrites(_FAULTS, _if_selected("stop writing", stop_writing), _if_selected("read again", read_again))

@@ -17,6 +17,7 @@ from ...sim.fault import Fault
 from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, TcpNoise
+from .simplify import list_keys
 
 __all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "load", "size"]
 
@@ -58,6 +59,7 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     faults = [action for action in schedule.actions if isinstance(action, Inject)]
     clients = list(scenario.client_names())
     numbers = [value for call in calls for value in call.arguments.values() if isinstance(value, int)]
+    keys = list_keys(schedule, scenario)
     return (
         load(schedule),
         sum(schedule.settings.get(name, values[0]) != values[0] for name, values in scenario.settings.items()),
@@ -67,6 +69,8 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
         sum(_count_digits(action.at) for action in schedule.actions) + sum(map(_count_fault_digits, faults)),
         round(sum(action.at for action in schedule.actions) + sum(action.fault.duration for action in faults), DIGITS),
         sum(map(abs, numbers)),
+        len(keys),
+        sum(key != f"k{number}" for number, key in enumerate(keys, 1)),
     )
 
 

@@ -12,12 +12,14 @@ from ...properties.history import Value
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
-from ...sim.scenario import OperationSpec, Scenario, unique
+from ...sim.scenario import OperationSpec, Scenario, any_key, unique
 from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = [
     "arm_at_injection",
+    "list_keys",
     "move_action",
+    "rename_keys",
     "renumber_unique",
     "replace_action",
     "scale_duration",
@@ -78,8 +80,29 @@ def renumber_unique(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the schedule with its `unique` arguments renumbered from 1 in call order."""
     numbers = count(1)
     specs = scenario.mutant(schedule.mutant).operations()
-    actions = tuple(_with_unique(action, specs, lambda _: next(numbers)) for action in schedule.actions)
+    actions = tuple(_change_arguments(action, specs, unique, lambda _: next(numbers)) for action in schedule.actions)
     return schedule.replace(actions=actions)
+
+
+def list_keys(schedule: Schedule, scenario: type[Scenario]) -> list[str]:
+    """Return the different `any_key` arguments of a schedule, in the order of their first use."""
+    specs = scenario.mutant(schedule.mutant).operations()
+    keys: dict[str, None] = {}
+    for action in schedule.actions:
+        if isinstance(action, Call):
+            described = specs[action.operation].arguments
+            keys.update({key: None for name, key in action.arguments.items() if described.get(name) is any_key and isinstance(key, str)})
+    return list(keys)
+
+
+def rename_keys(schedule: Schedule, scenario: type[Scenario], names: Mapping[str, str]) -> Schedule:
+    """Return the schedule with the `any_key` arguments that are in `names` replaced."""
+
+    def rename(key: Value) -> Value:
+        return names.get(key, key) if isinstance(key, str) else key
+
+    specs = scenario.mutant(schedule.mutant).operations()
+    return schedule.replace(actions=tuple(_change_arguments(action, specs, any_key, rename) for action in schedule.actions))
 
 
 def without_crash(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> Schedule:
@@ -123,15 +146,15 @@ def without_repeats(actions: Sequence[Action], scenario: type[Scenario]) -> tupl
         return value
 
     specs = scenario.operations()
-    return tuple(_with_unique(action, specs, fresh) for action in actions)
+    return tuple(_change_arguments(action, specs, unique, fresh) for action in actions)
 
 
-def _with_unique(action: Action, specs: Mapping[str, OperationSpec], change: Callable[[Value], Value]) -> Action:
-    """Return the action with `change` applied to each of its `unique` arguments."""
+def _change_arguments(action: Action, specs: Mapping[str, OperationSpec], marker: object, change: Callable[[Value], Value]) -> Action:
+    """Return the action with `change` applied to each argument that is declared as `marker`."""
     if not isinstance(action, Call):
         return action
     described = specs[action.operation].arguments
-    changed = {name: change(value) if described.get(name) is unique else value for name, value in action.arguments.items()}
+    changed = {name: change(value) if described.get(name) is marker else value for name, value in action.arguments.items()}
     return msgspec.structs.replace(action, arguments=changed)
 
 

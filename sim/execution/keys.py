@@ -7,14 +7,14 @@ because it only changes which of the scenario's own operations are called.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 from typing import TypeGuard
 
 from ...properties.history import Value
 from ..scenario import OperationSpec, any_key, unique
 
-__all__ = ["is_pool", "is_read", "list_chosen_keys", "list_readers", "list_writers", "name_arguments"]
+__all__ = ["is_pool", "is_read", "list_chosen_keys", "list_pooled_keys", "list_readers", "list_writers", "name_arguments"]
 
 _READ_WORDS = frozenset("get read fetch lookup look load find select query show view peek head stat exists contains balance".split())  # noqa: SIM905
 _WRITE_WORDS = frozenset(
@@ -65,6 +65,23 @@ def list_writers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]
     """Return the operations that take an `any_key` and do not only read it."""
     readers = {spec.name for spec in list_readers(operations)}
     return [spec for spec in operations.values() if list_chosen_keys(spec) and not is_read(spec) and spec.name not in readers]
+
+
+def list_pooled_keys(operations: Mapping[str, OperationSpec], hosts: Collection[str]) -> list[str]:
+    """Return the names of the arguments that a read and a write draw from a fixed list.  A host name is not a key."""
+    read: list[str] = []
+    written: set[str] = set()
+    for spec in operations.values():
+        for name, pool in spec.arguments.items():
+            if spec.weight <= 0 or pool is any_key or not is_pool(pool):
+                continue
+            if isinstance(pool[0], str) and pool[0] in hosts:
+                continue
+            if is_read(spec):
+                read.append(name)
+            else:
+                written.add(name)
+    return [name for name in dict.fromkeys(read) if name in written]
 
 
 def name_arguments(spec: OperationSpec, argument: Value) -> dict[str, Value]:

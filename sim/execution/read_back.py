@@ -2,6 +2,9 @@
 
 The read-back is part of the recovery phase and not a list of actions.  So it is never skipped for a busy client, and it follows the writes
 that remain while a schedule is shrunk.  Each idle client makes one read at a time.  Unsuccessful reads are repeated after all others.
+
+A fault may wait for the boundary `READ_BACK`.  The faults then end, the keys are read, and that fault is injected, all before the recovery
+phase begins and reads the keys again.  So properties can still rely on a recovery phase without faults.
 """
 
 from __future__ import annotations
@@ -13,13 +16,16 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...properties.history import OK, Complete, Event, Invoke, Observe, Outcome, Value
 from ..noise import keyed_integer
 from ..scenario import OperationSpec, any_key
-from ..schedule import Call
+from ..schedule import Action, Call, Inject
 from .keys import is_pool, list_chosen_keys, list_readers, list_writers, name_arguments
 
 if TYPE_CHECKING:
     from ..world import World
 
-__all__ = ["PAUSE", "ReadBack", "list_written_keys", "read_keys_back"]
+__all__ = ["PAUSE", "READ_BACK", "ReadBack", "follows_read_back", "list_written_keys", "read_keys_back"]
+
+READ_BACK = "read-back"
+"""The event of the boundary that is reached when all keys have been read."""
 
 ATTEMPTS = 3
 """The most calls of one read."""
@@ -45,6 +51,11 @@ class Read(NamedTuple):
             assert is_pool(pool)
             arguments[name] = self.key if pool is any_key else pool[self.choice % len(pool)]
         return Call(at, client, self.spec.name, arguments)
+
+
+def follows_read_back(action: Action) -> bool:
+    """Return True for a fault that waits until the keys have been read back."""
+    return isinstance(action, Inject) and action.boundary is not None and action.boundary.event == READ_BACK
 
 
 def list_written_keys(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[Value]:
@@ -126,7 +137,7 @@ def read_keys_back(
         operations: The scenario's operations.
         list_idle: Returns the clients that can start an operation.
         call: Starts an operation.
-        calm: The virtual seconds that hosts need to agree again, if reads change their state.
+        calm: The virtual seconds that hosts need to agree again, if reads change their state.  Give 0 if the run goes on.
     """
 
     def are_idle(count: int) -> bool:
@@ -153,7 +164,7 @@ def read_keys_back(
             for read, is_ok in zip(reads, _list_successes(history[first:]), strict=False):
                 plan.report(read, is_ok=is_ok)
     # Reads may go through a replicated log.  A property that compares the hosts' last states must not see a host that is catching up.
-    if not world.stopped and any(isinstance(event, Observe) for event in history[began:]):
+    if calm and not world.stopped and any(isinstance(event, Observe) for event in history[began:]):
         world.advance(calm)
 
 

@@ -26,6 +26,7 @@ from ..schedule import (
     TcpNoise,
     Trigger,
 )
+from .read_back import READ_BACK
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario
@@ -94,7 +95,7 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
             yield f"there is no host {host!r}{_list_choices(scenario.hosts)}"
     if action.boundary is not None and not isinstance(action.boundary, Trigger) and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
-        if action.boundary.event not in events and not action.boundary.event.startswith("disk:"):
+        if action.boundary.event not in (*events, READ_BACK) and not action.boundary.event.startswith("disk:"):
             yield f"there is no boundary {action.boundary.event!r}{_list_choices(events)}, and disk:fsync, disk:write, ..."
     if action.boundary is not None and action.boundary.phase and scenario.phases and action.boundary.phase not in scenario.phases:
         yield f"there is no phase {action.boundary.phase!r}{_list_choices(dict.fromkeys(scenario.phases))}"

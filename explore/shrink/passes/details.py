@@ -6,14 +6,14 @@ from msgspec.structs import replace
 
 from ....sim.schedule import Call
 from ..runner import CandidateRunner
-from ..simplify import move_action, renumber_unique, replace_action, simpler_actions, time_of
+from ..simplify import list_keys, move_action, rename_keys, renumber_unique, replace_action, simpler_actions, time_of
 
 DECIMALS = (0, 1, 2, 3)
 """The numbers of decimal places to which times are rounded."""
 
 
 def simplify_actions(runner: CandidateRunner) -> None:
-    """Simplify the settings, each action, the clients and the unique values."""
+    """Simplify the settings, each action, the clients, the unique values and the keys."""
     runner.attempt(runner.schedule.replace(calm_at=0.0))
     for name, values in runner.scenario.settings.items():
         runner.attempt(runner.schedule.replace(settings={**runner.schedule.settings, name: values[0]}))
@@ -26,6 +26,16 @@ def simplify_actions(runner: CandidateRunner) -> None:
     for old in reversed(used[1:]):
         _rename_client(runner, old, names[0])
     runner.attempt(renumber_unique(runner.schedule, runner.scenario))
+    _simplify_keys(runner)
+
+
+def _simplify_keys(runner: CandidateRunner) -> None:
+    """Replace keys by the first one, and number the remaining keys from 1."""
+    keys = list_keys(runner.schedule, runner.scenario)
+    for key in reversed(keys[1:]):
+        runner.attempt(rename_keys(runner.schedule, runner.scenario, {key: keys[0]}))
+    numbered = {key: f"k{number}" for number, key in enumerate(list_keys(runner.schedule, runner.scenario), 1)}
+    runner.attempt(rename_keys(runner.schedule, runner.scenario, numbered))
 
 
 def _rename_client(runner: CandidateRunner, old: str, new: str) -> None:
