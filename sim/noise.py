@@ -111,13 +111,14 @@ class NoiseSource:
     """
 
     __slots__ = (
-        *("_disk", "_key", "_links", "_messages", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
+        *("_disk", "_keyed", "_links", "_messages", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
         *("amount", "calmed", "collections", "collects", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts"),
         *("quiet", "threaded_code"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
-        self._key = seed.to_bytes(16, "little", signed=True)
+        self._keyed = blake2b(digest_size=32, key=seed.to_bytes(16, "little", signed=True))
+        """A hash that has only its key.  Copying it is faster than creating one."""
         self._links: dict[tuple[str, str, int], blake2b] = {}
         self.amount = noise
         self.calmed = False
@@ -182,7 +183,9 @@ class NoiseSource:
 
     def draw(self, name: str) -> tuple[float, float, float, float]:
         """Return four numbers in [0, 1) that depend only on the seed and `name`."""
-        a, b, c, d = _WORDS.unpack(blake2b(name.encode(), digest_size=32, key=self._key).digest())
+        named = self._keyed.copy()
+        named.update(name.encode())
+        a, b, c, d = _WORDS.unpack(named.digest())
         return a * _UNIT, b * _UNIT, c * _UNIT, d * _UNIT
 
     def message(self, sender: str, to: str, incarnation: int, time: float, ordinal: int, base: float, noise: Noise) -> Fate:
@@ -200,7 +203,8 @@ class NoiseSource:
         link = sender, to, incarnation
         link_hash = self._links.get(link)
         if link_hash is None:
-            link_hash = self._links[link] = blake2b(f"m|{sender}|{to}|{incarnation}|".encode(), digest_size=32, key=self._key)
+            link_hash = self._links[link] = self._keyed.copy()
+            link_hash.update(f"m|{sender}|{to}|{incarnation}|".encode())
         named = link_hash.copy()  # the prefix is hashed once per link
         named.update(f"{time!r}|{ordinal}".encode())
         lose, twice, late, slow = _WORDS.unpack(named.digest())

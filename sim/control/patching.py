@@ -60,7 +60,7 @@ from ..interpose.numpy_files import adapt_numpy, restore_numpy
 from ..interpose.psutil_calls import adapt_psutil, restore_psutil
 from ..interpose.signals import Handlers
 from ..interpose.threaded.threading_api import IDENTITY
-from ..runtime import finalizers
+from ..runtime import finalizers, trio_scopes
 from ..runtime.trio_parts import SLEEPING
 from ..sqlite import interception
 
@@ -186,6 +186,7 @@ _REPLACED: tuple[tuple[Any, str, Any], ...] = (
     *logs.REPLACED,
     *IDENTITY,
     *finalizers.REPLACED,
+    *trio_scopes.REPLACED,
     (platform, "node", _dispatch(platform.node, lambda machine: machine.name)),
     (uuid, "uuid1", _dispatch(uuid.uuid1, randomness.uuid1)),
     (uuid, "getnode", _dispatch(uuid.getnode, randomness.getnode)),

@@ -137,7 +137,7 @@ class NetworkStack:
 
     def hears(self, other: NetworkStack) -> bool:
         """Return True if a segment from `other` could reach this machine now."""
-        return other.powered and not self.network.is_cut(other.machine.name, self.machine.name)
+        return other.machine.stack is other and not self.network.is_cut(other.machine.name, self.machine.name)
 
     def reaches(self, machine: KernelHost) -> bool:
         """Return True if `machine` has power and the links in both directions are intact."""

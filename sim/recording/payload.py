@@ -34,9 +34,7 @@ def encode(body: Value, sender: str, to: str) -> bytes:
     Raises:
         TypeError: The body contains a mutable value or a value that cannot be encoded.
     """
-    kind = type(body)
-    plain = kind in _SCALARS or (kind is tuple and _SCALARS.issuperset(map(type, body)))  # type: ignore[call-overload]  # it is iterable
-    if not plain and not _is_immutable(body):
+    if type(body) not in _SCALARS and not _is_immutable(body):
         raise TypeError(f"the message from {sender} to {to} holds something that could change after it was sent: {body!r}; send {_FIT}")
     try:
         return _encode(body)
@@ -51,7 +49,7 @@ def encode_observed(values: Mapping[str, Value], host: str) -> bytes:
         TypeError: A value is mutable or cannot be encoded.
     """
     for name, value in values.items():
-        if not _is_immutable(value):
+        if type(value) not in _SCALARS and not _is_immutable(value):
             raise TypeError(f"{host} observes {name}, which could change afterwards: {value!r}; use {_FIT}")
     try:
         return _encode(values)
@@ -103,7 +101,10 @@ def _is_immutable(value: Value) -> bool:
     if kind in _SCALARS:
         return True
     if kind is tuple or kind is frozenset:
-        return all(map(_is_immutable, value))  # type: ignore[call-overload]  # it is iterable
+        for item in value:  # type: ignore[attr-defined]  # noqa: SIM110  # most items are scalars, which need no call
+            if type(item) not in _SCALARS and not _is_immutable(item):
+                return False
+        return True
     try:
         fields = _open_fields[kind]
     except KeyError:

@@ -1,8 +1,9 @@
 """Step trio synchronously, with one runner per host.
 
 trio's event loop is a generator, `unrolled_run`, which yields how long it could sleep and receives I/O events.  This module drives it in
-virtual time.  A **slice** advances one host's generator until nothing is runnable.  The I/O manager and the wakeup socket pair are replaced
-by null objects, so no real descriptor is used.
+virtual time.  A **slice** makes ticks of one host's loop until nothing is runnable.  The driver makes ordinary ticks itself, because the
+generator spends most of a tick on features that few programs use.  The I/O manager and the wakeup socket pair are replaced by null objects,
+so no real descriptor is used.
 
 trio's thread-local state is switched for each slice and restored when the outermost call returns.  A simulation can therefore be stepped
 from inside another event loop.
@@ -24,6 +25,7 @@ import weakref
 from _thread import get_ident
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator, Iterator, Mapping
 from math import inf
+from operator import attrgetter
 from random import Random
 from types import FrameType
 from typing import Any, Protocol
@@ -152,6 +154,8 @@ def _postponed(tasks: int) -> None:
 
 
 _NO_EVENTS: tuple[()] = ()
+_RESUMED = ResumeValue(None)
+_AGE = attrgetter("_counter")
 _FOREIGN = (
     "trio.run received unrecognized yield message {!r}. Are you trying to use a library written for some other framework like asyncio? "
     "That won't work without some kind of compatibility shim."
@@ -214,8 +218,7 @@ class TrioEngine:
 
     def slice(self) -> float | None:
         """Run the host until nothing is runnable."""
-        runner, context = self._runner, host_threads.context
-        context["runner"] = runner
+        runner = host_threads.context["runner"] = self._runner
         self.halted = False
         if (faults := self._machine.cancellations) is not None and not self._watching:
             self._watching = True
@@ -232,25 +235,7 @@ class TrioEngine:
             for _ in _FEW:
                 if deadline <= now or runner.waiting_for_idle:
                     break
-                task = runnable.popleft()
-                context["task"] = task
-                send, value = task._next_send_fn, task._next_send
-                task._next_send_fn = task._next_send = None
-                try:
-                    message = task.context.run(send, value)  # type: ignore[arg-type]  # a runnable task has a send function
-                except BaseException as error:  # noqa: BLE001  # StopIteration, or the program's exception
-                    self._ended(task, error)
-                    if not runner.tasks and not self.halted:
-                        del context["task"]
-                        break
-                else:
-                    task._schedule_points += 1
-                    if type(message) is WaitTaskRescheduled and not task._cancel_status.effectively_cancelled:
-                        task._cancel_points += 1
-                        task._abort_func = message.abort_func
-                    else:
-                        self._answer(task, message)
-                del context["task"]
+                self._step(runnable.popleft())
                 if self.halted:
                     return None
                 heap = deadlines._heap
@@ -260,24 +245,77 @@ class TrioEngine:
                 if runnable:
                     if len(runnable) > 1 or runner.instruments:
                         break
-                elif deadline > now and not runner.waiting_for_idle:
+                elif deadline > now and runner.tasks and not runner.waiting_for_idle:
                     clock.deadline = deadline
                     return deadline
                 else:
                     break
-        send = self._generator.send
         try:
-            if self.started:
-                timeout = send(_NO_EVENTS)
-            else:
-                self.started = True
-                timeout = send(None)
+            timeout = self._tick()
             if timeout <= 0.0:
-                timeout = self._settle(send)
+                timeout = self._settle()
         except StopIteration:
             self.finished = True
             return None
         return self._end_slice(timeout)
+
+    def _tick(self) -> float:
+        """Expire the deadlines that are due, and run one batch of tasks.  Return the seconds for which the loop can then sleep.
+
+        Raises:
+            StopIteration: The program has ended.
+        """
+        runner = self._runner
+        if not runner.tasks or runner.instruments or runner.waiting_for_idle:
+            return self._tick_in_trio()
+        clock, deadlines, runnable = self.clock, self._deadlines, runner.runq
+        deadlines.expire(clock.current_time())
+        if len(runnable) == 1:
+            self._step(runnable.popleft())
+        elif runnable:
+            batch = sorted(runnable, key=_AGE)
+            runnable.clear()
+            self._trap.shuffle(batch)
+            while batch:
+                self._step(batch.pop())
+        if not runner.tasks:
+            return self._tick_in_trio()
+        if runnable or runner.waiting_for_idle:
+            return 0.0
+        return clock.deadline_to_sleep_time(deadlines.next_deadline())
+
+    def _tick_in_trio(self) -> float:
+        """Let trio's own loop make a tick.  It starts and ends the run, calls instruments, and wakes the tasks that wait for idleness."""
+        events = _NO_EVENTS if self.started else None
+        self.started = True
+        return self._generator.send(events)
+
+    def _step(self, task: Task) -> None:
+        """Run a task until it waits or ends."""
+        context, instruments = host_threads.context, self._runner.instruments
+        context["task"] = task
+        if "before_task_step" in instruments:  # an earlier task of the batch has added an instrument
+            instruments.call("before_task_step", task)
+        send, value = task._next_send_fn, task._next_send
+        task._next_send_fn = task._next_send = None
+        try:
+            message = task.context.run(send, value)  # type: ignore[arg-type]  # a runnable task has a send function
+        except BaseException as error:  # noqa: BLE001  # StopIteration, or the program's exception
+            final = _outcome_of(error)
+        else:
+            final = None
+            task._schedule_points += 1
+            if type(message) is WaitTaskRescheduled and not task._cancel_status.effectively_cancelled:
+                task._cancel_points += 1
+                task._abort_func = message.abort_func
+            else:
+                self._answer(task, message)
+        if final is not None:
+            self._runner.task_exited(task, final)
+            final = value = None  # the traceback must not keep itself alive through this frame
+        if "after_task_step" in instruments:
+            instruments.call("after_task_step", task)
+        del context["task"]
 
     def _end_slice(self, timeout: float) -> float | None:
         """Return the result of a slice after which trio's loop wants to sleep for `timeout` seconds."""
@@ -295,10 +333,8 @@ class TrioEngine:
             if (until := delayed.stalled_until()) is not None:
                 return until
             delayed.end_stall()
-            events = _NO_EVENTS if self.started else None
-            self.started = True
             try:
-                timeout = self._generator.send(events)
+                timeout = self._tick()
             except StopIteration:
                 self.finished = True
                 return None
@@ -306,18 +342,6 @@ class TrioEngine:
                 delayed.idle = True
                 return self._end_slice(timeout)
         raise LivelockError(_BUSY)
-
-    def _ended(self, task: Task, error: BaseException) -> None:
-        """Report to trio that a task returned (StopIteration) or raised."""
-        final: outcome.Outcome[object]
-        if isinstance(error, StopIteration):
-            final = outcome.Value(error.value)
-        else:
-            frames = error.__traceback__
-            for _ in range(1 + CONTEXT_RUN_TB_FRAMES):
-                frames = frames.tb_next if frames is not None else None
-            final = outcome.Error(error.with_traceback(frames))
-        self._runner.task_exited(task, final)
 
     def _answer(self, task: Task, message: object) -> None:
         """Handle the message that a task yielded to the event loop, including a pending cancellation."""
@@ -327,19 +351,19 @@ class TrioEngine:
             task._abort_func = message.abort_func
             task._attempt_delivery_of_any_pending_cancel()
         elif message is CancelShieldedCheckpoint:
-            runner.reschedule(task)
+            self.reschedule(task, _RESUMED)
         elif type(message) is PermanentlyDetachCoroutineObject:
             runner.task_exited(task, message.final_outcome)
         else:
             runner.reschedule(task, TypeError(_FOREIGN.format(message)))  # type: ignore[arg-type]  # it is thrown
             task._next_send_fn = task.coro.throw
 
-    def _settle(self, send: Callable[[object], float]) -> float:
+    def _settle(self) -> float:
         """Tick until nothing is runnable."""
         for _ in range(_MAX_TICKS):
             if self.halted:
                 return 0.0
-            timeout = send(_NO_EVENTS)
+            timeout = self._tick()
             if timeout > 0.0:
                 return timeout
         raise LivelockError(_BUSY)
@@ -439,7 +463,7 @@ class TrioEngine:
 
     def tasks(self) -> list[Task]:
         """Return the host's tasks, the oldest first."""
-        return sorted(self._runner.tasks, key=lambda task: task._counter)
+        return sorted(self._runner.tasks, key=_AGE)
 
     def where(self) -> str:
         """Return `file:line in function` for the host's busiest task, to report a livelock or flood."""
@@ -465,7 +489,7 @@ class TrioEngine:
         runner = GLOBAL_RUN_CONTEXT.runner = self._runner
         closed: list[Task] = []
         while runner.tasks:
-            tasks = sorted(runner.tasks, key=lambda task: task._counter, reverse=True)
+            tasks = sorted(runner.tasks, key=_AGE, reverse=True)
             runner.tasks.clear()
             closed += tasks
             for task in tasks:
@@ -516,6 +540,16 @@ class ProcessEngine(TrioEngine):
             super().tear_down()
         finally:
             self._process.leave()
+
+
+def _outcome_of(error: BaseException) -> outcome.Outcome[object]:
+    """Return the outcome of a task that returned (StopIteration) or raised, without the driver's frames."""
+    if isinstance(error, StopIteration):
+        return outcome.Value(error.value)
+    frames = error.__traceback__
+    for _ in range(1 + CONTEXT_RUN_TB_FRAMES):
+        frames = frames.tb_next if frames is not None else None
+    return outcome.Error(error.with_traceback(frames))
 
 
 def _name_task(given: str, outermost: FrameType) -> str:

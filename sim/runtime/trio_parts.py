@@ -11,7 +11,7 @@ from itertools import count
 from math import inf, nextafter
 from operator import itemgetter
 from types import FrameType, SimpleNamespace, TracebackType, coroutine
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NoReturn
 
 import msgspec
 import outcome
@@ -47,6 +47,8 @@ __all__ += ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
 ENDLESS = nextafter(inf, 0.0)
 """The largest finite number of seconds, which means no timeout."""
+
+_DEADLINE = CancelReason(source="deadline")
 
 
 class NoIO:
@@ -373,10 +375,26 @@ class OrderedDeadlines(Deadlines):
                 self._active -= 1
                 what.ring()
             else:
-                what._cancel(CancelReason(source="deadline"))  # this calls `remove`
+                self._cancel_scope(what)
         if len(self._heap) > self._active * 2 + DEADLINE_HEAP_MIN_PRUNE_THRESHOLD:
             self._prune()
         return expired
+
+    def _cancel_scope(self, scope: trio.CancelScope) -> None:
+        """Cancel an open scope whose deadline has passed, as `CancelScope._cancel` does."""
+        if scope._cancel_reason is None:
+            scope._cancel_reason = _DEADLINE
+        scope._cancel_called = True
+        self.remove(scope._registered_deadline, scope)
+        scope._registered_deadline = inf
+        status = scope._cancel_status
+        assert status is not None
+        if status.effectively_cancelled or status._children or scope._cancel_reason is not _DEADLINE:
+            status.recalculate()
+            return
+        status.effectively_cancelled = True
+        for task in status._tasks:
+            _abort_at_deadline(task)
 
     def _prune(self) -> None:
         """Drop all stale entries.  trio's version would drop the timers too."""
@@ -387,6 +405,25 @@ class OrderedDeadlines(Deadlines):
                 kept.setdefault(id(what), entry)
         self._heap = [*kept.values()]
         heapify(self._heap)
+
+
+def _abort_at_deadline(task: Task) -> None:
+    """Cancel the wait of a task, if it waits.  Unlike trio, create the exception without raising and catching it."""
+    if task._abort_func is None:
+        return
+    answer = task._abort_func(_raise_at_deadline)
+    if type(answer) is not Abort:
+        raise trio.TrioInternalError("abort function must return Abort enum")
+    task._abort_func = None
+    if answer is Abort.SUCCEEDED:
+        task._runner.reschedule(task, outcome.Error(_create_cancelled(source="deadline")))
+
+
+def _raise_at_deadline() -> NoReturn:
+    raise _create_cancelled(source="deadline")
+
+
+_create_cancelled: Callable[..., trio.Cancelled] = partial(type.__call__, trio.Cancelled)  # its metaclass forbids calling it
 
 
 class Timer:
@@ -548,7 +585,7 @@ class TimeLimit(Timer):
     def ring(self) -> None:
         """Cancel the current operation."""
         assert self._scope is not None
-        self._scope._cancel(CancelReason(source="deadline"))
+        self._scope._cancel(_DEADLINE)
 
 
 def _deadlines(runner: Runner) -> OrderedDeadlines:

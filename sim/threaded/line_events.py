@@ -32,6 +32,12 @@ _DISPLACED = (
     "debug it on Python 3.12 or later\n"
 )
 _RESUMABLE = inspect.CO_GENERATOR | inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+_SKIPPED_PACKAGES = ("asyncio.", "killpoint.sim.")
+_skipped_modules: set[object] = {"selectors"}
+"""The names of modules that are never watched and that an event loop calls all the time.
+
+`_Tracer` looks here first, because reading a frame's code calls the audit hook.  It adds those of `_SKIPPED_PACKAGES` as it meets them.
+"""
 _monitoring: Any = getattr(sys, "monitoring", None)
 
 
@@ -234,7 +240,8 @@ class _Tracer:
         find = self.listener.watchlist.find
         frame: FrameType | None = sys._getframe()
         while frame is not None:
-            if (watched := find(frame.f_code)) is not None:
+            is_skipped = frame.f_globals.get("__name__") in _skipped_modules
+            if not is_skipped and (watched := find(frame.f_code)) is not None:
                 if isinstance(frame.f_trace, _FrameTracer):
                     frame.f_trace.watched = watched  # a fault may have changed the watchlist
                 else:
@@ -265,9 +272,14 @@ class _Tracer:
             if sys.gettrace() != self.trace:  # coverage installs itself again at each call
                 self.other = sys.gettrace()
                 sys.settrace(self.trace)
+        module = frame.f_globals.get("__name__")
+        if module in _skipped_modules:
+            return local
         code = frame.f_code
         file = classify(code.co_filename)
         if not file.name:
+            if isinstance(module, str) and module.startswith(_SKIPPED_PACKAGES):
+                _skipped_modules.add(module)
             return local
         listener = self.listener
         if listener.tracks_calls:

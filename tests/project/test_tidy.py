@@ -192,6 +192,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
         "sim/runtime/trio_driver.py",
         "sim/runtime/trio_handlers.py",
         "sim/runtime/trio_parts.py",
+        "sim/runtime/trio_scopes.py",
         "sim/interpose/trio_sockets.py",
     }
 

@@ -75,6 +75,9 @@ class ThreadEpoll(Epoll):
                 watch.wake = mark
                 if events := interest.find_events():
                     found.append((number, events))
+        if not found:
+            self._changed.clear()
+            return found
         if 0 < maxevents < len(found):
             self._changed = dict(found[maxevents:] + found[:maxevents])  # the others come first next time
             del found[maxevents:]

@@ -19,8 +19,9 @@ from killpoint.sim.interpose import trio_sockets as sockets
 from killpoint.sim.runtime import trio_delays as delays
 from killpoint.sim.runtime import trio_handlers as handlers
 from killpoint.sim.runtime import trio_parts as parts
+from killpoint.sim.runtime import trio_scopes as scopes
 
-SOURCES = [Path(module.__file__) for module in (driver, parts, sockets, delays, handlers)]
+SOURCES = [Path(module.__file__) for module in (driver, parts, scopes, sockets, delays, handlers)]
 PROJECT = Path(__file__).resolve().parents[3]
 
 
@@ -94,7 +95,7 @@ CANARIES = {
         _traps, "CancelShieldedCheckpoint", "PermanentlyDetachCoroutineObject", "WaitTaskRescheduled"
     ),
     "CONTEXT_RUN_TB_FRAMES": lambda: has(_run, "CONTEXT_RUN_TB_FRAMES"),
-    "the loop and `reschedule`, to the letter, since TrioEngine.slice and TrioEngine.reschedule do what they do": lambda: [
+    "the loop and `reschedule`, to the letter, since TrioEngine._tick and TrioEngine.reschedule do what they do": lambda: [
         function.__qualname__
         for function, known in ((_run.unrolled_run, "9226ba6956c1ca77"), (_run.Runner.reschedule, "d25a5648b6a42879"))
         if sha256(inspect.getsource(inspect.unwrap(function)).encode()).hexdigest()[:16] != known
@@ -104,6 +105,20 @@ CANARIES = {
         or takes(_run.CancelScope._cancel, "cancel_reason")
         or has(_run.CancelReason(source="deadline"), "source")
     ),
+    "cancel scopes, to the letter, since trio_scopes.py and OrderedDeadlines.expire do what they do": lambda: [
+        part.__qualname__
+        for part, known in (
+            (_run.CancelScope.__enter__, "f6cf7947533a5d2e"),
+            (_run.CancelScope._close, "12efd808bd2e96aa"),
+            (_run.CancelScope._cancel, "07b44d5b799d1de6"),
+            (_run.CancelScope._might_change_registered_deadline, "1fd62617aa69738b"),
+            (_run.CancelStatus, "9ee49bd2ebc7a49a"),
+            (_run.Task._activate_cancel_status, "6cb72d568424fde4"),
+            (_run.Task._attempt_abort, "b7e50a09f93367bd"),
+            (_run.Task._attempt_delivery_of_any_pending_cancel, "16a19fcafc86d89c"),
+        )
+        if sha256(inspect.getsource(inspect.unwrap(part)).encode()).hexdigest()[:16] != known
+    ],
     "the means to put a running handler into a new CancelScope": lambda: (
         has(_highlevel_serve_listeners, "_run_handler")
         or fields(_run.CancelScope, "_has_been_entered")
@@ -174,6 +189,7 @@ CHECKED = {
     *("_threads", "_path", "_file_io", "_send_message_to_trio"),
     *("_socket", "_resolver", "_socket_factory", "_SocketType", "_nonblocking_helper", "_sock", "_did_shutdown_SHUT_WR"),
     *("_highlevel_serve_listeners", "_run_handler", "_has_been_entered", "_close", "CancelStatus", "_activate_cancel_status"),
+    *("_cancel_reason", "_relative_deadline", "enable_ki_protection"),
     *("_locals", "Abort", "RunVar", "_timeouts"),
     *("_thread_cache", "_run", "_asyncgens", "_entry_queue", "_instrumentation", "_ki", "_core"),
     *("_parking_lot", "GLOBAL_PARKING_LOT_BREAKER"),
@@ -217,7 +233,7 @@ def test_no_other_module_reaches_into_trio():
     assert len(sources) > 20
     reaches = re.compile(r"\btrio\._core|\b(from|import) trio\._")
     reaching = [path.name for path in sorted(sources) if reaches.search(path.read_text())]
-    assert sorted(reaching) == ["trio_delays.py", "trio_driver.py", "trio_handlers.py", "trio_parts.py", "trio_sockets.py"]
+    assert sorted(reaching) == sorted(source.name for source in SOURCES)
 
 
 def test_a_batch_is_shown_as_the_live_list_that_trio_pops_from_the_end():

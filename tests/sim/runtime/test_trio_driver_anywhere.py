@@ -110,6 +110,7 @@ def surroundings():
         "async generator hooks": sys.get_asyncgen_hooks(),
         "sniffio": sniffio.thread_local.name,
         "trio's random": _run._r,
+        "cancel scopes": (trio.CancelScope.__enter__, trio.CancelScope._close),
         "threads": _thread_cache.THREAD_CACHE,
         "deterministic scheduling": _run._ALLOW_DETERMINISTIC_SCHEDULING,
         "garbage collection": gc.isenabled(),
