@@ -276,6 +276,7 @@ def _describe_trigger(trigger: Trigger) -> str:
     if trigger.event == "time":
         return f"next, after {duration(trigger.within)}"
     events = {"send": "unusual send", "deliver": "unusual delivery", "role": "change of role", "restart": "effect of a restarted host"}
+    events["sync"] = "fsync"
     return f"next, {'after' if trigger.delay else 'before'} the {_ordinal(trigger.ordinal)} {events[trigger.event]}"
 
 

@@ -46,6 +46,7 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
     | `event` | counts |
     | --- | --- |
     | `send`, `deliver` | a message of a kind that its link has not carried for `quiet` seconds |
+    | `sync` | an fsync of a file |
     | `role` | the first boundary of a host after its role has changed |
     | `restart` | the sends and disk changes of a host that has just restarted |
     | `time` | nothing, so the fault strikes after `within` seconds |
@@ -54,6 +55,7 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
         quiet: See above.
         distinct: Whether each kind of message counts only once.
         novel: Whether only kinds count that were not seen before the first triggered fault.
+        again: Whether only the events of the previous fault's target count.
         after: The seconds from the previous fault during which no event counts.
         served: The number of calls that must succeed after the previous fault, before any event counts.
         within: The seconds after which the fault strikes even without its event.
@@ -66,6 +68,7 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
     quiet: float = 0.0
     distinct: bool = False
     novel: bool = False
+    again: bool = False
     after: float = 0.0
     served: int = 0
     within: float = 1.0
@@ -75,8 +78,8 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
     replaces: bool = False
 
     def __post_init__(self) -> None:
-        if self.event not in ("send", "deliver", "role", "restart", "time"):
-            raise ValueError(f"a trigger has no event {self.event!r}; use send, deliver, role, restart or time")
+        if self.event not in ("send", "deliver", "sync", "role", "restart", "time"):
+            raise ValueError(f"a trigger has no event {self.event!r}; use send, deliver, sync, role, restart or time")
         if self.aim not in ("host", "peer", "other"):
             raise ValueError(f"a trigger cannot aim at {self.aim!r}; use host, peer or other")
         if self.phase or self.ordinal < 1:

@@ -8,12 +8,11 @@ from functools import partial
 import msgspec
 import trio
 
-from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, planted, unique
+from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, planted, unique
 from killpoint.properties import KeyValue, Linearizable
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss
 
 NODES = ("n1", "n2", "n3")
-KEYS = ("x", "y")
 QUORUM = 2
 HEARTBEAT = 0.1
 JOURNAL = "journal"
@@ -304,12 +303,12 @@ class MultiPaxos(Scenario):
     calm = 1.0
     mutants = planted(__name__, "OwnValueWins", "LearnsAnyBallot", "UnsyncedPromise", "UnsyncedDirectory", "UnsyncedRecovery")
 
-    @operation(key=KEYS, value=unique)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key."""
         await _submit(client, "put", key, value)
 
-    @operation(key=KEYS)
+    @operation(key=any_key)
     async def get(self, client, key):
         """Read a key."""
         return await _submit(client, "get", key)

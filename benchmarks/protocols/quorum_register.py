@@ -9,12 +9,11 @@ from functools import partial
 import msgspec
 import trio
 
-from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, planted, unique
+from killpoint import Boundary, Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, planted, unique
 from killpoint.properties import KeyValue, Linearizable
 from killpoint.sim.faults import Kill, Partition, Pause, PowerLoss
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
-KEYS = ("x", "y")
 QUORUM = 3
 RETRANSMIT = 0.1
 ATTEMPTS = 2
@@ -232,7 +231,7 @@ class QuorumRegister(Scenario):
     calm = 1.0
     mutants = planted(__name__, "MajorityOfAnswers", "VolatileRepair", "ReusedStamp", "ReusedRound", "TornTailKept")
 
-    @operation(key=KEYS, value=unique)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key."""
         node, stamp = await _call_any(client, "stamp", key)
@@ -240,7 +239,7 @@ class QuorumRegister(Scenario):
         if not success:
             raise Unknown("the write reached no quorum in time")
 
-    @operation(key=KEYS)
+    @operation(key=any_key)
     async def get(self, client, key):
         """Read a key."""
         _, value = await _call_any(client, "read", key)

@@ -9,12 +9,11 @@ from functools import partial
 
 import msgspec
 
-from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, faults, operation, planted, unique
+from killpoint import Call, Failed, Inject, Scenario, Schedule, Unknown, any_key, faults, operation, planted, unique
 from killpoint.properties import KeyValue, Linearizable
 from killpoint.sim.faults import Kill, Partition
 
 NODES = ("n1", "n2", "n3")
-KEYS = ("x", "y")
 QUORUM = 2
 PORT = 7000
 HEARTBEAT = 0.1
@@ -357,7 +356,7 @@ class Raft(Scenario):
     calm = 1.0
     mutants = planted(__name__, "VoteByLength", "EarlyRead", "CommitsOldTerm", "ForgottenVote", "RevivedSuffix")
 
-    @operation(key=KEYS, value=unique)
+    @operation(key=any_key, value=unique)
     async def put(self, client, key, value):
         """Write a key."""
         client.memory["writes"] = number = client.memory.get("writes", 0) + 1
@@ -365,7 +364,7 @@ class Raft(Scenario):
         if not success:
             raise Unknown("no leader answered")
 
-    @operation(key=KEYS)
+    @operation(key=any_key)
     async def get(self, client, key):
         """Read a key."""
         success, value = await _submit(client, "get", key)

@@ -42,7 +42,7 @@ def chains(ctx: Context) -> list[Action] | None:
     _reduce_noise(ctx)
     style = _Style(ctx, unit)
     start = 1.5 * unit
-    faults, end = style.draw_chains(start, random.choice([16, 32]) * unit)
+    faults, end = style.draw_chains(start, random.choice([8, 16, 16, 32]) * unit)
     ctx.swarm.start, ctx.swarm.span = 0.0, end
     return sorted([*faults, *style.draw_calls(start, end)], key=lambda action: action.at)
 
@@ -61,10 +61,12 @@ def held_messages(ctx: Context, actions: Sequence[Action]) -> list[Action] | Non
 
 
 def _reduce_noise(ctx: Context) -> None:
-    """Remove the noise of most schedules.  It makes ordinary messages unusual, and it doubles the cost of a message."""
+    """Remove the noise of most schedules.  It makes ordinary messages unusual, and it multiplies the cost of a message."""
     noise = ctx.header.noise
-    if ctx.random.random() < 0.7:
-        ctx.header = ctx.header.replace(noise=Noise(threads=noise.threads, disk=noise.disk))
+    if ctx.random.random() < 0.8:
+        # Without a leader, the quorum consists of the first hosts that answer.  A little jitter varies them.
+        jitter = ctx.random.choice([0.0, LATENCY / 4]) if ctx.failover is None else 0.0
+        ctx.header = ctx.header.replace(noise=Noise(latency=jitter, disk=noise.disk), overrides=())
     elif noise.latency >= SLOW_NETWORK:
         ctx.set_noise(latency=0.0)
 
@@ -72,31 +74,35 @@ def _reduce_noise(ctx: Context) -> None:
 class _Style:
     """The probabilities with which one schedule draws its chains and calls.
 
-    A fault is either **lasting** or **brief**.  A lasting one usually replaces the one before, so that a majority can go on working and
-    build on the damage.  A brief one is an immediate restart, or the loss of the messages of one moment.
+    A fault is either **lasting** or **brief**.  A lasting one usually replaces the one before, so that a bare majority goes on working and
+    builds on the damage.  A brief one is an immediate restart, or the loss of the messages of one moment.
     """
 
     def __init__(self, ctx: Context, unit: float) -> None:
         random = self._random = ctx.random
         self._ctx, self._unit = ctx, unit
         cuts, crashes = ctx.with_tag("cut"), ctx.with_tag("crash")
+        self._crashes = crashes
         self._lasting = [kind for kind in ctx.kinds if random.random() < 0.5] + cuts * random.choice([0, 2, 2, 6]) or ctx.kinds
         self._brief = crashes * random.choice([0, 3, 3, 3, 3]) + cuts * random.choice([0, 1])
         self._brief_share = random.choice([0.4, 0.8]) if self._brief else 0.0
         self._events = {"deliver": 3.0, "send": 2.0, "role": 1.0 if ctx.cast.roles else 0.0}
+        has_syncs = any(point.event == "disk:fsync" for point in ctx.calibration.points)
+        self._at_sync = random.choice([0.0, 0.3, 0.7]) if has_syncs else 0.0
+        """The share of brief crashes that strike just before an fsync."""
+        self._relapses = random.choice([0.0, 0.3, 0.7])
+        """The share of brief crashes after which the same host crashes again."""
         self._patience = random.choice([0.5, 0.8])
         """The rate of the exponential distribution of how many events a fault lets pass."""
         self._replaces = random.choice([0.7, 1.0, 1.0])
         self._is_plain = random.random() < 0.7
-        """Whether partitions cut both directions, and only within the system."""
+        """Whether partitions cut off a largest minority, in both directions, and only within the system."""
         self._novel = random.choice([0.5, 0.9, 0.9] if ctx.failover else [0.0, 0.3, 0.7])
         """The share of the following faults that ignore the messages of ordinary operation."""
         self._handling = round((0.43 + 2 * ctx.header.noise.disk) * LATENCY, 6)
         """The seconds that a host needs for one message."""
-        self._focus = random.choice([ANY, ANY, random.choice(ctx.hosts)])
-        """The host whose events count most of the time.  Some bugs need several faults on one host."""
-        self._writes = random.choice([0.0, 0.5, 0.8])
-        """The share of calls that are meant to be writes.  The others follow the schedule's weights."""
+        self._writes = random.choice([None, 0.6, 0.85] if ctx.failover else [None, 0.25, 0.6])
+        """The share of calls that are meant to be writes.  With None they follow the schedule's weights."""
         self._calls = random.choice([1.0, 2.0, 3.0])
 
     def draw_chains(self, start: float, seconds: float) -> tuple[list[Inject], float]:
@@ -105,7 +111,7 @@ class _Style:
         actions: list[Inject] = []
         while at < start + seconds and len(actions) < MOST_FAULTS - 10:
             rest = random.uniform(0.1, 1.0) * self._unit if actions else self._unit
-            actions.append(self._draw_opening(round(at, 4), rest))
+            actions += self._draw_opening(round(at, 4), rest)
             length = random.choice([1, 1, 2, 2, 3])
             for _ in range(length):
                 actions += self._draw_followers(actions[-1])
@@ -123,43 +129,44 @@ class _Style:
             clients = random.sample(ctx.clients, len(ctx.clients))[: random.choice([1, 1, 1, 2, 3])]
             for client in clients:
                 at += random.choice([0.0, LATENCY, 3 * LATENCY])
-                if random.random() < self._writes:
-                    yield ctx.calls.fill_in(Intent(round(at, 4), client, changing=True, subject=count), random)
-                else:
+                count += 1
+                if self._writes is None:
                     yield replace(ctx.calls.any_call(round(at, 4), random), client=client)
-            count += max(len(clients), 1)
+                else:
+                    yield ctx.calls.fill_in(Intent(round(at, 4), client, changing=random.random() < self._writes, subject=count), random)
+            count += not clients
             at += random.expovariate(1.0 / gap)
 
-    def _draw_opening(self, at: float, rest: float) -> Inject:
-        """Draw the fault that gives the system something to react to.  It often strikes in the middle of a call."""
+    def _draw_opening(self, at: float, rest: float) -> list[Inject]:
+        """Draw the faults that give the system something to react to.  They often strike in the middle of a call."""
         random, ctx = self._random, self._ctx
         target = ctx.leader if ctx.cast.roles and random.random() < 0.7 else ANY
         trigger = self._draw_trigger(random.choice(["deliver", "send"]), within=rest + 3 * self._unit)
         served = random.choice([0, 1, 1, 2]) if ctx.has_calls else 0
         trigger = replace(trigger, after=round(rest, 4), served=served, quiet=round(random.choice([0.0, 0.1]) * self._unit, 4))
-        if self._brief and not ctx.failover and random.random() < self._brief_share:  # a leader would not be replaced so quickly
-            return self._aim(at, self._draw_brief(), trigger)
-        return self._draw_lasting(at, target, trigger)
+        brief_share = self._brief_share / 3 if ctx.failover else self._brief_share  # a brief fault rarely replaces a leader
+        if random.random() < brief_share:
+            return self._draw_brief(at, trigger)
+        return [self._draw_lasting(at, target, trigger)]
 
     def _draw_followers(self, previous: Inject) -> list[Inject]:
-        """Draw the one or two faults that strike at the next event."""
+        """Draw the faults that strike at the next event."""
         random, at = self._random, previous.at
         (event,) = random.choices(list(self._events), list(self._events.values()))
-        if "crash" in previous.fault.tagged() and random.random() < 0.3:
+        if "crash" in previous.fault.tagged() and random.random() < 0.2:
             event = "restart"
         trigger = self._draw_trigger(event, within=2.0 * self._unit)
         if random.random() < self._novel:
             trigger = replace(trigger, novel=True, quiet=round(0.2 * self._unit, 4))
-        if random.random() >= self._brief_share:
-            return [self._draw_lasting(at, ANY, trigger)]
-        brief = self._aim(at, self._draw_brief(), trigger)
-        if random.random() < 0.4:
-            return [brief]
-        soon = round(random.choice([0.01, 0.6, 0.6, 1.2]) * LATENCY, 6)
-        return [brief, self._draw_lasting(at, ANY, Trigger(ANY, "time", within=soon, aim=self._draw_aim()))]
+        if random.random() < self._brief_share:
+            return self._draw_brief(at, trigger)
+        return [self._draw_lasting(at, ANY, trigger)]
 
     def _draw_aim(self) -> str:
         return self._random.choices(["host", "peer", "other"], [4, 4, 2])[0]
+
+    def _draw_ordinal(self) -> int:
+        return 1 + min(int(self._random.expovariate(self._patience)), 8)
 
     def _draw_trigger(self, event: str, within: float) -> Trigger:
         random = self._random
@@ -169,9 +176,9 @@ class _Style:
             delay = self._handling + random.choice([0.0, 0.0, LATENCY])
             effects = random.choice([0, 0, 0, 2, 3])
         return Trigger(
-            self._focus if event != "restart" and random.random() < 0.7 else ANY,
+            ANY,
             event,
-            1 + min(int(random.expovariate(self._patience)), 8),
+            self._draw_ordinal(),
             quiet=round(0.9 * self._unit, 4),
             distinct=random.random() < 0.6,
             within=round(within, 4),
@@ -186,26 +193,48 @@ class _Style:
         fault = self._draw_fault(self._lasting, target, random.uniform(1.5, 8.0) * self._unit)
         return self._aim(at, fault, replace(trigger, replaces=replaces))
 
-    def _aim(self, at: float, fault: Fault, trigger: Trigger) -> Inject:
-        """Return the action.  A crash usually strikes in the middle of its host's reaction to the event."""
+    def _draw_brief(self, at: float, trigger: Trigger) -> list[Inject]:
+        """Draw a brief fault.  A lasting one often follows at once, so that the damaged host is needed for a majority."""
         random = self._random
-        if "crash" in fault.tagged() and trigger.event != "time" and random.random() < 0.7:
-            trigger = replace(trigger, aim="host", delay=self._handling, effects=random.choice([0, 1, 2, 2, 2, 3, 3, 4]))
-        return Inject(at, fault, trigger)
-
-    def _draw_brief(self) -> Fault:
         fault = self._draw_fault(self._brief, ANY, AT_ONCE)
         if "cut" in fault.tagged():
-            return replace(fault, duration=self._random.choice([0.5, 2.5, 10.0]) * LATENCY)
-        return fault
+            actions = [Inject(at, replace(fault, duration=random.choice([0.5, 2.5, 10.0]) * LATENCY), trigger)]
+        else:
+            actions = self._draw_restarts(at, fault, trigger)
+        if random.random() < 0.6:
+            soon = round(random.choice([0.01, 0.6, 0.6, 1.2]) * LATENCY, 6)
+            actions.append(self._draw_lasting(at, ANY, Trigger(ANY, "time", within=soon, aim=self._draw_aim())))
+        return actions
+
+    def _draw_restarts(self, at: float, crash: Fault, trigger: Trigger) -> list[Inject]:
+        """Draw a crash, and sometimes another one of the same host.  That tests whether its recovery is as durable as its other work."""
+        random = self._random
+        if random.random() < self._at_sync:
+            ordinal = self._draw_ordinal()
+            actions = [Inject(at, crash, Trigger(ANY, "sync", ordinal, after=trigger.after, served=trigger.served, within=trigger.within))]
+        else:
+            actions = [self._aim(at, crash, trigger)]
+        if random.random() < self._relapses:
+            ordinal, served = random.choice([(1, 0), (1, 0), (2, 0), (1, int(self._ctx.has_calls))])
+            after_send = Trigger(ANY, "send", ordinal, again=True, served=served, within=round(2 * self._unit, 4), delay=1.5 * LATENCY)
+            actions.append(Inject(at, self._draw_fault(self._crashes, ANY, AT_ONCE), after_send))
+        return actions
+
+    def _aim(self, at: float, fault: Fault, trigger: Trigger) -> Inject:
+        """Return the action.  A crash usually strikes in the middle of its host's reaction to the event, or just after it."""
+        random = self._random
+        if "crash" in fault.tagged() and trigger.event != "time" and random.random() < 0.7:
+            trigger = replace(trigger, aim="host", delay=self._handling, effects=random.choice([0, 0, 1, 2, 2, 3, 4]))
+        return Inject(at, fault, trigger)
 
     def _draw_fault(self, kinds: Sequence[Kind], target: str, duration: float) -> Fault:
         random, ctx = self._random, self._ctx
         kind = random.choice(kinds)
         fault = draw_from_mix(kind, random, ctx.cast)
         if self._is_plain:
-            for _ in range(3):  # another shape can only come from the mix
-                if getattr(fault, "shape", "") in ("inbound", "outbound"):
+            wanted = ("halves",) if len(ctx.hosts) >= 5 else ("halves", "isolate")
+            for _ in range(12):  # another shape can only come from the mix
+                if isinstance(fault, Partition) and fault.shape not in wanted:
                     fault = draw_from_mix(kind, random, ctx.cast)
             fault = cut_from_peers(fault, ctx.cast)
         if getattr(fault, "target", None) in (*ctx.hosts, *ctx.cast.roles):

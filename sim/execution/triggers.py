@@ -45,14 +45,18 @@ class _Waiting(NamedTuple):
 
 
 class _Watch:
-    """The recent past of one host.  `effects` counts its sends and disk changes since its latest start."""
+    """The recent past of one host.  `effects` counts its sends and disk changes since its latest start.
 
-    __slots__ = ("effects", "hits", "incarnation", "role", "time")
+    `sender` sent the latest message that it received, and so is the peer of a disk operation.
+    """
+
+    __slots__ = ("effects", "hits", "incarnation", "role", "sender", "time")
 
     def __init__(self, machine: Machine) -> None:
         self.incarnation = machine.incarnation
         self.role = machine.observed.get("role")
         self.effects = inf
+        self.sender = ""
         self.time = -1.0
         self.hits: dict[str, int] = {}
 
@@ -87,9 +91,12 @@ class TriggerQueue:
         self._ordinary: set[Hashable] = set()
         """The kinds that were seen before the first fault."""
         self._last_carried: dict[Hashable, float] = {}
+        self._classified: tuple[object, Hashable] = None, None
         self._watches = {name: _Watch(machine) for name, machine in world.machines.items()}
         self._latest = "", ""
         """The names of the host and the peer of the latest event."""
+        self._target = ""
+        """The name of the host that the latest fault was aimed at."""
         self._counts_from = self._drained = 0.0
         self._pinned: dict[int, Inject] = {}
         world.targeting.watcher = self._on_boundary
@@ -160,6 +167,8 @@ class TriggerQueue:
         ordinal = watch.count(machine, event, self._world.now)
         if machine.role != "system":
             return None
+        if event == "deliver":
+            watch.sender = peer
         head = None if self._is_due else self._head
         is_match = self._matches(head if self._seen is None else None, machine, watch, event, (peer, body))
         if head is None:
@@ -172,7 +181,7 @@ class TriggerQueue:
         if self._remaining != 0:
             return None
         if self._seen is None:
-            self._seen, self._latest = machine, (machine.name, peer)
+            self._seen, self._latest = machine, (machine.name, peer or watch.sender)
             if head.trigger.delay:
                 self._remaining = head.trigger.effects
                 self._call_later(head.trigger.delay, partial(self._end_wait, head))
@@ -186,7 +195,9 @@ class TriggerQueue:
         peer, body = message
         kind, silence = None, 0.0
         if body is not None:
-            kind, now = classify_message(body), self._world.now
+            if body is not self._classified[0]:  # a broadcast passes here once for each send and each delivery
+                self._classified = body, classify_message(body)
+            kind, now = self._classified[1], self._world.now
             link = event, machine.name, peer, kind
             silence = now - self._last_carried.get(link, -inf)
             self._last_carried[link] = now
@@ -194,9 +205,13 @@ class TriggerQueue:
                 self._ordinary.add(kind)
         if head is None or self._unserved > 0 or self._world.now < self._counts_from:
             return False
-        if head.trigger.host not in (ANY, machine.name, role):
-            return False
         trigger = head.trigger
+        if trigger.host not in (ANY, machine.name, role):
+            return False
+        if trigger.again and machine.name != self._target:
+            return False
+        if trigger.event == "sync":
+            return event == "disk:fsync"
         if trigger.event == "role":
             return has_new_role
         if trigger.event == "restart":
@@ -223,6 +238,8 @@ class TriggerQueue:
         self._is_due = True  # a fault can reach further boundaries
         if trigger.replaces and boundary is not None:  # a host must not restart or resume inside the slice of another
             self._call_later(_GAP, partial(self._end_faults, tuple(self._pinned)))
+        target = world.resolve(getattr(fault, "target", ""))
+        self._target = "" if target is None else target.name
         pinned = Inject(world.now, fault, boundary)
         self._strike(number, pinned)
         if number in world.injected:

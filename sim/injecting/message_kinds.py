@@ -1,7 +1,7 @@
 """Guess the kind of a message without knowledge of its protocol.
 
 A kind is a short key that is equal for messages that play the same part, such as all heartbeats.  It consists of the message's tag, class
-name or first words.  Flags and empty fields are added, because a refusal differs from a consent, and a heartbeat from an append.  A poor
+name and words.  Flags and empty fields are added, because a refusal differs from a consent, and a heartbeat from an append.  A poor
 guess only makes faults less well aimed.
 """
 
@@ -23,9 +23,9 @@ _BYTES, _FIRST_WORDS, _FIELDS = 160, 3, 12
 def classify_message(body: object) -> Hashable:
     """Return the kind of a message, or of the bytes of one write to a socket.  Cost: a few microseconds."""
     if isinstance(body, tuple):
-        return _classify_tuple(body)
+        return _classify_fields(body)
     if isinstance(body, msgspec.Struct):
-        return type(body).__name__, *map(_classify_field, msgspec.structs.astuple(body)[:_FIELDS])
+        return type(body).__name__, _classify_fields((None, *msgspec.structs.astuple(body)))
     if isinstance(body, str):
         return _classify_bytes(body[:_BYTES].encode(errors="replace"))
     if isinstance(body, bytes | bytearray | memoryview):
@@ -33,19 +33,21 @@ def classify_message(body: object) -> Hashable:
     return type(body).__name__
 
 
-def _classify_tuple(body: tuple[object, ...]) -> Hashable:
-    fields = body[:_FIELDS]
-    tag = next((field for field in fields if isinstance(field, str | msgspec.Struct)), None)
-    name = tag if isinstance(tag, str) and tag is fields[0] else classify_message(tag)
-    return name, *map(_classify_field, fields)
-
-
-def _classify_field(field: object) -> int:
-    if field is True:
-        return 1
-    if field is False or field is None or (isinstance(field, tuple) and not field):
-        return 2
-    return 0
+def _classify_fields(fields: tuple[object, ...]) -> Hashable:
+    kind: list[Hashable] = []
+    for field in fields[:_FIELDS]:
+        if field is True or field is False or field is None:
+            kind.append(field is True)
+        elif isinstance(field, str):
+            is_tag = not kind or (len(field) > 2 and field.isalpha())
+            kind.append(field if is_tag else None)
+        elif isinstance(field, tuple):
+            kind.append(None if field else False)
+        elif isinstance(field, msgspec.Struct):
+            kind.append(classify_message(field))
+        else:
+            kind.append(None)
+    return tuple(kind)
 
 
 def _classify_bytes(data: bytes) -> Hashable:

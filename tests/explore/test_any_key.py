@@ -209,7 +209,7 @@ def test_a_fault_after_the_read_back_is_followed_by_another_read_back() -> None:
     assert record.failure is not None
     assert read_back(record) == ["k1", "k1"]
     assert "after a read-back, for 0.3 s" in run_lines(record)[-2]
-    assert run(codec.loads(codec.dumps(record.schedule)), Forgetful).digest == record.digest
+    assert run(codec.decode(codec.encode(record.schedule).encode(), "saved", Forgetful).schedule, Forgetful).digest == record.digest
 
 
 def test_faults_after_the_read_back_come_before_the_recovery_phase() -> None:
