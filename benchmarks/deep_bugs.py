@@ -1,6 +1,6 @@
 """Measure how fast the default search finds the bugs that are planted in `protocols/`, for docs/benchmarks/track-record.md.
 
-    python benchmarks/deep_bugs.py [--seeds 3] [--seconds 60] [--shrink] [--clean N] [--without NEMESIS] [PROTOCOL[:MUTANT] ...]
+    python benchmarks/deep_bugs.py [--seeds 3] [--seconds 60] [--shrink] [--clean N] [PROTOCOL[:MUTANT] ...]
 
 Each search runs in a new process, so it pays for its own calibration.  Seconds are CPU time.  Each result is printed when it is known, and
 a table follows at the end.  The exit code is 1 if a correct protocol fails.
@@ -22,7 +22,6 @@ from typing import NamedTuple
 
 from killpoint.explore.campaign import search
 from killpoint.explore.finding import LIMIT
-from killpoint.explore.nemeses.selection import available
 from killpoint.explore.shrink import Shrinker
 
 FOLDER = Path(__file__).resolve().parent / "protocols"
@@ -51,8 +50,6 @@ def load(protocol: str) -> ModuleType:
 def run_search(job: Search, options: argparse.Namespace) -> Search:
     """Search until the first failure or the limit, and shrink the failure if the options say so."""
     scenario, numbers = load(job.protocol).SCENARIO, []
-    for name in options.without:
-        switch_off(name)
     began = time.process_time()
     record = search(
         scenario,
@@ -70,12 +67,6 @@ def run_search(job: Search, options: argparse.Namespace) -> Search:
         return job
     began = time.process_time()
     return job._replace(actions=Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink().actions)
-
-
-def switch_off(name: str) -> None:
-    """Let a built-in nemesis apply to no schedule in this process."""
-    nemesis = available()[name]
-    nemesis.draw.__code__ = (lambda *_arguments: None).__code__
 
 
 def list_searches(options: argparse.Namespace) -> list[Search]:
@@ -114,7 +105,6 @@ def main() -> int:
     parser.add_argument("--seconds", type=float, default=60.0, help="the CPU seconds of one search")
     parser.add_argument("--shrink", action="store_true", help="shrink the finds of seed 1")
     parser.add_argument("--clean", type=int, default=0, metavar="N", help="run N schedules of each correct protocol")
-    parser.add_argument("--without", action="append", default=[], metavar="NEMESIS", help="switch a built-in nemesis off")
     parser.add_argument("--jobs", type=int, default=2)
     options = parser.parse_args()
     jobs, results = list_searches(options), []

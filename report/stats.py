@@ -23,7 +23,7 @@ from ..properties.verdict import Status, Verdict
 from ..sim.execution.read_back import READ_BACK
 from ..sim.record import Handling, KeyUse, Record
 from ..sim.recording.last_output import list_last_output
-from ..sim.schedule import UNLIMITED, Action, Inject
+from ..sim.schedule import UNLIMITED, Action, Inject, Trigger
 from .checked import describe_idle, describe_unmet
 from .formatting import clean, format_count
 from .handled import describe_call_errors, describe_refusals, label_call_error, label_error
@@ -127,8 +127,10 @@ class Tally(msgspec.Struct):
 
     def _expect_kill_point(self, action: Action) -> None:
         """Register the kill point that a fault waited for in vain, because a nemesis may have misspelt it."""
-        event = action.boundary.event if isinstance(action, Inject) and action.boundary is not None else None
-        if event is not None and event.partition(":")[0] not in ("send", "deliver", "disk", READ_BACK) and event not in self.boundaries:
+        if not isinstance(action, Inject) or action.boundary is None or isinstance(action.boundary, Trigger):
+            return
+        event = action.boundary.event
+        if event.partition(":")[0] not in ("send", "deliver", "disk", READ_BACK) and event not in self.boundaries:
             self.aims.setdefault(f"kill point {event}", 0)
 
     def add(self, record: Record) -> None:

@@ -29,33 +29,36 @@ __all__ = ["chains", "held_messages"]
 MOST_FAULTS, MOST_CALLS = 60, 130
 
 
-@built_in("faults")
+@built_in("faults, operations, and no `duration`")
 def chains(ctx: Context) -> list[Action] | None:
     """Inject each fault at an unusual message, a change of role or a restart that follows the fault before."""
-    if not ctx.kinds or ctx.calibrating:
+    if not ctx.kinds or ctx.calibrating or not ctx.has_calls:
+        return None
+    if ctx.scenario.mutant(ctx.header.mutant)._duration() is not None:  # a chain takes as long as its events do
         return None
     random = ctx.random
-    unit = ctx.failover_seconds or log_uniform(random, 0.05, max(0.6, ctx.scenario.calm / 4))
+    unit = ctx.failover_seconds or log_uniform(random, 0.08, max(0.6, ctx.scenario.calm / 4))
     unit = max(unit, 20 * LATENCY)
     if random.random() < 0.85:
         ctx.unlimited()
     _reduce_noise(ctx)
     style = _Style(ctx, unit)
     start = 1.5 * unit
-    faults, end = style.draw_chains(start, random.choice([8, 16, 16, 32]) * unit)
+    faults, end = style.draw_chains(start, random.choice([12, 24, 36]) * unit)
     ctx.swarm.start, ctx.swarm.span = 0.0, end
     return sorted([*faults, *style.draw_calls(start, end)], key=lambda action: action.at)
 
 
 @built_in("a chain with partitions", REWRITE)
 def held_messages(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
-    """Let half of the partitions in chains deliver their messages when they end, instead of dropping them."""
+    """Let partitions in chains deliver their messages when they end, instead of dropping them."""
     random = ctx.stream("held")
+    share = random.choice([0.5, 1.0])
     changed = list(actions)
     for place, action in enumerate(actions):
         if not isinstance(action, Inject) or not isinstance(action.boundary, Trigger):
             continue
-        if isinstance(action.fault, Partition) and random.random() < 0.5:
+        if isinstance(action.fault, Partition) and random.random() < share:
             changed[place] = replace(action, fault=Hold(target=action.fault.target, duration=action.fault.duration))
     return changed if changed != list(actions) else None
 
@@ -104,18 +107,20 @@ class _Style:
         self._writes = random.choice([None, 0.6, 0.85] if ctx.failover else [None, 0.25, 0.6])
         """The share of calls that are meant to be writes.  With None they follow the schedule's weights."""
         self._calls = random.choice([1.0, 2.0, 3.0])
+        self._rest = random.choice([1.0, 1.0, 4.0] if ctx.failover else [1.0, 1.0, 1.0, 4.0])
+        """The most units between two chains.  A long rest lets a host that is cut off time out several times."""
 
     def draw_chains(self, start: float, seconds: float) -> tuple[list[Inject], float]:
         """Draw chains for about `seconds`, and return them with the time at which the last one is probably over."""
         random, at = self._random, start
         actions: list[Inject] = []
         while at < start + seconds and len(actions) < MOST_FAULTS - 10:
-            rest = random.uniform(0.1, 1.0) * self._unit if actions else self._unit
+            rest = random.uniform(0.1, 1.0) * self._rest * self._unit if actions else self._unit
             actions += self._draw_opening(round(at, 4), rest)
             length = random.choice([1, 1, 2, 2, 3])
             for _ in range(length):
                 actions += self._draw_followers(actions[-1])
-            at += rest + self._unit * (1.0 + 0.6 * length)
+            at += rest + self._unit * (1.1 + 0.9 * length)
         return actions, at + 2 * self._unit
 
     def draw_calls(self, start: float, end: float) -> Iterator[Call]:
@@ -134,7 +139,6 @@ class _Style:
                     yield replace(ctx.calls.any_call(round(at, 4), random), client=client)
                 else:
                     yield ctx.calls.fill_in(Intent(round(at, 4), client, changing=random.random() < self._writes, subject=count), random)
-            count += not clients
             at += random.expovariate(1.0 / gap)
 
     def _draw_opening(self, at: float, rest: float) -> list[Inject]:
@@ -142,7 +146,7 @@ class _Style:
         random, ctx = self._random, self._ctx
         target = ctx.leader if ctx.cast.roles and random.random() < 0.7 else ANY
         trigger = self._draw_trigger(random.choice(["deliver", "send"]), within=rest + 3 * self._unit)
-        served = random.choice([0, 1, 1, 2]) if ctx.has_calls else 0
+        served = random.choice([0, 1, 1, 2])
         trigger = replace(trigger, after=round(rest, 4), served=served, quiet=round(random.choice([0.0, 0.1]) * self._unit, 4))
         brief_share = self._brief_share / 3 if ctx.failover else self._brief_share  # a brief fault rarely replaces a leader
         if random.random() < brief_share:
@@ -215,7 +219,7 @@ class _Style:
         else:
             actions = [self._aim(at, crash, trigger)]
         if random.random() < self._relapses:
-            ordinal, served = random.choice([(1, 0), (1, 0), (2, 0), (1, int(self._ctx.has_calls))])
+            ordinal, served = random.choice([(1, 0), (1, 0), (2, 0), (1, 1)])
             after_send = Trigger(ANY, "send", ordinal, again=True, served=served, within=round(2 * self._unit, 4), delay=1.5 * LATENCY)
             actions.append(Inject(at, self._draw_fault(self._crashes, ANY, AT_ONCE), after_send))
         return actions

@@ -26,7 +26,7 @@ from .stale_leader import stale_leader
 __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
 
 ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
-ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "other chains": 8, "held": 3, "stop writing": 4, "read again": 3}
+ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "other chains": 8, "held": 2, "stop writing": 4, "read again": 3}
 """For each key, the N such that the key selects one schedule in N."""
 
 

@@ -11,7 +11,7 @@ from ...sim.scenario import OperationSpec, any_key, unique
 
 __all__ = ["KeyDrawer"]
 
-FRESH = 0.6
+FRESH = 0.7
 """The share of schedules in which each write has a key of its own, so that no later write hides its loss."""
 RECENT = 0.8
 """With fresh keys, the share of reads that take one of the last few keys."""
