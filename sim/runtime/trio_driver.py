@@ -296,6 +296,7 @@ class TrioEngine:
         context["task"] = task
         if "before_task_step" in instruments:  # an earlier task of the batch has added an instrument
             instruments.call("before_task_step", task)
+        final: outcome.Outcome[object] | None
         send, value = task._next_send_fn, task._next_send
         task._next_send_fn = task._next_send = None
         try:

@@ -1,5 +1,7 @@
 """`any_key`, the read-back, and the schedules and warnings that keep lost writes visible."""
 
+# ruff: noqa: RUF012  # scenarios are declared as users do
+
 from __future__ import annotations
 
 from collections import Counter

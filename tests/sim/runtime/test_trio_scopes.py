@@ -77,7 +77,7 @@ async def enters_twice(_seen):
 
 
 async def leaves_in_the_wrong_order(_seen):
-    with trio.CancelScope():
+    with trio.CancelScope():  # noqa: ASYNC100  # only the nesting matters
         trio.CancelScope().__enter__()
 
 

@@ -1,0 +1,106 @@
+"""Faults that follow the events of a run, and the nemesis that chains them."""
+
+# ruff: noqa: RUF012  # scenarios are declared as users do
+
+import pytest
+import trio
+
+from killpoint import Inject, Scenario, Schedule, Trigger, faults, operation
+from killpoint.explore.generate import generate
+from killpoint.sim import codec
+from killpoint.sim.faults import Kill, Pause
+from killpoint.sim.injecting.message_kinds import classify_message
+from killpoint.sim.session import run
+
+
+async def talk(host):
+    """Send a heartbeat every 0.1 s, and a vote after a second."""
+    for number in range(15):
+        await trio.sleep(0.1)
+        host.send("b", ("vote",) if number == 9 else ("beat", number))
+    await trio.sleep_forever()
+
+
+async def listen(host):
+    await host.disk.write("log", b"")
+    while True:
+        message = await host.receive()
+        if message.body[0] == "vote":
+            await host.disk.append("log", b"voted")
+            await host.disk.fsync("log")
+        elif message.body[0] == "ping":
+            message.reply("pong")
+
+
+class Pair(Scenario):
+    hosts = {"a": talk, "b": listen}
+    faults = faults.kills() | faults.pauses()
+    calm = 0.5
+
+    @operation()
+    async def ping(self, client):
+        await client.request("b", ("ping",), timeout=0.1)
+
+
+def run_with(*actions, budget="unlimited"):
+    return run(Schedule("pair", seed=0, actions=actions, budget=budget), Pair)
+
+
+def list_pinned(record):
+    return [(round(action.at, 1), action.fault.target) for action in record.pinned.actions]
+
+
+def kill_at(event, **arguments):
+    return Inject(0.05, Kill(target="any", duration=0.01), Trigger("any", event, after=0.3, **{"within": 2.0, **arguments}))
+
+
+@pytest.mark.parametrize(("event", "aim", "target"), [("send", "host", "a"), ("send", "peer", "b"), ("deliver", "host", "b")])
+def test_a_fault_lets_heartbeats_pass_and_strikes_at_the_unusual_message(event, aim, target):
+    assert list_pinned(run_with(kill_at(event, quiet=0.5, aim=aim))) == [(1.0, target)]
+
+
+def test_a_fault_at_a_sync_is_pinned_to_that_fsync():
+    (action,) = run_with(kill_at("sync")).pinned.actions
+    assert (action.boundary.host, action.boundary.event) == ("b", "disk:fsync")
+
+
+def test_a_fault_whose_event_never_comes_strikes_after_its_time_limit():
+    ((at, _),) = list_pinned(run_with(kill_at("role", within=0.65)))
+    assert at == 0.7
+
+
+def test_a_fault_waits_for_the_one_before_and_then_for_the_restart():
+    second = Inject(0.05, Pause(target="any", duration=0.1), Trigger("any", "restart"))
+    record = run_with(kill_at("sync"), second)
+    assert list_pinned(record) == [(1.0, "b"), (1.0, "b")]
+    assert record.pinned.actions[1].boundary.event == "disk:write"
+
+
+def test_a_trigger_survives_saving():
+    record = run_with(kill_at("deliver", quiet=0.5, delay=0.001))
+    saved = codec.decode(codec.encode(record.schedule).encode(), "saved", Pair).schedule
+    assert saved.actions == record.schedule.actions
+
+
+def test_an_unknown_event_is_refused():
+    with pytest.raises(ValueError, match="no event 'vote'; use send"):
+        Trigger("any", "vote")
+
+
+@pytest.mark.parametrize("number", range(4))
+def test_a_chain_obeys_the_mix_and_its_pinned_faults_strike_at_the_same_times(number):
+    schedule = generate(Pair, 1, number, nemesis="chains", budget="unlimited")
+    injections = [action for action in schedule.actions if isinstance(action, Inject)]
+    assert {action.fault.kind() for action in injections} <= {"kill", "pause"}
+    assert all(isinstance(action.boundary, Trigger) for action in injections)
+    record = run(schedule, Pair)
+    first, second = ([(one.fault, one.time) for one in each.strikes if one.struck] for each in (record, run(record.pinned, Pair)))
+    assert first
+    assert first == second
+
+
+def test_a_kind_ignores_numbers_and_keys_but_not_words_and_flags():
+    assert classify_message(("ask", 1, "query", "k1")) == classify_message(("ask", 2, "query", "k2"))
+    assert classify_message(("ask", 1, "query")) != classify_message(("ask", 1, "store"))
+    assert classify_message(b'["vote",3,true]') == classify_message(b'["vote",4,true]')
+    assert classify_message(b'["vote",3,true]') != classify_message(b'["vote",3,false]')
