@@ -556,9 +556,9 @@ class Session:
 
     def linger(self) -> None:
         """Advance from the last action to the start of the recovery phase."""
-        if self._triggers is not None:
-            self._triggers.drain()
         start = self.world.now if self._lingers_from is None else self._lingers_from
+        if self._triggers is not None:
+            start = max(start, self._triggers.drain())
         earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
         with self.world.drive:
             if self._actions or self._clients or earliest or self._header.until_return:

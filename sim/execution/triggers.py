@@ -113,11 +113,13 @@ class TriggerQueue:
         """Note that a call has succeeded."""
         self._unserved -= 1
 
-    def drain(self) -> None:
-        """Run the world until no fault is waiting."""
-        self._world.run_until(lambda: self._head is None, within=inf)
-        self._drained = self._world.now
+    def drain(self) -> float:
+        """Run the world until no fault is waiting.  Return the time at which the last one stopped waiting."""
+        if self._head is not None:
+            self._world.run_until(lambda: self._head is None, within=inf)
+            self._drained = self._world.now
         self.close()
+        return self._drained
 
     def close(self) -> None:
         """Stop watching the hosts."""
@@ -137,12 +139,14 @@ class TriggerQueue:
 
     def _advance(self) -> None:
         head = self._head = self._queue.popleft() if self._queue else None
-        if head is not None:
-            self._remaining, self._seen, self._is_due = head.trigger.ordinal, None, False
-            self._counts_from = self._world.now + head.trigger.after
-            self._unserved = head.trigger.served
-            self._kinds.clear()
-            self._call_later(head.trigger.within, partial(self._expire, head))
+        if head is None:
+            self._drained = self._world.now
+            return
+        self._remaining, self._seen, self._is_due = head.trigger.ordinal, None, False
+        self._counts_from = self._world.now + head.trigger.after
+        self._unserved = head.trigger.served
+        self._kinds.clear()
+        self._call_later(head.trigger.within, partial(self._expire, head))
 
     def _call_later(self, seconds: float, call: Callable[[], None]) -> None:
         world = self._world

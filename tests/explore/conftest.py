@@ -1,1 +1,12 @@
 """Put this folder on the import path, so that the tests in its subfolders can import the helper modules here."""
+
+import pytest
+
+from killpoint.explore.nemeses.default import ONE_IN
+
+
+@pytest.fixture
+def without_chains(monkeypatch):
+    """Leave all schedules of the default mix to the nemeses that place faults by time."""
+    for key in ("chains", "other chains", "stop writing", "read again"):
+        monkeypatch.setitem(ONE_IN, key, 10**9)

@@ -6,6 +6,7 @@ from collections import Counter
 from random import Random
 from typing import ClassVar
 
+import pytest
 import trio
 from explore_scenarios import OneServer
 from replicated_register import ReplicatedRegister
@@ -70,6 +71,7 @@ def test_rare_situations_are_chosen_as_often_as_common_ones() -> None:
     assert all(chosen[f"k{number}"] > 30 for number in range(20))
 
 
+@pytest.mark.usefixtures("without_chains")
 def test_schedules_target_roles_phases_and_any_host() -> None:
     aims: Counter[str] = Counter()
     for number in range(200):

@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from random import Random
 
+import pytest
+
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.generate import calibrate, generate
@@ -89,6 +91,7 @@ def raced(scenario: type[Scenario]) -> int:
     return sum(together(number) > 1 for number in range(100))
 
 
+@pytest.mark.usefixtures("without_chains")
 def test_the_nemesis_needs_several_hosts_without_a_leader() -> None:
     assert calibrate(Peers).failover is None
     assert raced(Peers) > 8

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from random import Random
 
+import pytest
+
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import generate
@@ -61,6 +63,7 @@ def slow_disks(scenario: type[Scenario]) -> list[Inject]:
     return found
 
 
+@pytest.mark.usefixtures("without_chains")
 def test_in_a_share_of_the_schedules_one_disk_is_slow_to_the_end() -> None:
     found = slow_disks(Stores)
     assert 60 / ONE_IN["limp"] / 2 < len(found) < 60 / ONE_IN["limp"] * 2

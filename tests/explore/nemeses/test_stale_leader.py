@@ -125,6 +125,7 @@ def rivalries(scenario, examples):
     return (draw_schedule(calibrate(scenario), 0, number).schedule for number in range(examples) if Traits.of(0, number).rivals)
 
 
+@pytest.mark.usefixtures("without_chains")
 def test_planned_calls_mostly_share_a_key_and_the_network_is_not_slow():
     keys = []
     for schedule in rivalries(Replicated, 150):
