@@ -32,11 +32,11 @@ from ..sim.execution.validation import first_scenario_problem
 from ..sim.fault import ANY
 from ..sim.injecting.membership import SPARE
 from ..sim.injecting.targeting import ArmedFault
+from ..sim.processes import find_process_hosts
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.recording.monitoring import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule, Trigger
-from ..sim.servers import find_servers
 from ..sim.session import LINGER
 from ..sim.session import run as simulate
 from .bridge import ThreadedClient, TrioBridge
@@ -101,7 +101,7 @@ def run_for_real(
     problem = first_scenario_problem(kind)
     if problem is not None:
         raise ScenarioError(problem)
-    if servers := find_servers(kind):
+    if servers := find_process_hosts(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")
     if any(isinstance(action, Inject) and isinstance(action.boundary, Trigger) for action in schedule.actions):

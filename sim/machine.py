@@ -63,13 +63,29 @@ class _Network(Links, Protocol):
 
 
 class RealServer(Protocol):
-    """A process outside the simulator that backs a host (see `servers/`)."""
+    """The real files of a host with real processes (see `processes/`).  `version` is "" for an app."""
 
     version: str
     is_used: bool
 
+    def lose_power(self, keep: str) -> tuple[int, int]:
+        """Drop the unsynced changes that `keep` does not select.  Return the numbers of kept and of all unsynced units."""
+
     def close(self) -> None:
-        """End the process and free its files."""
+        """End the processes and free the files."""
+
+
+class RealProcesses(Engine, Protocol):
+    """The engine of a host with real processes.  A program asks for one by having a method `create_engine`."""
+
+    def terminate(self) -> None:
+        """Ask the first process to stop."""
+
+    def kill_child(self, choice: int) -> int | None:
+        """Kill the process that `choice` selects among all but the first.  Return its id, or None if there is no such process."""
+
+    def describe_stacks(self) -> list[str]:
+        """Return lines with the stack of each thread."""
 
 
 class MachineWorld(KernelWorld, Protocol):
@@ -147,6 +163,8 @@ class Machine:
         self._process: AppProcess | None = None
         self.stack: NetworkStack | None = None
         self.server: RealServer | None = None
+        self.processes: RealProcesses | None = None
+        """The engine of the latest incarnation, if that has real processes."""
         self.powered = True
         self.trio_variables: Mapping[RunVar[Any], Any] = {}
         """The initial run variables of a trio engine, which point trio's sockets at the simulated ones."""
@@ -193,7 +211,7 @@ class Machine:
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
-        self._threads = self._process = None
+        self._threads = self._process = self.processes = None
         self.delays = create_delay_source(self)
         self.batches = 0
         self.bound = -inf
@@ -203,7 +221,10 @@ class Machine:
         self.clock.begin(switched_on=not self.powered)
         self.powered = True
         main = partial(self.program, handle)
-        if self.world.loop == "trio" and inspect.iscoroutinefunction(self.program):
+        if hasattr(self.program, "create_engine"):
+            self.processes = self.program.create_engine(self)
+            self._use(self.processes)
+        elif self.world.loop == "trio" and inspect.iscoroutinefunction(self.program):
             self._start_trio(main)
         else:
             self._threads = ThreadEngine(self, main, self.world.loop)
@@ -272,7 +293,7 @@ class Machine:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
         if self.server is not None:
             self.server.close()
-        self.handle = self.files = self.loggers = self.signals = self.stack = None
+        self.handle = self.files = self.loggers = self.signals = self.stack = self.processes = None
         self.stopping = self._threads = self._process = self.delays = self.cancellations = None
         self.held.clear()
         self.armed.clear()

@@ -197,6 +197,10 @@ def operation(
     return mark
 
 
+REPLICATION_ROLES = ("primary", "replica")
+"""The roles of a scenario that names none and has replicated servers."""
+
+
 class Scenario:
     """The base class of scenarios.  A subclass sets class attributes and marks its client operations with `operation`.
 
@@ -283,6 +287,10 @@ class Scenario:
         for base in cls.__mro__:
             for name, member in vars(base).items():
                 _check_name(cls, name, member)
+        if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is REPLICATION_ROLES):
+            is_replicated = any(getattr(program, "is_replicated", False) is True for program in cls.hosts.values())
+            if is_replicated or cls.roles:
+                cls.roles = REPLICATION_ROLES if is_replicated else ()
 
     @classmethod
     def operations(cls) -> dict[str, OperationSpec]:

@@ -47,6 +47,7 @@ from .fs.models import LEGACY, MODELS
 from .injecting.targeting import ArmedFault
 from .machine import Machine
 from .noise import NoiseSource
+from .processes import prepare_process_hosts
 from .record import ENDED, Record, Statistics, Strike
 from .recording.digest import Tag
 from .recording.monitoring import count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
@@ -55,7 +56,6 @@ from .recording.trace import TraceEvent
 from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger
-from .servers import prepare_servers
 from .state.resets import Resets
 from .world import World
 
@@ -141,7 +141,7 @@ class Session:
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         reload = choose_reload(kind, reload, Session)
         self.scenario = kind()
-        prepare_servers(self.scenario)
+        prepare_process_hosts(self.scenario)
         self._shared = shared_state_of(kind)
         self._resets = Resets()
         self.operations = kind.operations()
@@ -711,6 +711,7 @@ class Session:
             boundaries["disk"] += machine.disk_operations
             for name, number in machine.hits.items():
                 boundaries[name] = boundaries.get(name, 0) + number
+        servers = {name: each.server for name, each in world.machines.items() if each.server is not None and each.server.version}
         network = world.network
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)
         history = History.simulated(world.event_log.history)
@@ -730,8 +731,8 @@ class Session:
                 busy=self._busy,
                 boundaries=boundaries,
                 conditions=dict(world.event_log.conditions),
-                servers={name: machine.server.version for name, machine in world.machines.items() if machine.server is not None},
-                unused_servers=tuple(name for name, each in world.machines.items() if each.server is not None and not each.server.is_used),
+                servers={name: server.version for name, server in servers.items()},
+                unused_servers=tuple(name for name, server in servers.items() if not server.is_used),
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
                 shared_state=() if self._shared is None else self._shared.inspect(),
                 key_use=count_key_use(self.operations, world.system, history, set(self._read_back_ids)),

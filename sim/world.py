@@ -524,7 +524,10 @@ class World:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
             return ""
-        loss = machine.last_loss = UnsyncedLoss(*machine.disk.power_loss(self.choose_keep(machine, keep)))
+        counts = machine.disk.power_loss(self.choose_keep(machine, keep))
+        if machine.server is not None:
+            counts = machine.server.lose_power(keep)
+        loss = machine.last_loss = UnsyncedLoss(*counts)
         self.event_log.emit("power-loss", machine.name, cause, {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced)})
         machine.powered, machine.stack = False, None
         self._stop(machine)
@@ -533,7 +536,10 @@ class World:
     def terminate(self, machine: Machine, cause: int | None = None) -> None:
         """Send SIGTERM to a live host's process.  Without a handler it dies like a killed one."""
         index = self.event_log.emit("sigterm", machine.name, cause, {})
-        send_signal(machine, signal.SIGTERM, partial(self.kill, machine, cause=index))
+        if machine.processes is not None:
+            machine.processes.terminate()
+        else:
+            send_signal(machine, signal.SIGTERM, partial(self.kill, machine, cause=index))
 
     def _stop(self, machine: Machine) -> None:
         engine, handle = machine.engine, machine.handle

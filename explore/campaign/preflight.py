@@ -5,8 +5,8 @@ from __future__ import annotations
 from ...properties.invariants.recovery import Progress
 from ...sim.execution.keys import list_readers
 from ...sim.execution.validation import list_spelling_warnings
+from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
-from ...sim.servers import find_servers, list_refused_kinds
 
 __all__ = ["preflight_warnings"]
 
@@ -23,10 +23,12 @@ def preflight_warnings(scenario: type[Scenario]) -> list[str]:
     if len(scenario.hosts) == 1:
         kinds = dict.fromkeys(scenario.faults.names())
         lines += [f"{kind} cannot be injected, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
-    servers = [name for name, _ in find_servers(scenario) if name in scenario.hosts]
+    if any(program.is_app for _, program in find_process_hosts(scenario)):
+        lines += list_missing_guards()
+    servers = [name for name, _ in find_process_hosts(scenario) if name in scenario.hosts]
     refused = list_refused_kinds(scenario.faults)
     if servers and refused:
-        why = "the disk and the memory of a real server are not simulated; use kill to test its recovery"
+        why = "the disk and the memory of real processes are not simulated; use kill or power-loss to test their recovery"
         lines.append(f"{', '.join(refused)} cannot be injected into {', '.join(dict.fromkeys(servers))}: {why}")
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     operations = scenario.operations()

@@ -85,7 +85,7 @@ class CrashChooser:
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
         if machine.server is not None:
-            # A real server's files are not simulated, so no two kills are known to be equivalent, and a power loss cannot apply.
+            # The files of real processes are not simulated, so no two kills are known to be equivalent, and their states cannot be listed.
             return [Crash(point, kind, self._together) for kind in self._wanted if kind == KILL], 0
         disk = self._remains.disk(machine)
         every = [KILL] if KILL in self._wanted else []

@@ -23,11 +23,11 @@ from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
 from ...sim.base.user_errors import AuthorError, describe_user_error
 from ...sim.control.patching import rebind_imported_names
+from ...sim.processes import prepare_process_hosts
 from ...sim.record import Record
 from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
-from ...sim.servers import prepare_servers
 from ..reasons import place_of
 from ..sources import LoadedSources
 from ..workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
@@ -166,7 +166,7 @@ class CrashSweep:
         """
         watchdog.limit = 0.0
         plan = self.plan()
-        prepare_servers(self._scenario)  # or each child would apply the schema
+        prepare_process_hosts(self._scenario)  # or each child would apply the schema
         order = _ReorderBuffer(plan, numbers, tell)
         gc.collect()
         with gc_frozen():

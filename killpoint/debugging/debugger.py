@@ -24,13 +24,13 @@ from ..report.spacetime_data import evidence_items
 from ..sim.base.frames import is_program
 from ..sim.interpose import current as running
 from ..sim.machine import Machine
+from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, rerun
 from ..sim.runtime.debugging import call_as_debugger, instrument
 from ..sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from ..sim.scenario import Scenario
-from ..sim.servers import find_servers
 from ..sim.threaded.carriers import RealCarrier
 from ..sim.world import World
 from .moment import short_path
@@ -103,7 +103,12 @@ def _runs_host_code(world: World, frame: FrameType) -> bool:
 
 
 def _refuse_server(scenario: type[Scenario], host: str | None) -> None:
-    if host in dict(find_servers(scenario)):
+    program = dict(find_process_hosts(scenario)).get(host or "")
+    if program is not None and program.is_app:
+        raise NoStopError(
+            f"{host} runs in other processes, where the debugger cannot stop: print or log there, or name a host that calls it"
+        )
+    if program is not None:
         raise NoStopError(f"{host} is a real server, which has no Python code to stop in: name a host that calls it")
 
 

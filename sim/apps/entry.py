@@ -22,7 +22,9 @@ from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
 from ..threaded.context import as_real_thread
 from ..threaded.engine import ThreadEngine
+from .command import Command
 from .process import Process
+from .process_app import ProcessApp
 from .sources import find_sources, find_start_folder
 
 __all__ = ["App", "AppRunner", "Launch", "app"]
@@ -44,22 +46,26 @@ def app(
     files: Mapping[str, str | bytes] | None = None,
     reload: Sequence[str] = (),
     hide: Sequence[str] = (),
-) -> App:
+    process: bool = False,
+) -> App | ProcessApp:
     """Return a host program that runs an existing entry point as if it had its own process.
 
     Your modules are executed again at each start, so their globals do not survive a kill and are not shared between hosts.  So are the
     installed packages whose state hosts change.  The standard library and the other packages are imported once and shared.
 
+    With `process=True` the host is a tree of real processes in virtual time instead.  They can fork, and share nothing with other hosts.
+
     Args:
         target: `"package.module:function"` to call a function without arguments, `"package.module"` to run a module like `python -m`, or
             the path of a `.py` script.  An `async def` function runs on the scenario's `loop`.  A relative path starts at the folder of the
-            calling file, or else at the working directory.
+            calling file, or else at the working directory.  With `process`, it may also be the name of a console script or a `.sh` script.
         args: The command-line arguments, `sys.argv[1:]`.
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  The real environment is not inherited.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
             `/` is an empty directory.
         reload: More installed top-level packages to execute again at each start.  The package of the target always is.
         hide: Names or glob patterns of real files and folders of the project that the app must not see, such as data from a real run.
+        process: Run the app as real processes.  This needs Linux with glibc, and a C compiler.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -80,25 +86,28 @@ def app(
             raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
     caller = sys._getframe(1).f_globals.get("__file__")
     folder = Path(caller).resolve().parent if caller else Path.cwd()
-    return App(
-        _resolve_target(target, folder),
-        tuple(args),
-        _check_env(env or {}),
-        _check_files(files or {}),
-        frozenset(reload),
-        folder,
-        tuple(hide),
-    )
+    if type(process) is not bool:
+        raise ScenarioError(f"app(): `process` must be True or False, not {process!r}")
+    resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
+    if not process:
+        return App(resolved, tuple(args), _check_env(env or {}), checked, frozenset(reload), folder, tuple(hide))
+    if any("/" in pattern.rstrip("/") for pattern in hide):
+        raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
+    # A relative path starts at the working directory, which is not the root there.
+    placed = {str(PurePosixPath(path)): checked[str(PurePosixPath(path.lstrip("/")))] for path in files or {}}
+    return ProcessApp(Command(resolved, tuple(args), _check_env(env or {}), placed, frozenset(reload), folder, tuple(hide)))
 
 
-def _resolve_target(target: object, folder: Path) -> str | Path:
+def _resolve_target(target: object, folder: Path, *, process: bool) -> str | Path:
     """Return the absolute path of a script, or the validated name of a module or function."""
     text = os.fspath(target) if isinstance(target, os.PathLike) else target
-    if isinstance(text, str) and text.endswith(".py"):
+    if isinstance(text, str) and text.endswith((".py", ".sh") if process else ".py"):
         for path in (folder / text, Path(text)):
             if path.is_file():
                 return path.resolve()
         raise ScenarioError(f"app(): there is no script {text} in {folder} or in the working directory")
+    if process and isinstance(text, str) and re.fullmatch(r"\w[\w-]*", text):
+        return text
     if not isinstance(text, str) or not re.fullmatch(f"{_NAME}(?::{_NAME})?", text):
         raise ScenarioError(f'app(): the target must be "package.module:function", "package.module" or "script.py", not {target!r}')
     return text
@@ -192,6 +201,10 @@ class App:
     def has_files(self) -> bool:
         """True if the app has initial files."""
         return bool(self._files)
+
+    def to_command(self) -> Command:
+        """Return the command that runs this app as real processes, without its initial files."""
+        return Command(self._target, self._args, self._env, {}, frozenset(), self.folder, ())
 
     def source_files(self) -> set[Path]:
         """Return the app's Python files, for `Scenario.code_digest`."""

@@ -18,9 +18,11 @@ from pathlib import Path
 
 from .user_errors import AuthorError
 
-__all__ = ["BuildError", "build_library", "find_cache_folder"]
+__all__ = ["BuildError", "build_library", "find_cache_folder", "list_macros"]
 
 _FLAGS = ("-O2", "-shared", "-fPIC", "-U_FORTIFY_SOURCE")
+_MORE_FLAGS = "KILLPOINT_CFLAGS"
+"""The variable with more flags, such as those for warnings and sanitizers."""
 _COMPILERS = ("cc", "gcc", "clang")
 
 
@@ -29,7 +31,7 @@ class BuildError(AuthorError):
 
 
 def build_library(source: Path, purpose: str = "this feature") -> Path:
-    """Return the path of the shared library for one C file, and compile it if it is not in the cache.
+    """Return the path of the shared library for one C file or a folder of them, and compile it if it is not in the cache.
 
     `purpose` is the subject of error messages, such as "killpoint.servers".
 
@@ -37,11 +39,23 @@ def build_library(source: Path, purpose: str = "this feature") -> Path:
         BuildError: The platform is not Linux with glibc, there is no compiler, or the compiler fails.
     """
     platform = _describe_platform(purpose)
-    key = hashlib.sha256(source.read_bytes() + repr((platform, _FLAGS)).encode()).hexdigest()[:16]
+    files = sorted(source.glob("*.[ch]")) if source.is_dir() else [source]
+    flags = (*_FLAGS, *shlex.split(os.environ.get(_MORE_FLAGS, "")))
+    key = hashlib.sha256(b"".join(map(Path.read_bytes, files)) + repr((platform, flags)).encode()).hexdigest()[:16]
     library = find_cache_folder("libraries") / f"{source.stem}-{key}.so"
     if not library.exists():
-        _compile(source, library, purpose)
+        _compile([*flags, *(str(file) for file in files if file.suffix == ".c")], library, purpose)
     return library
+
+
+def list_macros(header: str) -> str:
+    """Return the `#define` lines of a system header.
+
+    Raises:
+        BuildError: There is no compiler.
+    """
+    command = [*_find_compiler("this report"), "-E", "-dM", "-include", header, "-x", "c", os.devnull]
+    return subprocess.run(command, capture_output=True, text=True, errors="replace", check=False).stdout  # noqa: S603
 
 
 def find_cache_folder(name: str) -> Path:
@@ -94,14 +108,14 @@ def _find_compiler(purpose: str) -> list[str]:
     raise BuildError(f"{purpose} needs a C compiler once, to build a small library: install one, as with `apt install gcc libc6-dev`")
 
 
-def _compile(source: Path, library: Path, purpose: str) -> None:
+def _compile(arguments: list[str], library: Path, purpose: str) -> None:
     compiler = _find_compiler(purpose)
     with tempfile.TemporaryDirectory(dir=library.parent) as folder:
         output = Path(folder, library.name)
-        command = [*compiler, *_FLAGS, "-o", str(output), str(source), "-ldl"]
+        command = [*compiler, *arguments, "-o", str(output), "-ldl", "-pthread"]
         result = subprocess.run(command, stdin=subprocess.DEVNULL, capture_output=True, text=True, errors="replace", check=False)  # noqa: S603
         if result.returncode or not output.exists():
             advice = "install the C library's headers, as with `apt install gcc libc6-dev`"
-            raise BuildError(f"{purpose} needs {source.name}, which {compiler[0]} could not compile: {advice}\n{result.stderr[-1000:]}")
+            raise BuildError(f"{purpose} needs a small library, which {compiler[0]} could not compile: {advice}\n{result.stderr[-1000:]}")
         output.chmod(0o755)
         output.replace(library)

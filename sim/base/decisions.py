@@ -114,6 +114,10 @@ class CodeUse(StrEnum):
     """A host had several threads, but the scenario turns preemption off."""
     TRIO_WORKERS = "trio workers"
     """A host started a worker thread of trio while another one was blocked.  Such threads are never preempted."""
+    PROCESSES = "processes"
+    """A host was an app with real processes, which are never preempted and whose disk is not simulated."""
+    UVLOOP = "uvloop"
+    """A host asked for uvloop, and got asyncio's loop."""
 
 
 class MessageNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="message", omit_defaults=True, forbid_unknown_fields=True):

@@ -9,7 +9,7 @@ from ..base.frames import defined_at
 from ..base.user_errors import AuthorError, describe_user_error, format_location
 from ..fault import EFFECTS, Fault, FaultError, FaultOutcome
 from ..injecting.membership import REMOVED, SPARE
-from ..servers import find_refusal
+from ..processes import find_refusal
 
 if TYPE_CHECKING:
     from ..world import World

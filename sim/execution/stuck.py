@@ -28,7 +28,9 @@ def describe_waits(machines: Iterable[Machine]) -> list[str]:
     """Return lines that say what each thread and task of the hosts' programs waits for, with its stack."""
     lines = []
     for machine in machines:
-        if machine.engine is not None:
+        if machine.engine is not None and machine.processes is not None:
+            lines += machine.processes.describe_stacks()
+        elif machine.engine is not None:
             text = WaitText(machine.engine.list_waits())
             lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
     return lines
@@ -53,6 +55,8 @@ def report_busy(machine: Machine, reason: str) -> None:
 def _report(machine: Machine, kind: str, heading: list[str], footer: list[str]) -> None:
     assert machine.engine is not None
     waits = machine.engine.list_waits()
+    if machine.processes is not None:
+        heading = [*heading, *machine.processes.describe_stacks()]
     text = WaitText(waits)
     relevant = text.select_relevant()
     deadlocked = find_deadlocked(waits)

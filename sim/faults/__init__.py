@@ -19,7 +19,7 @@ from __future__ import annotations
 from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome
 from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
-from .crash import Kill, PowerLoss, kills, outages, power_losses
+from .crash import Kill, KillChild, PowerLoss, child_kills, kills, outages, power_losses
 from .disk import (
     BitRot,
     DiskFull,
@@ -90,13 +90,14 @@ __all__ += ["disk_losses", "disk_swaps", "flaps", "memory_limits", "memory_short
 __all__ += ["AddHost", "RemoveHost", "RollingRestart", "additions", "chosen", "every", "reconfigurations", "removals", "rolling_restarts"]
 __all__ += ["PartialBroadcast", "packets", "partial_broadcasts", "partitions", "pauses", "power_losses", "reorderings", "throttles"]
 __all__ += ["Cancellation", "Heal", "NoticeTheft", "Preemption", "Restart", "Resume", "Split", "cancellations"]
-__all__ += ["GracefulStop", "graceful_stops"]
+__all__ += ["GracefulStop", "KillChild", "child_kills", "graceful_stops"]
 
 
 def every(cast: Cast) -> FaultMix:
     """Return a mix of the built-in kinds that can be drawn at random for the scenario that `cast` describes.
 
-    Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.
+    Cancellations are left out.  They test the code of the clients and not the system, so a scenario must ask for them.  So are
+    kills of children, which most hosts do not have.
     """
     mixes = [kills(), power_losses(), pauses(), outages(), partitions(), shapes(), flaps(), swizzles(), packets(), corruptions(), clocks()]
     mixes += [slow_cpus(), memory_shortages(), disk_losses(), disk_swaps(), slow_disks(), full_disks(), disk_errors(), lost_fsyncs()]
@@ -123,6 +124,7 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
         return mix
     # The scenario's own mix says whether its handlers may be cancelled.
     mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
+    mix |= child_kills()
     wanted = [name.strip() for name in names.split(",")]
     mix |= installed_mix([name for name in wanted if name not in mix.names()])
     mix |= FaultMix([kind for kind in own or () if kind[0] not in mix.names()])

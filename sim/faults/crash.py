@@ -15,7 +15,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["Kill", "PowerLoss", "kills", "outages", "power_losses"]
+__all__ = ["Kill", "KillChild", "PowerLoss", "child_kills", "kills", "outages", "power_losses"]
 
 
 class _Stop(Fault, frozen=True):
@@ -75,6 +75,33 @@ class PowerLoss(_Stop, frozen=True):
 
     def __post_init__(self) -> None:
         parse_keep(self.keep)
+
+
+class KillChild(Fault, frozen=True):
+    """One child process of a host dies at once, as when the out-of-memory killer chooses a worker.  The first process goes on.
+
+    It applies to hosts with real processes.  `child` selects among the live children, the oldest first, and wraps around.  The parent
+    should replace the child, and work that was acknowledged must not be lost.  The host does not count as impaired.
+    """
+
+    target: str
+    child: int = 0
+
+    def strike(self, world: World) -> FaultOutcome:
+        """Kill a child of each targeted host that has one."""
+        killed = {}
+        for machine in world.resolve_several(self.target, world.strike_action):
+            pid = None if machine.processes is None else machine.processes.kill_child(self.child)
+            if pid is not None:
+                killed[machine.name] = f"process {pid}"
+        if not killed:
+            return FaultOutcome("nothing", detail="only a host with real processes has children")
+        return FaultOutcome("struck", tuple(killed), "; ".join(killed.values()))
+
+
+def child_kills() -> FaultMix:
+    """Return a mix of `KillChild` faults, for hosts with `process=True`."""
+    return FaultMix([("kill-child", lambda random, cast: KillChild(target=target_of(random, cast), child=random.randrange(60)))])
 
 
 def kills() -> FaultMix:

@@ -24,13 +24,13 @@ from ..fs.filesystem import PRESENT, TEMPORARY
 from ..threaded.context import as_real_thread
 from . import current as running
 
-__all__ = ["ProjectEntry", "ProjectFiles", "find_project", "read_mode"]
+__all__ = ["DATA_SUFFIXES", "ProjectEntry", "ProjectFiles", "find_project", "read_mode"]
 
 _MARKERS = ("alembic.ini", "manage.py", "pyproject.toml", "setup.py", "requirements.txt", ".git")
 """The names that mark the top folder of a project."""
 
 _SOURCES = (".py", ".sql", ".html", ".jinja", ".jinja2", ".j2", ".mako", ".tmpl", ".tpl", ".css", ".js", ".mo", ".graphql", ".proto")
-_DATA = (".db", ".sqlite", ".sqlite3", "-wal", "-shm", "-journal", ".log", ".pid", ".lock", "__pycache__")
+DATA_SUFFIXES = (".db", ".sqlite", ".sqlite3", "-wal", "-shm", "-journal", ".log", ".pid", ".lock", "__pycache__")
 
 _SYSTEM = frozenset({"/", *(f"/{name}" for name in (*PRESENT, *TEMPORARY))})
 """Folders that every simulated disk has, and whose real content has nothing to do with a script in them."""
@@ -172,7 +172,7 @@ class ProjectFiles:
         step = ""
         for name in real.removeprefix(root).split("/"):
             step += f"/{name}"
-            if name.startswith(".") or name.endswith(_DATA) or self._is_hidden_by_user(step):
+            if name.startswith(".") or name.endswith(DATA_SUFFIXES) or self._is_hidden_by_user(step):
                 return False
         if real.endswith(_SOURCES) or path_below.endswith(_SOURCES):
             return True

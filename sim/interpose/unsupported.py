@@ -60,17 +60,17 @@ def _make_refusal(what: str) -> Callable[..., NoReturn]:
 
 
 _THREADS = "threads of its own under trio; use trio.to_thread.run_sync, or make the program a plain `def main(host)`"
-_PROCESSES = "other processes; use a thread, run the other program as a host of its own, or replace this call in the test"
+_PROCESSES = "other processes; run the program with killpoint.app(..., process=True), use a thread, or replace this call in the test"
 _SIGNALS = "signals to wait for under trio; use trio.open_signal_receiver, or make the program a plain `def main(host)`"
 _PAIRS = "pairs of sockets under trio; use trio.testing.memory_stream_pair, or call asyncio.run from a plain `def main(host)`"
 
 
 _SINGLE_PROCESS = {
-    "gunicorn.arbiter": "gunicorn always forks, so serve its application with wsgiref.simple_server or uvicorn",
+    "gunicorn.arbiter": "give its killpoint.app the argument process=True",
     "django.utils.autoreload": "pass --noreload to runserver",
-    "uvicorn.supervisors": "run uvicorn without --workers and --reload",
+    "uvicorn.supervisors": "run uvicorn without --reload, and for --workers give its killpoint.app the argument process=True",
     "werkzeug._reloader": "pass --no-reload to flask, or use_reloader=False to its run method",
-    "celery.concurrency.prefork": "pass --pool solo to the worker",
+    "celery.concurrency.prefork": "give its killpoint.app the argument process=True, or pass --pool solo to the worker",
 }
 """How to avoid the processes that a module or package starts."""
 

@@ -75,6 +75,7 @@ class ErrorLog:
         counts: How often each (handling, exception, source line) occurred.
         tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
         tolerated_refusals: The refused calls that cast no doubt on a failure.
+        has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
         reporting: The exception whose crash is being recorded, for a debugger.
         on_report: Called with each exception that becomes a crash.
     """
@@ -84,7 +85,7 @@ class ErrorLog:
         self.tolerated: Collection[type[BaseException] | str] = NETWORK_ERRORS
         self.tolerated_refusals: Collection[str] = ()
         self._refused: tuple[str, str] | None = None
-        self._has_died_of_refusal = False
+        self.has_died_of_refusal = False
         self.reporting: BaseException | None = None
         self.on_report: Callable[[BaseException], None] = lambda _error: None
 
@@ -107,7 +108,7 @@ class ErrorLog:
 
     def doubt(self, verdict: Verdict) -> Verdict:
         """Make an invalid verdict unknown if the program has caught a refusal.  It then ran without a call that works in production."""
-        if verdict.status is not Status.INVALID or self._refused is None or self._has_died_of_refusal:
+        if verdict.status is not Status.INVALID or self._refused is None or self.has_died_of_refusal:
             return verdict
         call, where = self._refused
         cause = f"{call} is not simulated, and the program went on without it at {where}"
@@ -138,7 +139,7 @@ class ErrorLog:
             problem = SimulatorError(f"Killpoint's own code raised {crash.error}: {crash.message} at {place}{called}: {cause}")
             machine.world.drive.abort(problem)
             return
-        self._has_died_of_refusal |= _REFUSAL in vars(error)
+        self.has_died_of_refusal |= _REFUSAL in vars(error)
         self.reporting = error
         self.on_report(error)
         try:

@@ -1,15 +1,10 @@
-"""Real PostgreSQL and Redis servers as hosts, in virtual time.
+"""Real PostgreSQL, PgBouncer and Redis servers as hosts, in virtual time.
 
-The server is the unmodified executable.  A preloaded library (`lockstep.c`) parks each of its processes wherever it would wait, and
-`lockstep.py` runs them one at a time.  The host's program (`program.py`) copies bytes between simulated TCP connections and the server's
-private Unix socket (`relay.py`).  Each run starts from a snapshot of the server's files (`folders.py`), which `templates.py` builds once
-per process.  `schemas.py` and the modules named after PostgreSQL and Redis have all that is specific to a server.
-
-The rest of the simulator uses only the names below, and `Machine.server`.
+A server is the unmodified executable, and a special case of a host with real processes (see `processes/`).  Each run starts from a snapshot
+of its files, which `templates.py` builds.  `schemas.py` and the modules named after a server have all that is specific to one.
 """
 
-from .errors import ServerError
-from .faults import find_refusal, list_refused_kinds
-from .program import ServerProgram, find_servers, prepare_servers
+from ..processes.errors import ServerError
+from .program import ServerProgram, find_servers
 
-__all__ = ["ServerError", "ServerProgram", "find_refusal", "find_servers", "list_refused_kinds", "prepare_servers"]
+__all__ = ["ServerError", "ServerProgram", "find_servers"]

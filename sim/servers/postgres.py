@@ -5,45 +5,52 @@ from __future__ import annotations
 import os
 import re
 import signal
-import socket
 import time
 from collections.abc import Callable, Iterator, Mapping
 from functools import cache, lru_cache, partial
 from pathlib import Path
-from typing import Any, TypeAlias
+from typing import TYPE_CHECKING, Any, TypeAlias
 
 from ..apps.entry import App
-from .errors import ServerError
-from .executables import build_preload, find_executable, read_version
-from .folders import Snapshot
-from .instance import Instance
-from .lockstep import Lockstep
+from ..apps.process_app import ProcessApp
+from ..processes.errors import ServerError
+from ..processes.folders import Snapshot
+from ..processes.fork_server import build_preload
+from ..processes.instance import Instance
+from ..processes.links import Handshake
+from ..processes.lockstep import Lockstep
+from ..processes.read_cache import read_state
+from .executables import find_executable, read_version
 from .postgres_cluster import find_empty_cluster
 from .postgres_protocol import Accounts, Login, query_accounts, run_sql
-from .program import ServerProgram, Setting, format_setting
-from .relay import Handshake, SocketOptions
-from .schemas import apply_schema
+from .program import ServerProgram, Setting, find_address, format_setting
+from .roles import check_source
+from .schemas import Database, apply_schema
 from .templates import run_setup
+
+if TYPE_CHECKING:
+    from ..machine import Machine
 
 __all__ = ["Postgres", "Schema"]
 
-Schema: TypeAlias = "str | os.PathLike[str] | Callable[[str], object] | App"
+Schema: TypeAlias = "str | os.PathLike[str] | Callable[[str], object] | App | ProcessApp"
 
 _OLDEST = 15
 
-_FIXED = {"listen_addresses": "", "unix_socket_directories": ".", "dynamic_shared_memory_type": "mmap"}
+_FIXED = {"listen_addresses": "*", "unix_socket_directories": ".", "dynamic_shared_memory_type": "mmap"}
 _DEFAULTS = {
     "shared_buffers": "4MB",
     "min_wal_size": "2MB",
     "max_files_per_process": "64",
     "huge_pages": "off",
-    "fsync": "off",
+    "recovery_init_sync_method": "syncfs",
     "autovacuum": "off",
     "max_worker_processes": "0",
     "max_parallel_workers": "0",
     "max_logical_replication_workers": "0",
-    "wal_level": "minimal",
-    "max_wal_senders": "0",
+    "wal_level": "replica",
+    "max_wal_senders": "4",
+    "wal_keep_size": "64MB",
     "jit": "off",
     "update_process_title": "off",
     "timezone": "UTC",
@@ -52,35 +59,38 @@ _DEFAULTS = {
 }
 """Settings for a quick start and few processes."""
 
-_KEEPALIVE = {"tcp_keepalives_idle": "TCP_KEEPIDLE", "tcp_keepalives_interval": "TCP_KEEPINTVL", "tcp_keepalives_count": "TCP_KEEPCNT"}
+_STANDBYS = "synchronous_standby_names"
+_ALTERABLE = "postgresql.auto.conf"
+"""The file of `ALTER SYSTEM`.  It gets the settings that a failover changes, because the command line would override it."""
 
 
 class Postgres(ServerProgram):
     """The program that `killpoint.servers.postgres` returns."""
 
     wire_protocol = "postgres"
-    socket_name = ".s.PGSQL.5432"
     stop_signal = signal.SIGINT  # a fast shutdown, as in the Docker image
     reserved = (
         *(*_FIXED, "data_directory", "config_file", "hba_file", "ident_file", "external_pid_file"),
-        *("ssl", "io_method", "logging_collector", "archive_mode", "primary_conninfo", "synchronous_standby_names"),
+        *("ssl", "io_method", "logging_collector", "archive_mode", "primary_conninfo"),
     )
 
-    def __init__(self, schema: Schema, port: int, settings: Mapping[str, Setting]) -> None:
+    def __init__(self, schema: Schema, port: int, settings: Mapping[str, Setting], replica_of: str | None = None) -> None:
         texts = {name.lower().replace("-", "_"): format_setting(name, value, ("off", "on")) for name, value in settings.items()}
         super().__init__(port, texts)
         if not (isinstance(schema, str | os.PathLike) or callable(schema)):
             raise TypeError(f"the schema is SQL, the Path of an SQL file, a function of a URL or killpoint.app(...), and not {schema!r}")
         if isinstance(schema, str) and re.fullmatch(r"\S+\.sql", schema):
             raise ValueError(f"a schema that is a string must be SQL: to read a file, pass Path({schema!r})")
-        for name in _KEEPALIVE:
-            if not self.settings.get(name, "0").isdecimal():
-                raise ValueError(f"{name} is a whole number without a unit here, and not {self.settings[name]!r}")
+        if replica_of is not None and schema != "":
+            raise ValueError("a replica gets the schema of its primary: leave its own out")
+        if texts.get("wal_sync_method", "").startswith("open_"):
+            raise ValueError("power losses are not modelled for this wal_sync_method: use fdatasync or fsync")
+        self.replica_of = replica_of
         self._schema = schema
 
     def source_files(self) -> set[Path]:
         """Return the files of the schema, for `Scenario.code_digest`."""
-        if isinstance(self._schema, App):
+        if isinstance(self._schema, App | ProcessApp):
             return self._schema.source_files()
         if isinstance(self._schema, os.PathLike) and Path(self._schema).is_file():
             return {Path(self._schema)}
@@ -98,42 +108,97 @@ class Postgres(ServerProgram):
             raise ServerError(f"{executable} is PostgreSQL {read_version(executable)}: install version {_OLDEST} or later")
         return f"PostgreSQL {read_version(executable)}"
 
+    def check_peers(self, name: str, programs: Mapping[str, object]) -> None:
+        """Check the primary of a replica."""
+        if self.replica_of is not None:
+            check_source(name, self.replica_of, Postgres, programs)
+
     def build_template(self, executable: Path, name: str) -> Snapshot:
-        """Return the files of a database with the schema.  A schema file is read each time, so that an edit takes effect."""
+        """Return the files of a database with the schema.  An edit of a schema file takes effect at once."""
+        if self.replica_of is not None:
+            return Snapshot()
         schema = self._schema
+        state = ""
         if isinstance(schema, os.PathLike):
-            try:
-                schema = Path(schema).read_text(encoding="utf-8-sig")
-            except (OSError, UnicodeError) as error:
-                raise ServerError(f"the schema of {name} cannot be read from {os.fspath(schema)}: {error}") from None
-        return _build_template(executable, name, schema, self.port, tuple(self.settings.items()))
+            schema = Path(schema).absolute()
+            state = read_state(str(schema))
+        settings = tuple(item for item in self.settings.items() if item[0] != _STANDBYS)  # the schema would wait for a standby forever
+        return _build_template(executable, name, schema, state, self.port, settings)
 
     def build_command(self, executable: Path) -> list[str]:
         """Return the command.  It does not name the real folder, which queries could see."""
-        settings = _DEFAULTS | dict(self.settings) | _FIXED
+        settings = _DEFAULTS | dict(self.settings) | _FIXED | {"port": str(self.port)}
+        settings.pop(_STANDBYS, None)
         if _read_major_version(executable) >= 18:
             settings["io_method"] = "sync"
         return [str(executable), "-D", "/proc/self/cwd", *(f"--{name}={value}" for name, value in settings.items())]
 
+    def adapt(self, machine: Machine, command: list[str], template: Snapshot) -> tuple[list[str], Snapshot]:
+        """Give a replica the files and settings of its primary, which after a clean shutdown are a base backup."""
+        alterable = {name: value for name, value in self.settings.items() if name == _STANDBYS}
+        files: dict[str, bytes] = {}
+        if self.replica_of is not None:
+            address, port = find_address(machine, self.replica_of)
+            source = f"host={address} port={port} user=postgres application_name={machine.name}"
+            alterable["primary_conninfo"] = f"{source} sslmode=disable gssencmode=disable"
+            files["standby.signal"] = b""
+            inherited, template = self._inherit(machine, self.replica_of)
+            command = [*command, *(f"--{name}={value}" for name, value in inherited.items() if name not in (*self.settings, _STANDBYS))]
+        if not alterable:
+            return command, template
+        lines = [f"{name} = '{_escape(value)}'\n".encode() for name, value in alterable.items()]
+        before = template.files.get(_ALTERABLE, b"")
+        files[_ALTERABLE] = b"".join([before.read_bytes() if isinstance(before, Path) else before, *lines])
+        return command, template._replace(files={**template.files, **files})
+
+    def _inherit(self, machine: Machine, source: str) -> tuple[dict[str, str], Snapshot]:
+        """Return the settings and the template of the server that a replica follows."""
+        program = machine.world.machines[source].program
+        assert isinstance(program, Postgres)
+        if program.replica_of is None:
+            return dict(program.settings), program._prepared[source][2]
+        settings, template = program._inherit(machine, program.replica_of)
+        return settings | dict(program.settings), template
+
+    def run(self, machine: Machine, executable: Path, version: str, template: Snapshot) -> None:
+        """Start one incarnation on `machine`."""
+        super().run(machine, executable, version, template)
+        assert isinstance(machine.server, Instance)
+        # With fsync=off a power loss would empty these, which prevents a start.
+        machine.server.stale_files = (
+            "postmaster.pid",
+            f".s.PGSQL.{self.port}.lock",
+        )
+        if self.replica_of is not None:
+            machine.server.accounts_changed = True  # its primary may change them at any time
+
     def create_handshake(self, server: Lockstep, instance: Instance) -> Handshake:
-        """Return a filter that lets any user log in."""
+        """Return a filter that lets an unknown user log in.  A role that has ever existed is not unknown."""
+
+        def find_accounts() -> Accounts | None:
+            if not instance.accounts_changed:  # a query costs a process, so it is made only if there can be more than `postgres`
+                return Accounts()
+            accounts = query_accounts(server, instance.folder.path, self.port)
+            if accounts is None:
+                return None
+            instance.known_accounts |= accounts.roles
+            return accounts._replace(roles=frozenset(instance.known_accounts))
 
         def note_change() -> None:
+            find_accounts()
             instance.accounts_changed = True
-
-        def find_accounts() -> Accounts:
-            # A query costs a process, so it is made only if there can be more accounts than `postgres`.
-            return query_accounts(server) if instance.accounts_changed else Accounts()
 
         return Login(find_accounts, note_change)
 
-    def list_socket_options(self) -> SocketOptions:
-        """Return no delay and keep-alive, with the `tcp_keepalives_*` settings."""
-        options = {(socket.IPPROTO_TCP, socket.TCP_NODELAY): 1, (socket.SOL_SOCKET, socket.SO_KEEPALIVE): 1}
-        for name, option in _KEEPALIVE.items():
-            if value := int(self.settings.get(name, "0")):
-                options[socket.IPPROTO_TCP, getattr(socket, option)] = value
-        return options
+    def find_role(self, line: str) -> str | None:
+        """Return the role that the end of a start or of a promotion shows."""
+        if line.endswith("database system is ready to accept connections"):
+            return "primary"
+        return "replica" if line.endswith("database system is ready to accept read-only connections") else None
+
+
+def _escape(value: str) -> str:
+    return value.replace("\\", "\\\\").replace("'", "''")
 
 
 def _list_debian_servers() -> Iterator[Path]:
@@ -147,13 +212,15 @@ def _read_major_version(executable: Path) -> int:
 
 @lru_cache(maxsize=16)
 def _build_template(
-    executable: Path, name: str, schema: str | Callable[[Any], object], port: int, settings: tuple[tuple[str, str], ...]
+    executable: Path, name: str, schema: str | Path | Callable[[Any], object], _state: str, port: int, settings: tuple[tuple[str, str], ...]
 ) -> Snapshot:
-    """Apply a schema to an empty cluster.  The result is kept only in memory, because a function may depend on anything."""
+    """Apply a schema to an empty cluster.  `_state` is that of a schema file."""
     _check_clock(executable)
     program = Postgres("", port, dict(settings))
-    setup = partial(run_setup, program, executable, name, find_empty_cluster(executable), purpose=f"the schema of {name}")
-    return apply_schema(schema, name, port, setup)
+    empty = find_empty_cluster(executable)
+    setup = partial(run_setup, program, executable, name, empty, purpose=f"the schema of {name}")
+    identity = program.describe_version(executable), read_state(str(executable)), *program.build_command(executable)
+    return apply_schema(schema, Database(name, port, executable, empty, identity, setup))
 
 
 @cache

@@ -9,14 +9,16 @@ from functools import cache
 from pathlib import Path
 
 from ..base.c_library import find_cache_folder
-from .errors import ServerError
-from .executables import ProcessGroup, build_preload, read_version
-from .folders import Snapshot, acquire_folder, find_server_user, index_folder
-from .templates import BUILD_TIME
+from ..processes.errors import ServerError
+from ..processes.folders import Snapshot, acquire_folder, find_server_user, index_folder
+from ..processes.fork_server import build_preload, run_tool
+from ..processes.setup import BUILD_TIME
+from .executables import read_version
 
 __all__ = ["find_empty_cluster"]
 
-_OPTIONS = ("--username=postgres", "--auth=trust", "--no-sync", "--wal-segsize=1", "--no-locale", "--encoding=UTF8")
+_OPTIONS = ("--username=postgres", "--auth=trust", "--no-sync", "--wal-segsize=1", "--locale=C.UTF-8", "--encoding=UTF8")
+_TRUST = b"local all all trust\nhost all all all trust\nhost replication all all trust\n"
 
 
 @cache
@@ -38,14 +40,15 @@ def find_empty_cluster(executable: Path) -> Snapshot:
 def _run_initdb(initdb: Path, cluster: Path) -> None:
     if not initdb.exists():
         raise ServerError(f"{initdb} is missing: install the whole server, as with `apt install postgresql`")
-    folder = acquire_folder("postgres")
+    folder = acquire_folder("Postgres")
     try:
         folder.restore(Snapshot())
-        variables = {"LOCKSTEP_SEED": 0, "LOCKSTEP_WALL": int(BUILD_TIME) * 10**9}
-        if ProcessGroup([str(initdb), "--pgdata", str(folder.path), *_OPTIONS], folder.path, folder.log, variables, {}).wait():
+        status, output = run_tool([str(initdb), "--pgdata", str(folder.path), *_OPTIONS], folder.path, BUILD_TIME)
+        if status:
             user = " as the user nobody, who must be able to read the installation" if find_server_user() else ""
-            raise ServerError(f"{initdb} failed{user}:\n{folder.log.read_text(encoding='utf-8', errors='replace')[-1000:]}")
+            raise ServerError(f"{initdb} failed{user}:\n{output[-1000:]}")
         (folder.path / "postgresql.conf").write_bytes(b"")  # initdb has chosen values that depend on the machine
+        (folder.path / "pg_hba.conf").write_bytes(_TRUST)
         _publish(folder.path, cluster)
     finally:
         folder.release()

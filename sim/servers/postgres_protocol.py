@@ -6,11 +6,12 @@ import re
 import socket
 import struct
 from collections.abc import Callable, Iterator
+from pathlib import Path
 from typing import NamedTuple
 
-from .errors import ServerError
-from .lockstep import Lockstep
-from .relay import Handshake
+from ..processes.errors import ServerError
+from ..processes.links import Handshake
+from ..processes.lockstep import Lockstep
 
 __all__ = ["DEFAULT_NAME", "Accounts", "Login", "query_accounts", "run_sql"]
 
@@ -22,11 +23,11 @@ _VERSION_3 = 3 << 16
 _SSL_REQUEST, _GSS_REQUEST = 80877103, 80877104
 _MAX_STARTUP = 10_000
 
-_CHANGES_ACCOUNTS = re.compile(rb"(?:create|alter|drop)\s+(?:database|role|user)\b")
+_CHANGES_ACCOUNTS = re.compile(rb"(?:create|alter|drop)\s+(?:database|role|user|group)\b")
 _OVERLAP = 64
 """The bytes of a client's previous data that are searched again, because a statement may arrive in pieces."""
 
-_LIST_ACCOUNTS = "SELECT 'role', rolname FROM pg_roles WHERE rolcanlogin UNION ALL SELECT 'database', datname FROM pg_database"
+_LIST_ACCOUNTS = "SELECT 'role', rolname FROM pg_roles UNION ALL SELECT 'database', datname FROM pg_database"
 
 _NO_TLS = (
     "a client left after the server declined TLS.  A simulated PostgreSQL has no TLS, so replace sslmode=require with sslmode=prefer "
@@ -35,7 +36,7 @@ _NO_TLS = (
 
 
 class Accounts(NamedTuple):
-    """The roles that can log in, and the databases."""
+    """The roles and the databases."""
 
     roles: frozenset[bytes] = frozenset()
     databases: frozenset[bytes] = frozenset()
@@ -45,11 +46,11 @@ class Login(Handshake):
     """Replace a user or database that does not exist with `postgres`.  The server trusts every user, so it never asks for the password.
 
     Args:
-        find_accounts: Returns the accounts that exist now.
-        note_change: Called when the client sends a statement that may change them.
+        find_accounts: Returns the accounts, or None if they are unknown.  Both names then stay, so that no login gains a privilege.
+        note_change: Called before the server gets a statement that may change them.
     """
 
-    def __init__(self, find_accounts: Callable[[], Accounts], note_change: Callable[[], None]) -> None:
+    def __init__(self, find_accounts: Callable[[], Accounts | None], note_change: Callable[[], None]) -> None:
         self._find_accounts = find_accounts
         self._note_change = note_change
         self._buffer = b""
@@ -90,7 +91,7 @@ class Login(Handshake):
 
     def _watch_statements(self, data: bytes) -> None:
         text = self._buffer + data.lower()
-        if _CHANGES_ACCOUNTS.search(text):
+        if any(found.end() > len(self._buffer) for found in _CHANGES_ACCOUNTS.finditer(text)):
             self._note_change()
         self._buffer = text[-_OVERLAP:]
 
@@ -98,6 +99,8 @@ class Login(Handshake):
         words = body[:-1].split(b"\0")
         parameters = dict(zip(words[::2], words[1::2], strict=False))
         accounts = self._find_accounts()
+        if accounts is None:
+            return _encode_startup(version, parameters)
         user = parameters.get(b"user", b"")
         database = parameters.get(b"database") or user
         parameters[b"user"] = user if user in accounts.roles else DEFAULT_NAME
@@ -164,15 +167,11 @@ def run_sql(host: str, port: int, sql: str) -> list[list[bytes]]:
         return _decode_rows(output.read(), sql)
 
 
-def query_accounts(server: Lockstep) -> Accounts:
-    """Ask a real server for its accounts.  Return none if it refuses connections, as it will then refuse the client's too."""
-    link = server.connect()
-    server.send(link, _encode_session(_LIST_ACCOUNTS))
-    server.settle()
-    server.close(link)
+def query_accounts(server: Lockstep, folder: Path, port: int) -> Accounts | None:
+    """Ask a real server for its accounts, through its Unix socket in `folder`.  Return None if it does not answer at once."""
     try:
-        rows = _decode_rows(bytes(link.received), _LIST_ACCOUNTS)
+        rows = _decode_rows(server.query(folder, f".s.PGSQL.{port}", _encode_session(_LIST_ACCOUNTS)), _LIST_ACCOUNTS)
     except ServerError:
-        return Accounts()
+        return None
     roles = frozenset(name for kind, name in rows if kind == b"role")
     return Accounts(roles, frozenset(name for kind, name in rows if kind == b"database"))

@@ -2,28 +2,30 @@
 
 from __future__ import annotations
 
-import select
-import signal
-from abc import ABC, abstractmethod
+from abc import abstractmethod
 from collections.abc import Collection, Mapping
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
-from ...properties.verdict import Status, Verdict
-from ..base.user_errors import AuthorError
-from ..machine import SimHost
-from ..runtime.watchdog import NeverYieldsError
-from .errors import ServerError, ServerStuckError
-from .folders import Snapshot
-from .instance import Instance
-from .lockstep import Lockstep, outside_host
-from .relay import Handshake, Relay, SocketOptions
+from ..kernel.address import addresses_of
+from ..processes import ProcessProgram, find_process_hosts
+from ..processes.engine import LockstepEngine
+from ..processes.errors import ServerError
+from ..processes.folders import Snapshot
+from ..processes.fork_server import ForkServer, find_fork_server
+from ..processes.instance import Instance
+from ..processes.links import Handshake
+from ..processes.lockstep import Lockstep
+from ..processes.program import describe_status
+from ..processes.relay import SocketOptions
+from .roles import list_replicas, report_role
 
 if TYPE_CHECKING:
     from ..machine import Machine
     from ..scenario import Scenario
 
-__all__ = ["ServerProgram", "Setting", "find_servers", "format_setting", "prepare_servers"]
+__all__ = ["ServerProgram", "Setting", "find_address", "find_servers", "format_setting"]
 
 Setting = str | int | float | bool
 """The value of a server's setting."""
@@ -39,37 +41,48 @@ def format_setting(name: str, value: object, words: tuple[str, str]) -> str:
         return words[value]
     if not isinstance(value, str | int | float):
         raise TypeError(f"the setting {name} is a string, a number, True or False, and not {value!r}")
+    if any(end in str(value) for end in "\r\n\0"):
+        raise ValueError(f"the setting {name} must be one line, and not {value!r}")
     return str(value)
 
 
-class ServerProgram(ABC):
+class ServerProgram(ProcessProgram):
     """A host program that runs a real server.  It holds no state of a run, so any number of hosts and runs can share it.
 
     Attributes:
         wire_protocol: `postgres` or `redis`.
         port: The simulated TCP port.
         settings: The server's settings that the user has chosen.
+        replica_of: The host that it replicates at the start, or None.
     """
 
     wire_protocol: ClassVar[str]
-    socket_name: ClassVar[str]
-    stop_signal: ClassVar[int] = signal.SIGTERM
+    socket_name: ClassVar[str] = ""
+    """For a server that does not listen on TCP, the name of its Unix socket in the working directory."""
     reserved: ClassVar[Collection[str]]
     """The settings that would take the server out of the simulation."""
+    replica_of: str | None = None
 
     def __init__(self, port: int, settings: Mapping[str, str]) -> None:
         if type(port) is not int or not 0 < port < 2**16:
             raise ValueError(f"port is a number from 1 to 65535, and not {port!r}")
         for name in settings:
             if name in self.reserved:
-                why = "a simulated server runs alone, on a private socket and in a private folder"
-                raise ValueError(f"servers.{self.wire_protocol}() cannot set {name}, because {why}: leave it out")
+                why = "Killpoint sets the addresses, the files and the source of replication"
+                raise ValueError(f"{self} cannot set {name}, because {why}: leave it out")
         self.port = port
         self.settings = settings
         self._prepared: dict[str, tuple[Path, str, Snapshot]] = {}
 
     def __repr__(self) -> str:
         return f"servers.{self.wire_protocol}()"
+
+    @property
+    def is_replicated(self) -> bool:
+        """True if the declaration alone shows that the server takes part in replication."""
+        return self.replica_of is not None
+
+    # -- what each server defines -----------------------------------------------------------------
 
     @abstractmethod
     def find_executable(self) -> Path:
@@ -87,13 +100,31 @@ class ServerProgram(ABC):
     def build_command(self, executable: Path) -> list[str]:
         """Return the command that starts the server in its working directory."""
 
-    @abstractmethod
-    def create_handshake(self, server: Lockstep, instance: Instance) -> Handshake:
-        """Return the filter for a new connection."""
+    def check_peers(self, name: str, programs: Mapping[str, object]) -> None:
+        """Raise `ServerError` if the host `name` refers to a host that does not fit."""
 
-    @abstractmethod
+    def adapt(self, machine: Machine, command: list[str], template: Snapshot) -> tuple[list[str], Snapshot]:  # noqa: ARG002
+        """Return the command and the initial files for a machine, with what depends on the other hosts of its world."""
+        return command, template
+
+    def create_handshake(self, server: Lockstep, instance: Instance) -> Handshake:  # noqa: ARG002
+        """Return the filter for a new connection to `port`."""
+        return Handshake()
+
     def list_socket_options(self) -> SocketOptions:
-        """Return the options that the server would set on a TCP connection."""
+        """Return options for accepted connections, besides those that the server sets."""
+        return {}
+
+    def find_role(self, line: str) -> str | None:  # noqa: ARG002
+        """Return `primary` or `replica` if a line of the server's output shows its role."""
+        return None
+
+    # -- running ----------------------------------------------------------------------------------
+
+    def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:  # noqa: ARG002  # only apps have a loop
+        """Check the references to other hosts, and call `prepare`."""
+        self.check_peers(name, programs)
+        self.prepare(name)
 
     def prepare(self, name: str) -> None:
         """Do all that the host `name` needs before a run.  Only the first call in a process is slow.
@@ -104,68 +135,67 @@ class ServerProgram(ABC):
         executable = self.find_executable()
         self._prepared[name] = executable, self.describe_version(executable), self.build_template(executable, name)
 
-    def __call__(self, host: object) -> None:
-        """Run the server until it ends."""
-        if not isinstance(host, SimHost):
-            raise ServerError(f"{self} runs only in the simulator, and not on real processes")
-        machine = host._machine
-        if machine.program is not self or machine.name not in self._prepared:
-            advice = "put it directly into the scenario's `hosts` or `outsiders`"
-            machine.world.drive.abort(ServerError(f"the program of {machine.name} calls {self}, which cannot be wrapped: {advice}"))
-            return
+    def start(self, machine: Machine, engine: LockstepEngine) -> None:  # noqa: ARG002  # `run` finds it
+        """Call `run` with the results of `prepare`."""
+        if machine.name not in self._prepared:
+            raise ServerError(f"{machine.name} runs {self}, which is not in the scenario's `hosts`, `outsiders`, `spares` or `versions`")
         self.run(machine, *self._prepared[machine.name])
 
     def run(self, machine: Machine, executable: Path, version: str, template: Snapshot) -> None:
-        """Run one incarnation on `machine`.  The first one starts from `template`."""
+        """Start one incarnation on `machine`.  The first one starts from `template`."""
+        engine = machine.processes
+        assert isinstance(engine, LockstepEngine)
+        command, template = self.adapt(machine, self.build_command(executable), template)
         try:
-            self._serve(machine, executable, version, template)
-        except AuthorError as error:
-            machine.world.drive.abort(error)
-        except ServerStuckError as error:
-            _give_up(machine, version, str(error))
-        except NeverYieldsError:
-            if not machine.alive:
-                raise
-            _give_up(machine, version, "it was still computing when the watchdog's time was over")
+            if machine.server is None:
+                machine.server = Instance(type(self).__name__, version, template)
+            instance = machine.server
+            assert isinstance(instance, Instance)
+            server = find_fork_server((*command, executable.stat().st_mtime_ns), partial(ForkServer, command, {}))
+            if server.early_output is not None:
+                raise ServerError(f"{version} could not be started for {machine.name}.  It printed:\n{server.early_output[-1000:]}")
+            engine.launch(server, instance)
+        except OSError as error:
+            raise ServerError(f"{version} could not be started for {machine.name}: {error}") from error
+        instance.last_lines.clear()
+        relay, lockstep = engine.relay, engine.lockstep
+        relay.options = self.list_socket_options()
+        relay.create_handshake = lambda port: self.create_handshake(lockstep, instance) if port == self.port else Handshake()
+        if self.socket_name:
+            relay.forward(self.port, instance.folder.path, self.socket_name)
 
-    def _serve(self, machine: Machine, executable: Path, version: str, template: Snapshot) -> None:
-        with outside_host():
-            try:
-                if machine.server is None:
-                    machine.server = Instance(self.wire_protocol, version, template)
-                instance = machine.server
-                assert isinstance(instance, Instance)
-                server = instance.start(machine, self.build_command(executable), self.socket_name)
-            except OSError as error:
-                raise ServerError(f"{version} could not be started for {machine.name}: {error}") from error
-            if server.status is not None and not instance.has_started:
-                raise ServerError(f"{version} did not start for {machine.name}; check its settings.  It printed:\n{instance.read_log()}")
-        instance.has_started = True
-        relay = Relay(machine, server, lambda: self.create_handshake(server, instance), self.list_socket_options(), self.stop_signal)
-        relay.serve(self.port)
-        if server.status:
-            with outside_host():
-                lines = instance.read_log().splitlines()
-            for line in lines:
-                machine.world.event_log.log("stderr", line)
-            machine.world.crash_now(machine, "Exit", f"{version} ended with the status {server.status}", "", lines)
+    def read_line(self, machine: Machine, level: str, line: str) -> None:  # noqa: ARG002
+        """Keep the last lines of the output, and report the server's role if it is replicated."""
+        instance = machine.server
+        assert isinstance(instance, Instance)
+        instance.last_lines.append(line)
+        role = self.find_role(line)
+        if role is not None and machine.observed.get("role") != role and (self.is_replicated or list_replicas(machine)):
+            report_role(machine, instance, role)
+
+    def report_exit(self, machine: Machine, status: int) -> None:
+        """Record the crash of the server.
+
+        Raises:
+            ServerError: It has never started.
+        """
+        instance = machine.server
+        assert isinstance(instance, Instance)
+        lines = list(instance.last_lines)
+        if not instance.has_started:
+            raise ServerError("\n".join([f"{instance.version} did not start for {machine.name}; check its settings.  It printed:", *lines]))
+        for line in lines:
+            machine.world.event_log.log("stderr", line)
+        machine.world.crash_now(machine, "Exit", f"{instance.version} {describe_status(status)}", "", lines)
 
 
-def _give_up(machine: Machine, version: str, activity: str) -> None:
-    """Stop the run with an `unknown` verdict.  Never return."""
-    advice = "time stands still while a statement or script runs, so it must not wait for the clock; KILLPOINT_WATCHDOG sets the limit"
-    reason = f"{version} on {machine.name} did not yield: {activity}; {advice}"
-    machine.world.event_log.give_up(Verdict("ServerYields", Status.UNKNOWN, reason))
-    select.poll().poll()
-
-
-def prepare_servers(scenario: Scenario | type[Scenario]) -> None:
-    """Prepare the real servers of a scenario, if it has any.  See `ServerProgram.prepare`."""
-    for name, program in find_servers(scenario):
-        program.prepare(name)
+def find_address(machine: Machine, name: str) -> tuple[str, int]:
+    """Return the IPv4 address and the port of the server `name` in a machine's world."""
+    other = machine.world.machines[name]
+    assert isinstance(other.program, ServerProgram)
+    return addresses_of(other.index)[0], other.program.port
 
 
 def find_servers(scenario: Scenario | type[Scenario]) -> list[tuple[str, ServerProgram]]:
     """Return the name and the program of each host that runs a real server, in any version of the scenario."""
-    groups = (scenario.hosts, scenario.outsiders, scenario.spares, *scenario.versions.values())
-    return [(name, program) for group in groups for name, program in group.items() if isinstance(program, ServerProgram)]
+    return [(name, program) for name, program in find_process_hosts(scenario) if isinstance(program, ServerProgram)]

@@ -13,7 +13,7 @@ from killpoint.debugging.debugger import NoStopError, break_at
 from killpoint.explore.stale import strike_notes
 from killpoint.properties import Durable
 from killpoint.sim import codec
-from killpoint.sim.servers.lockstep import Lockstep
+from killpoint.sim.processes.lockstep import Lockstep
 from killpoint.sim.servers.redis import _check_clock
 from killpoint.sim.session import run
 

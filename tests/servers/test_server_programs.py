@@ -9,8 +9,8 @@ import pytest
 from killpoint import Scenario, ScenarioError, Schedule, Session, faults, servers
 from killpoint.explore.campaign.preflight import preflight_warnings
 from killpoint.real.run import run_for_real
+from killpoint.sim.processes.folders import Snapshot, acquire_folder
 from killpoint.sim.servers import postgres_protocol, redis_protocol
-from killpoint.sim.servers.folders import Snapshot, acquire_folder
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="servers need Linux")
 

@@ -1,4 +1,4 @@
-"""The private folders in which servers run, and snapshots of their files.
+"""The private folders of hosts with real processes, and snapshots of their files.
 
 All folders of a process are inside one temporary folder.  A small shell process removes it when its standard input closes, so that also
 happens after SIGKILL.  Folders are reused, and restoring a snapshot writes only the files that differ.
@@ -13,12 +13,14 @@ import stat
 import subprocess
 import tempfile
 from collections import defaultdict
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
+from .durability import DurableFiles
 from .errors import ServerError
+from .protocol import HOME, SKELETON_MODE
 
 __all__ = ["DataFolder", "Snapshot", "acquire_folder", "find_server_user", "index_folder"]
 
@@ -27,8 +29,10 @@ _MEMORY = Path("/dev/shm")  # noqa: S108  # only the parent of a private folder
 _MIN_FREE_MEMORY = 1 << 30
 """The free bytes from which tmpfs is used.  Docker's default of 64 MB would not hold a database."""
 
-_REMOVE_AT_END = 'read -r line; rm -rf -- "$1" || { sleep 1; rm -rf -- "$1"; }'
-"""The second attempt is for files that a dying server has created meanwhile."""
+_REMOVE_AT_END = 'read -r line; rm -rf -- "$1" || { sleep 1; chmod -R u+rwX -- "$1"; rm -rf -- "$1"; }'
+"""The second attempt is for read-only folders, and for files that a dying process has created meanwhile."""
+
+_TEMPORARY = ("/tmp", "/var/tmp", "/dev/shm", "/run", "/var/run")  # noqa: S108  # each host has its own
 
 
 class Snapshot(NamedTuple):
@@ -52,6 +56,8 @@ def find_server_user() -> int | None:
 
 def _walk(root: Path, prefix: str = "") -> Iterator[tuple[str, os.DirEntry[str]]]:
     """Yield everything below `root` with its relative path, each folder after its content."""
+    if prefix and not os.access(root / prefix, os.R_OK | os.W_OK | os.X_OK):
+        (root / prefix).chmod(0o700)
     with os.scandir(root / prefix) as scan:
         entries = list(scan)
     for entry in entries:
@@ -68,27 +74,72 @@ def index_folder(root: Path) -> Snapshot:
 
 
 class DataFolder:
-    """A folder that one server uses at a time.
+    """The files of one host at a time.
 
     Attributes:
-        path: The server's working directory, with its data and its socket.
-        log: The file with the output of the latest start.
+        root: The folder that mirrors the root of the file system.  See `library/paths.c`.
+        path: The working directory below it, to which snapshots refer.
+        durable: The synced content of the files.
     """
 
-    def __init__(self, path: Path, pool: list[DataFolder]) -> None:
-        self.path = path
-        self.log = path.with_suffix(".log")
+    def __init__(self, top: Path, pool: list[DataFolder], owner: int | None) -> None:
+        self.root = top / "root"
+        self.path = self.root / HOME[1:]
+        self.durable = DurableFiles(top / "pins")
         self._pool = pool
+        self._owner = owner
         self._written: dict[str, tuple[int, bytes | Path]] = {}
         """The inode and the content of each restored file.  Its modification time is set to 0, so that any write shows."""
-        _give_to_server(path)
+        top.chmod(0o711)
+        self._make_skeleton(self.root)
+        self.make_folder(HOME)
 
     def release(self) -> None:
-        """Let another server use the folder."""
+        """Let another host use the folder."""
         self._pool.append(self)
 
+    def reset_root(self, visible: Collection[str] = ()) -> None:
+        """Remove everything outside the working directory, and create the temporary folders.  The real ones in `visible` are left out."""
+        for folder in (self.root, self.path.parent):
+            for entry in folder.iterdir():
+                if not self.path.is_relative_to(entry):
+                    _remove(entry)
+        for name in _TEMPORARY:
+            if name not in visible:
+                self.make_folder(name).chmod(0o1777)
+
+    def make_folder(self, name: str) -> Path:
+        """Create a folder at an absolute path of the host, unless it exists.  Return its real path."""
+        path = self.root / name.lstrip("/")
+        for parent in reversed(path.relative_to(self.root).parents[:-1]):
+            self._make_skeleton(self.root / parent)
+        path.mkdir(exist_ok=True)
+        path.chmod(0o700)
+        self._give_away(path)
+        return path
+
+    def _make_skeleton(self, path: Path) -> None:
+        if not path.exists():
+            path.mkdir()
+            is_inside_own = path != self.root and stat.S_IMODE(path.parent.stat().st_mode) != SKELETON_MODE
+            is_real = Path("/", path.relative_to(self.root)).exists()
+            path.chmod(SKELETON_MODE if is_real or not is_inside_own else 0o700)
+
+    def install(self, name: str, content: bytes) -> None:
+        """Write a durable file at a path of the host.  A relative path starts at the working directory."""
+        path = self.root / name[1:] if name.startswith("/") else self.path / name
+        if not path.parent.exists():
+            self.make_folder(f"/{path.parent.relative_to(self.root)}")
+        path.unlink(missing_ok=True)
+        self._write(path, content)
+
+    def list_changed(self) -> list[Path]:
+        """Return the files that have changed since they were restored or installed, sorted."""
+        files = [(name, entry) for name, entry in _walk(self.root) if entry.is_file(follow_symlinks=False)]
+        return [self.root / name for name in sorted(name for name, entry in files if entry.stat().st_mtime_ns)]
+
     def restore(self, snapshot: Snapshot) -> None:
-        """Make the folder's content equal to a snapshot."""
+        """Make the working directory equal to a snapshot."""
         present = set()
         for name, entry in _walk(self.path):
             if entry.is_dir(follow_symlinks=False):
@@ -102,12 +153,14 @@ class DataFolder:
                 Path(entry).unlink()
         for name in sorted(snapshot.folders - present):
             (self.path / name).mkdir(mode=0o700)
-            _give_to_server(self.path / name)
-        for name in snapshot.files.keys() - present:
-            self._write(name, snapshot.files[name])
+            self._give_away(self.path / name)
+        for name in sorted(snapshot.files.keys() - present):
+            self._written[name] = self._write(self.path / name, snapshot.files[name]), snapshot.files[name]
+        self._written = {name: self._written[name] for name in snapshot.files}
+        self.durable.keep_only(dict(self._written.values()))
 
     def take_snapshot(self) -> Snapshot:
-        """Return the folder's content.  Only the files that have changed since `restore` are read into memory."""
+        """Return the content of the working directory.  Only the files that have changed since `restore` are read into memory."""
         folders = set()
         files = {}
         for name, entry in _walk(self.path):
@@ -125,27 +178,40 @@ class DataFolder:
             return None
         return content
 
-    def _write(self, name: str, content: bytes | Path) -> None:
-        with (self.path / name).open("xb") as file:
+    def _write(self, path: Path, content: bytes | Path) -> int:
+        """Create a durable file, and return its inode."""
+        with path.open("xb") as file:
             file.write(content.read_bytes() if isinstance(content, Path) else content)
             file.flush()
-            _give_to_server(file.fileno())
+            self._give_away(file.fileno())
             os.utime(file.fileno(), ns=(0, 0))
-            self._written[name] = os.fstat(file.fileno()).st_ino, content
+            inode = os.fstat(file.fileno()).st_ino
+        self.durable.add(path, inode, content)
+        return inode
+
+    def _give_away(self, file: Path | int) -> None:
+        if self._owner is not None:
+            os.chown(file, self._owner, self._owner)
 
 
-def acquire_folder(kind: str) -> DataFolder:
-    """Return an unused folder, if possible one that a server of this `kind` has used before."""
+def _remove(path: Path) -> None:
+    if path.is_symlink() or not path.is_dir():
+        path.unlink()
+        return
+    for _, entry in _walk(path.parent, f"{path.name}/"):
+        if entry.is_dir(follow_symlinks=False):
+            Path(entry).rmdir()
+        else:
+            Path(entry).unlink()
+    path.rmdir()
+
+
+def acquire_folder(kind: str, *, for_server: bool = True) -> DataFolder:
+    """Return an unused folder, if possible one that a host of this `kind` has used before."""
     root, pools = _create_root(os.getpid())
     if pools[kind]:
         return pools[kind].pop()
-    return DataFolder(Path(tempfile.mkdtemp(dir=root)), pools[kind])
-
-
-def _give_to_server(file: Path | int) -> None:
-    user = find_server_user()
-    if user is not None:
-        os.chown(file, user, user)
+    return DataFolder(Path(tempfile.mkdtemp(dir=root)).resolve(), pools[kind], find_server_user() if for_server else None)
 
 
 @cache

@@ -1,0 +1,109 @@
+"""The command of an app with real processes, and the environment in which it starts."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import re
+import site
+import sys
+import sysconfig
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from fnmatch import fnmatch
+from functools import cached_property
+from importlib import metadata
+from importlib.machinery import PathFinder
+from pathlib import Path
+
+from ..interpose.project_files import DATA_SUFFIXES, find_project
+from ..processes.protocol import HOME
+from .sources import find_start_folder
+
+__all__ = ["GUEST", "Command"]
+
+GUEST = Path(__file__).resolve().parents[1] / "processes" / "guest"
+
+_INHERITED = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONHOME")
+_LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis")
+"""Entries of the project that come and go, so that a host must not see them."""
+
+
+@dataclass(frozen=True, eq=False)
+class Command:
+    """The arguments of `killpoint.app`.  `folder` has the file that called it, and a directory in `files` has None."""
+
+    target: str | Path
+    args: tuple[str, ...]
+    env: Mapping[str, str]
+    files: Mapping[str, bytes | None]
+    reload: frozenset[str]
+    folder: Path
+    hide: tuple[str, ...]
+
+    @cached_property
+    def digest(self) -> str:
+        """Identifies the command."""
+        fields = str(self.target), self.args, sorted(self.env.items()), sorted(self.files.items()), sorted(self.reload), self.hide
+        return hashlib.sha256(ascii((fields, self.folders)).encode()).hexdigest()
+
+    @cached_property
+    def folders(self) -> tuple[str, ...]:
+        """The real folders whose entries the working directory shows: the one in which the app starts, and the top of its project."""
+        is_executable = isinstance(self.target, Path) and self.target.suffix not in (".py", ".sh")
+        start = None if is_executable else find_start_folder(self.target)
+        start = start or str(self.folder)
+        return tuple(dict.fromkeys([start, find_project(start)]))
+
+    @cached_property
+    def entry_point(self) -> str:
+        """The target, with a console script replaced by its function.  A module that can be run comes first."""
+        target = str(self.target)
+        if not re.fullmatch(r"[\w-]+", target):
+            return target
+        spec = PathFinder.find_spec(target, [*self.folders, *sys.path])
+        places = None if spec is None else spec.submodule_search_locations
+        if spec is not None and (places is None or PathFinder.find_spec("__main__", list(places))):
+            return target
+        scripts = metadata.entry_points(group="console_scripts", name=target)
+        return next((f"{script.module}:{script.attr}" for script in scripts), target)
+
+    @cached_property
+    def module_path(self) -> tuple[str, ...]:
+        """The folders of the user's modules.  pytest and the command line usually give the same ones, so that runs replay exactly."""
+        given = [str(Path(self.folders[0], entry)) for entry in self.env.get("PYTHONPATH", "").split(":") if entry]
+        standard = {*site.getsitepackages(), str(Path(sys.executable).parent), sysconfig.get_path("scripts")}
+        library = str(Path(os.__file__).parent)
+        inherited = [str(Path(entry).absolute()) for entry in sys.path if entry not in standard and not entry.startswith(library)]
+        own = [self.folders[0], str(self.folder), *self.folders[1:]]
+        return tuple(entry for entry in dict.fromkeys([*given, *own, *inherited]) if Path(entry).exists())
+
+    def build_environment(self) -> dict[str, str]:
+        """Return the environment variables of all hosts.  Each also gets its own `HOSTNAME`."""
+        env = {"HOME": HOME, "LANG": "C.UTF-8", "PATH": f"{Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin"}
+        env |= {"TMPDIR": "/var/tmp", "PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}  # noqa: S108  # the host's own
+        env |= {name: os.environ[name] for name in _INHERITED if name in os.environ}
+        return env | dict(self.env) | {"PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
+
+    def list_visible(self) -> dict[str, Path]:
+        """Return the real entries that the working directory shows, by name."""
+        found: dict[str, Path] = {}
+        for folder in self.folders:
+            for entry in sorted(Path(folder).iterdir()):
+                is_hidden = any(fnmatch(entry.name, pattern.rstrip("/")) for pattern in self.hide)
+                if not is_hidden and entry.name not in _LEFTOVERS and not entry.name.endswith(DATA_SUFFIXES):
+                    found.setdefault(entry.name, entry)
+        return found
+
+    def list_real_paths(self, path: str) -> Iterator[str]:
+        """Yield the real paths that a path of the host may stand for."""
+        if f"{path}/".startswith(f"{HOME}/"):
+            yield from (folder + path.removeprefix(HOME) for folder in self.folders)
+        elif not path.startswith(("/proc/", "/dev/", "/sys/")):
+            yield path
+
+    def list_dependencies(self, notes: Mapping[tuple[str, str], None]) -> list[tuple[str, bool]]:
+        """Return each real path that the notes of a run name, and whether it was listed."""
+        used = [(text, kind == "list") for kind, text in notes if kind in ("path", "list")]
+        used += [(folder, True) for folder in site.getsitepackages()]  # the interpreter has read these before the host began
+        return [(real, is_listed) for path, is_listed in used for real in self.list_real_paths(path)]

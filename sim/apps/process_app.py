@@ -1,0 +1,160 @@
+"""The program that `killpoint.app(..., process=True)` returns.
+
+Before the first run, the app starts once in a setup world beside the scenario's servers.  It reports what it imports, and its zygote then
+imports those modules in advance.  That run has a fixed seed, so every process gets the same zygote.  Its result is kept on disk.
+"""
+
+from __future__ import annotations
+
+import re
+import socket
+import time
+from collections.abc import Callable, Mapping
+from contextlib import suppress
+from functools import partial
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+
+import msgspec
+
+from ..base.decisions import CodeUse
+from ..processes import ProcessProgram, read_cache
+from ..processes.engine import LockstepEngine
+from ..processes.folders import DataFolder, Snapshot
+from ..processes.fork_server import ForkServer, find_fork_server
+from ..processes.instance import Instance
+from ..processes.protocol import HOME, Flag
+from ..processes.setup import open_setup_world
+from .command import Command
+from .sources import find_sources
+from .zygotes import Preload, plan_preload, start_zygote
+
+if TYPE_CHECKING:
+    from ..machine import Machine, SimHost
+
+__all__ = ["ProcessApp", "TracedApp"]
+
+_VISITOR = "killpoint-visitor"
+_LEARNING_SECONDS = 6.0
+
+
+class ProcessApp(ProcessProgram):
+    """An app with real processes."""
+
+    is_app = True
+    patience = 3.0  # a process that starts by exec imports everything in one turn
+
+    def __init__(self, command: Command) -> None:
+        self.command = command
+        self._preloads: dict[tuple[object, ...], tuple[Preload, list[str]]] = {}
+        """The preload and the state of its sources, for each kind of scenario."""
+        self._zygotes: dict[str, Callable[[], ForkServer]] = {}
+
+    def __repr__(self) -> str:
+        return f"app({str(self.command.target)!r}, process=True)"
+
+    def source_files(self) -> set[Path]:
+        """Return the app's Python files, for `Scenario.code_digest`.  A server such as gunicorn has the app among its arguments."""
+        target = self.command.target
+        found = find_sources(target if isinstance(target, Path) else re.split("[.:]", target)[0])
+        for name in {re.split("[.:]", argument.rpartition("=")[2])[0] for argument in self.command.args}:
+            if name.isidentifier() and any(
+                Path(folder, entry).exists() for folder in self.command.folders for entry in (name, f"{name}.py")
+            ):
+                found |= find_sources(name)
+        return found
+
+    def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
+        """Start the app's zygote, and a new one if a module of the user's has been edited since."""
+        servers = {host: program for host, program in programs.items() if isinstance(program, ProcessProgram) and not program.is_app}
+        key = self.command.digest, loop, tuple(f"{host} {program}" for host, program in servers.items())
+        preload, states = self._preloads.get(key, (None, []))
+        if preload is None or states != _read_states(preload):
+            preload = self._find_preload(key, name, servers, loop)
+            states = _read_states(preload)
+            self._preloads[key] = preload, states
+        self._zygotes[name] = partial(find_fork_server, (key, *states), partial(start_zygote, self.command, loop, preload))
+        self._zygotes[name]()
+
+    def _find_preload(self, key: tuple[object, ...], name: str, servers: Mapping[str, Any], loop: str) -> Preload:
+        stored_as = "imports", key, self.command.module_path
+        entry = read_cache.load(stored_as)
+        if entry is not None:
+            with suppress(msgspec.ValidationError):
+                return msgspec.convert(entry.data, Preload)
+        began = time.time()
+        learner = TracedApp(self.command, loop, learns=True)
+        with open_setup_world({**servers, name: learner, _VISITOR: partial(_visit, name)}) as setup:
+            setup.world.advance(_LEARNING_SECONDS)
+        preload = plan_preload(self.command, loop, learner.notes)
+        read_cache.store(
+            stored_as, read_cache.Entry(msgspec.to_builtins(preload), {}), self.command.list_dependencies(learner.notes), began
+        )
+        return preload
+
+    def start(self, machine: Machine, engine: LockstepEngine) -> None:
+        """Fork the first process."""
+        machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
+        self._launch(machine, engine, self._zygotes[machine.name](), None)
+
+    def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
+        command = self.command
+        if machine.server is None:
+            machine.server = Instance("app", "", Snapshot(), command.module_path)
+        instance = machine.server
+        assert isinstance(instance, Instance)
+        if command.digest not in instance.installed:
+            instance.installed.add(command.digest)
+            instance.stop()
+            self._install(instance.folder)
+        engine.launch(zygote, instance, flags)
+        engine.notes.list_real_paths = command.list_real_paths
+        return instance
+
+    def _install(self, folder: DataFolder) -> None:
+        """Link the project's entries into the working directory, and write the initial files."""
+        own = {path.partition("/")[0] for path in self.command.files}
+        for name, entry in self.command.list_visible().items():
+            link = folder.path / name
+            if link.is_symlink():  # an earlier version has made it
+                link.unlink()
+            if name not in own and not link.exists():
+                link.symlink_to(entry)
+        for path, content in self.command.files.items():
+            if content is None:
+                folder.make_folder(path if path.startswith("/") else f"{HOME}/{path}")
+            else:
+                folder.install(path, content)
+
+
+class TracedApp(ProcessApp):
+    """An app for one setup world.  It imports everything itself, and `notes` gets each path that it uses."""
+
+    patience = 100.0
+
+    def __init__(self, command: Command, loop: str, *, learns: bool = False) -> None:
+        super().__init__(command)
+        self.notes: dict[tuple[str, str], None] = {}
+        self._zygote = start_zygote(command, loop, Preload(), learns=learns)
+
+    def start(self, machine: Machine, engine: LockstepEngine) -> None:
+        """Fork the first process."""
+        self._launch(machine, engine, self._zygote, Flag.NOTES_READS).notes = self.notes
+
+    def check_output(self, purpose: str) -> None:
+        """Raise `ServerError` if the output shows a failure that the exit status does not.  `purpose` is the subject of its message."""
+
+
+def _read_states(preload: Preload) -> list[str]:
+    return [read_cache.read_state(path) for path in preload.sources.values()]
+
+
+def _visit(name: str, host: SimHost) -> None:
+    """Send a request to each port of the host `name`, because frameworks import their views at the first one."""
+    machine = host._machine.world.machines[name]
+    for _ in range(2):
+        time.sleep(1.0)
+        for port in list(machine.kernel().listeners):
+            with suppress(OSError), socket.create_connection((name, port), timeout=1.0) as connection:
+                connection.sendall(f"GET / HTTP/1.0\r\nHost: {name}\r\n\r\n".encode())
+                connection.recv(1 << 16)

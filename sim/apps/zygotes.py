@@ -1,0 +1,92 @@
+"""Start the fork server of an app, with the modules that the app is known to import.  `processes/guest/zygote.py` is the other side."""
+
+from __future__ import annotations
+
+import json
+import sys
+import tempfile
+from collections.abc import Mapping
+from pathlib import Path
+
+import msgspec
+
+from ..processes.errors import ServerError
+from ..processes.fork_server import ForkServer
+from ..processes.protocol import HOME
+from ..state.packages import is_user_path
+from .command import GUEST, Command
+
+__all__ = ["Preload", "plan_preload", "start_zygote"]
+
+
+class Preload(msgspec.Struct, frozen=True):
+    """What a zygote does before it forks.
+
+    Attributes:
+        modules: The modules to import, in order.
+        origins: The file of each module that those may import, by name.
+        variables: The environment variables that differ in a host.
+        sources: The real file of each module of the user's, by the path that a host imports.  They are only compiled.
+        installed: The files of the other modules that the app imports.  Those that are not in `modules` are only compiled.
+    """
+
+    modules: tuple[str, ...] = ()
+    origins: Mapping[str, str] = {}
+    variables: tuple[str, ...] = ()
+    sources: Mapping[str, str] = {}
+    installed: Mapping[str, str] = {}
+
+
+def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], None]) -> Preload:
+    """Return the preload for the notes of a run that has learnt the app's imports.  Cost: a few imports of those modules."""
+    installed, sources = {}, {}
+    for name, _, origin in (text.partition(" ") for kind, text in notes if kind == "import"):
+        if origin.startswith("/") and is_user_path(origin):
+            real = next(filter(lambda path: Path(path).is_file(), command.list_real_paths(origin)), None)
+            if real is not None and origin.endswith(".py"):
+                sources[origin] = real
+        elif not name.endswith("__main__"):
+            installed[name] = origin
+    origins = {name: origin for name, origin in installed.items() if name.partition(".")[0] not in {*command.reload, "uvloop"}}
+    variables = ("HOSTNAME", *(text for kind, text in notes if kind == "variable"))
+    preload = Preload(tuple(origins), origins, variables, sources, installed)
+    while True:
+        output = _start(command, loop, preload, learns=False, is_trial=True).early_output or ""
+        try:
+            loaded, left_out, is_complete = json.loads(output.rpartition("\n")[2])
+        except ValueError:  # an import has ended the process
+            return Preload(sources=sources, installed=installed)
+        if is_complete:
+            return preload
+        if len(loaded) == len(preload.modules) and not left_out:
+            return Preload(sources=sources, installed=installed)
+        origins = {name: origin for name, origin in preload.origins.items() if name not in left_out}
+        preload = msgspec.structs.replace(preload, modules=tuple(loaded), origins=origins)
+
+
+def start_zygote(command: Command, loop: str, preload: Preload, *, learns: bool = False) -> ForkServer:
+    """Return a zygote that is ready to fork.  With `learns`, its hosts report their imports.
+
+    Raises:
+        ServerError: Python does not start.
+    """
+    server = _start(command, loop, preload, learns=learns, is_trial=False)
+    if server.early_output is None:
+        return server
+    if preload.modules:  # an import is not repeatable, so leave all to the hosts
+        return start_zygote(command, loop, msgspec.structs.replace(preload, modules=()), learns=learns)
+    raise ServerError(
+        f"Python did not start for app({str(command.target)!r}); check its `env`.  It printed:\n{server.early_output[-1000:]}"
+    )
+
+
+def _start(command: Command, loop: str, preload: Preload, *, learns: bool, is_trial: bool) -> ForkServer:
+    target, imported = command.target, set(preload.modules)
+    settings = msgspec.structs.asdict(preload) | {"target": command.entry_point, "loop": loop, "learns": learns, "is_trial": is_trial}
+    settings["installed"] = [file for name, file in preload.installed.items() if name not in imported and file.endswith(".py")]
+    settings["argv"] = [str(target).partition(":")[0], *command.args]
+    settings["path"] = str(target.parent) if isinstance(target, Path) else HOME
+    with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="killpoint-") as file:
+        json.dump(settings, file)
+        file.flush()
+        return ForkServer([sys.executable, str(GUEST / "zygote.py"), file.name], command.build_environment(), is_app=True)

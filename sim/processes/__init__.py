@@ -1,0 +1,22 @@
+"""Hosts that are trees of real processes, in virtual time.  PostgreSQL, Redis and `app(..., process=True)` are such hosts.
+
+| module | job |
+| --- | --- |
+| `library/` | is preloaded into each process, and parks a thread wherever it would wait |
+| `fork_server.py` | loads a program once, and forks each start of a host |
+| `lockstep.py` | runs one thread at a time |
+| `relay.py` | joins the processes' sockets to simulated ones |
+| `output.py`, `notes.py` | read what the processes print and report |
+| `folders.py`, `durability.py`, `instance.py` | keep a machine's files across restarts and power losses |
+| `engine.py`, `program.py` | make all of that a host |
+| `setup.py`, `read_cache.py` | run a command before the runs, and keep its result |
+| `guest/` | runs inside the Python processes of an app |
+
+The rest of the simulator uses only the names below, `Machine.processes` and `Machine.server`.
+"""
+
+from .faults import find_refusal, list_refused_kinds
+from .guards import list_missing_guards
+from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
+
+__all__ = ["ProcessProgram", "find_process_hosts", "find_refusal", "list_missing_guards", "list_refused_kinds", "prepare_process_hosts"]

@@ -1,0 +1,335 @@
+"""The `Engine` of a host with real processes."""
+
+from __future__ import annotations
+
+import os
+import signal
+from collections.abc import Callable, Sequence
+from functools import partial
+from math import ceil, inf
+from pathlib import Path
+from typing import TYPE_CHECKING, Any, NoReturn
+
+from ...properties.verdict import Status, Verdict
+from ..base.exit_status import CLEAN_STATUSES
+from ..base.user_errors import AuthorError
+from ..noise import keyed_integer
+from ..recording.digest import Tag
+from ..runtime.driving import outside
+from ..runtime.engine import LivelockError
+from . import costs
+from .errors import HostKilledError, StuckError
+from .fork_server import ForkServer, HostGroup
+from .instance import Instance
+from .links import Link
+from .lockstep import Lockstep
+from .notes import Notes
+from .output import PipeReader
+from .protocol import NEVER, Answer, Flag, Message, Report
+from .relay import Relay
+from .stuck import TurnWatch
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from .program import ProcessProgram
+
+__all__ = ["LockstepEngine"]
+
+_MAX_BATCHES = 200_000
+_FIRST_PID, _PID_RANGE = 100, 30_000
+"""These must match `library/start.c`."""
+
+
+class LockstepEngine:
+    """One incarnation of a host with real processes.  They start in its first slice, when the program calls `launch`.
+
+    The program has no Python tasks or threads in the simulator, so the methods of `Engine` that serve those are never called.
+    """
+
+    hands_over = False
+    timeout_type: type[Exception] = TimeoutError
+
+    lockstep: Lockstep
+    relay: Relay
+    notes: Notes
+    instance: Instance
+
+    def __init__(self, machine: Machine, program: ProcessProgram) -> None:
+        self.halted = self.poisoned = self.finished = False
+        self._machine = machine
+        self._program = program
+        self._is_launched = False
+        self._group: HostGroup | None = None
+        self._readers: list[PipeReader] = []
+        self._requests: list[Callable[[], None]] = []
+        """What faults have asked for since the last slice."""
+        self._first_pid = 0
+        self._origin = 0.0
+        """The seconds by which the monotonic clock is ahead of the clock for deadlines."""
+
+    # -- starting and ending ----------------------------------------------------------------------
+
+    def launch(self, server: ForkServer, instance: Instance, flags: Flag | None = None) -> None:
+        """End the machine's earlier processes, and fork the first process of this incarnation."""
+        machine, program = self._machine, self._program
+        instance.stop()
+        seed = keyed_integer(machine.world.seed, "server", machine.name, machine.incarnation) >> 1
+        self._first_pid = _FIRST_PID + seed % _PID_RANGE
+        self._origin = round(machine.clock.monotonic() - machine.world.now - machine.clock.ahead, 3)
+        group = self._group = HostGroup(server, instance.folder.root, machine.name, seed, instance.real_start, flags or Flag(0))
+        lockstep = self.lockstep = Lockstep(group, TurnWatch(program.find_time_limit(), self._keep_waiting))
+        self.instance, instance.stop = instance, self._stop
+        self.relay = Relay(machine, lockstep)
+        self.notes = Notes(machine, instance)
+        if machine.world.event_log.trace is not None and program.is_app:
+            self.relay.on_send = self._name_sender
+        output, errors, notes = group.pipes
+        self._readers = [
+            PipeReader(lockstep, output, b"\n", partial(program.read_line, machine, "print")),
+            PipeReader(lockstep, errors, b"\n", partial(program.read_line, machine, "stderr")),
+            PipeReader(lockstep, notes, b"\0", self.notes.handle),
+        ]
+        lockstep.answer, lockstep.choose_order = self._answer, self._choose_order
+        lockstep.begin()
+
+    def _stop(self) -> None:
+        if self._group is not None:
+            self._group = None
+            self.relay.discard()
+            self.lockstep.close()
+            self._readers.clear()
+
+    def _end(self) -> None:
+        """End the host, because its first process has ended.  As in a container, the others are killed."""
+        assert self._group is not None
+        machine, status = self._machine, self._group.kill()
+        self.lockstep.poll()
+        for level, reader in zip(("print", "stderr"), self._readers, strict=False):
+            if rest := reader.take_rest():
+                self._program.read_line(machine, level, rest)
+        self._stop()
+        if status == 0 or (machine.stopping is not None and status in CLEAN_STATUSES):
+            self.finished = True
+        elif self.notes.crash is not None:
+            machine.world.crash_now(machine, *self.notes.crash)
+        else:
+            self._program.report_exit(machine, status)
+
+    # -- the interface of an engine ---------------------------------------------------------------
+
+    def slice(self) -> float | None:
+        """Run the processes until all of them wait."""
+        self.halted = False
+        starts = self.lockstep.starts if self._group is not None else -1
+        with outside():
+            began = costs.read_clock()
+            try:
+                self._run()
+            except HostKilledError:
+                pass
+            except StuckError as error:
+                self._give_up(str(error))
+            except AuthorError as error:
+                self.poison()
+                self._machine.world.drive.abort(error)
+            costs.add_cost(self._classify_slice(starts), began)
+        return None if self.halted or self.finished else self.next_deadline()
+
+    def _classify_slice(self, starts: int) -> str:
+        """Return the kind of cost of a slice, before which `starts` processes had started."""
+        if not self._program.is_app:
+            return costs.SERVERS
+        return costs.STARTS if self._group is None or self.lockstep.starts != starts else costs.REQUESTS
+
+    def _run(self) -> None:
+        machine = self._machine
+        if not self._is_launched:
+            self._is_launched = True
+            self._program.start(machine, self)
+        lockstep, relay, world = self.lockstep, self.relay, machine.world
+        lockstep.is_halted = False
+        lockstep.set_time(round(machine.clock.wall() * 1e6) * 1000, round(machine.clock.monotonic() * 1e6) * 1000)
+        while self._requests and lockstep.processes:
+            self._requests.pop(0)()
+        for _ in range(_MAX_BATCHES):
+            if 0 not in lockstep.processes:
+                self._end()
+                return
+            if self.halted:
+                return
+            if relay.pending:
+                relay.deliver()
+                lockstep.poll()
+            elif lockstep.runnable:
+                world.slices += 1  # each turn has its own limit, so the watchdog must not add them up
+                lockstep.run_batch()
+            else:
+                self.instance.has_started = True
+                self.instance.is_used |= relay.accepted > 0
+                return
+        raise LivelockError(f"the host's processes ran {_MAX_BATCHES:,} times without virtual time advancing: they must sleep or wait")
+
+    def next_deadline(self) -> float:
+        """Return when the next slice is due by the host's clock, or `-inf` if there is work now."""
+        if not self._is_launched or self._requests:
+            return -inf
+        if self._group is None or self.poisoned:
+            return inf
+        if self.lockstep.runnable or self.relay.pending:
+            return -inf
+        deadline = self.lockstep.deadline
+        return inf if deadline == NEVER else ceil(deadline / 1000) / 1e6 - self._origin
+
+    def suspend(self) -> None:
+        """End the current slice after the current turn."""
+        self.halted = True
+        if self._group is not None:
+            self.lockstep.is_halted = True
+
+    def poison(self) -> None:
+        """End the current slice, and never run the processes again."""
+        self.poisoned = True
+        self.suspend()
+
+    def error(self) -> None:
+        """Return None, because `_end` reports a failure itself."""
+
+    def where(self) -> str:
+        """Return the process that had the latest turn."""
+        return f"process {self._first_pid + self.lockstep.running.number}" if self._group is not None else "nowhere"
+
+    def list_stacks(self) -> list[Any]:
+        """Return nothing, because the frames are in other processes.  See `describe_stacks`."""
+        return []
+
+    list_waits = list_stacks
+
+    def check_deadlocks(self) -> None:
+        """Do nothing, because the waits are in other processes."""
+
+    def tear_down(self) -> None:
+        """End the processes."""
+        self.poisoned = True
+        if self._group is not None:
+            with outside():
+                self.instance.stop()
+
+    def _refuse(self, *_: object, **__: object) -> NoReturn:
+        raise RuntimeError(f"{self._machine.name} has real processes, and no tasks or threads in the simulator")
+
+    interrupt_main = call = call_at_once = create_waiter = create_limiter = create_timeout = checkpoint = halt = is_alone = _refuse
+
+    # -- for faults and reports -------------------------------------------------------------------
+
+    def _request(self, request: Callable[[], None]) -> None:
+        self._requests.append(request)
+        self._machine.world.wake(self._machine, self._machine.world.now)
+
+    def terminate(self) -> None:
+        """Ask the first process to stop."""
+        self._request(lambda: self.lockstep.send_signal(self.lockstep.processes[0], self._program.stop_signal))
+
+    def kill_child(self, choice: int) -> int | None:
+        """Kill the process that `choice` selects among all but the first.  Return its id, or None if there is no such process."""
+        children = list(self.lockstep.processes.values())[1:] if self._group is not None else []
+        if not children:
+            return None
+        child = children[choice % len(children)]
+        self._request(lambda: self.lockstep.send_signal(child, signal.SIGKILL) if child.threads else None)
+        return self._first_pid + child.number
+
+    def describe_stacks(self) -> list[str]:
+        """Return lines with the stack of each thread of the Python processes."""
+        if self._group is None or self.poisoned or not self._program.is_app or self._machine.world.running is self._machine:
+            return []
+        lines: list[str] = []
+        with outside():
+            for process in list(self.lockstep.processes.values()):
+                self.lockstep.dump_stacks(process)
+                name = f"{self._machine.name}: process {self._first_pid + process.number}"
+                lines += self.notes.format_stacks(self._readers[-1].take_rest(), name)
+        return lines
+
+    def _name_sender(self, _link: Link) -> None:
+        log = self._machine.world.event_log
+        if log.trace and log.trace[-1].kind == "send":
+            log.amend(log.index, {"process": self._first_pid + self.lockstep.running.number})
+
+    def _keep_waiting(self) -> None:
+        """Let a long turn go on.  A process may block on its output in a call that the library does not replace."""
+        self._machine.world.slices += 1
+        for reader in self._readers:
+            reader.drain()
+
+    def _give_up(self, activity: str) -> None:
+        """Stop the run with an `unknown` verdict."""
+        machine, program = self._machine, self._program
+        subject = f"{self.instance.version or self.where()} on {machine.name} did not yield"
+        advice = "time stands still while a process computes, so it must not wait for the clock; KILLPOINT_WATCHDOG sets the limit"
+        reason = f"{subject}: {activity}; {advice}" if "computing" in activity else f"{subject}: {activity}"
+        machine.world.event_log.give_up(Verdict("ProcessYields" if program.is_app else "ServerYields", Status.UNKNOWN, reason))
+        self.poison()
+        self._stop()
+
+    # -- decisions and questions ------------------------------------------------------------------
+
+    def _choose_order(self, count: int) -> Sequence[int] | None:
+        """Let noise order the runnable threads, as it orders the tasks of other hosts."""
+        machine, relay = self._machine, self.relay
+        machine.batches += 1
+        order = machine.world.noise.tasks(machine.name, machine.incarnation, machine.batches, count)
+        # The kernel promises nothing about who accepts a connection, so this is drawn even without noise.
+        if order is None and relay.has_new_connection and self._program.is_app:
+            first = keyed_integer(machine.world.seed, "accept", machine.name, machine.incarnation, relay.accepted) % count
+            order = (*range(first, count), *range(first))
+        relay.has_new_connection = False
+        machine.world.event_log.note((Tag.TASK_ORDER, machine.index, count, order))
+        return order
+
+    def _answer(self, message: Message) -> Answer:
+        if message.kind == Report.FLUSH:
+            for reader in self._readers:
+                reader.read()
+            return 0
+        if message.kind == Report.SYNC:
+            return self._sync(message)
+        if message.kind == Report.SUSPEND:
+            return self._suspend_statement()
+        return self.relay.answer(message)
+
+    def _sync(self, message: Message) -> int:
+        """Make one file or all files durable.  Return the nanoseconds for which the process must wait first."""
+        machine, folder = self._machine, self.instance.folder
+        if message.descriptors:
+            paths = [Path(f"/proc/self/fd/{message.descriptors[0]}").readlink()]
+            os.close(message.descriptors[0])
+        else:
+            paths = folder.list_changed()
+        if self._program.is_app:
+            self.lockstep.poll()  # what the process has sent before the sync is on its way
+            machine.disk_operations += 1
+            machine.count_hit("disk:fsync")
+            if machine.armed:
+                machine.world.targeting.hit(machine, "disk", "disk:fsync")
+            if self.poisoned:
+                raise HostKilledError
+        for path in paths:
+            if path.is_relative_to(folder.root):
+                folder.durable.sync(path)
+        return int(self.halted)
+
+    def _suspend_statement(self) -> int:
+        """Return the nanoseconds for which noise suspends a backend that has taken the snapshot of its statement."""
+        machine = self._machine
+        if self.lockstep.is_querying:
+            return 0
+        machine.disk_begun += 1
+        seconds = round(machine.world.noise.disk(machine.name, machine.disk_begun), 6)
+        if seconds:
+            log = machine.world.event_log
+            index = log.next_index()
+            link = self.relay.find_connection(self.lockstep.running.number) if log.trace is not None else None
+            if link is not None and link.socket.peer is not None:
+                address, port = link.socket.peer
+                log.traced(index, "suspend", machine.name, None, {"client": address, "port": port, "seconds": seconds})
+        return round(seconds * 1e9)

@@ -1,0 +1,98 @@
+"""Connect each Python process of an app to the simulator.  This folder is first on `PYTHONPATH`, so the hooks also follow an exec.
+
+The modules here run in the app's processes, so they import nothing of Killpoint.  `notes.py` reads what they report.
+"""
+
+from __future__ import annotations
+
+import faulthandler
+import os
+import sys
+from collections.abc import Sequence
+from contextlib import suppress
+from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import module_from_spec, spec_from_file_location
+from types import ModuleType, TracebackType
+from typing import Any
+
+_NOTES, _DUMP_SIGNAL = 514, 60
+"""These must match `library/lockstep.h`."""
+_HERE = os.path.dirname(__file__)  # noqa: PTH120  # pathlib takes long to import
+_ERROR = 40
+_LONGEST = 2000
+"""The most characters of a message."""
+
+
+def note(kind: str, text: str) -> None:
+    """Send a note to the simulator."""
+    with suppress(OSError):
+        os.write(_NOTES, f"{kind} {text}\0".encode(errors="replace"))
+
+
+def note_error(kind: str, error: BaseException | None, stack: TracebackType | None, message: str, level: str = "") -> None:
+    """Send a note with a message, and with the type and the frames of an exception if there is one."""
+    import json  # noqa: PLC0415  # most processes never need them
+    import traceback  # noqa: PLC0415
+
+    frames = [(frame.filename, frame.lineno, frame.name, frame.line or "") for frame in traceback.extract_tb(stack)]
+    note(kind, json.dumps(["" if error is None else type(error).__name__, message[:_LONGEST], frames, level]))
+
+
+def _watch_logging() -> None:
+    """Report each logged error, whichever handlers the program has."""
+    import logging  # noqa: PLC0415
+
+    call_handlers = logging.Logger.callHandlers
+
+    def note_and_call(logger: logging.Logger, record: logging.LogRecord) -> None:
+        if record.levelno >= _ERROR:
+            with suppress(Exception):  # the handlers report a bad record
+                _, error, stack = record.exc_info or (None, None, None)
+                cause = "" if error is None else f"\n{type(error).__name__}: {error}"
+                note_error("logged", error, stack, f"{record.name}: {record.getMessage()}{cause}", record.levelname.lower())
+        call_handlers(logger, record)
+
+    logging.Logger.callHandlers = note_and_call  # type: ignore[method-assign, assignment]
+
+
+class _UvloopFinder:
+    """Finds `plain_uvloop.py` in place of an installed uvloop."""
+
+    @staticmethod
+    def find_spec(name: str, _path: Sequence[str] | None = None, _target: ModuleType | None = None) -> ModuleSpec | None:
+        if name != "uvloop" or PathFinder.find_spec(name) is None:
+            return None
+        note("uvloop", "")
+        return spec_from_file_location(name, f"{_HERE}/plain_uvloop.py")
+
+
+def learn_imports() -> None:
+    """Report each module that is loaded, and each environment variable that is set."""
+    bootstrap: Any = sys.modules["_frozen_importlib"]
+    load = bootstrap._load_unlocked
+
+    def note_and_load(spec: ModuleSpec) -> object:
+        # A module that is imported after these have patched the standard library must not be imported before.
+        if not any(name in sys.modules or spec.name == name for name in ("gevent", "eventlet")):
+            note("import", f"{spec.name} {spec.origin or ''}")
+        return load(spec)
+
+    def note_variable(event: str, arguments: tuple[Any, ...]) -> None:
+        if event in ("os.putenv", "os.unsetenv"):
+            note("variable", os.fsdecode(arguments[0]))
+
+    bootstrap._load_unlocked = note_and_load
+    sys.addaudithook(note_variable)
+
+
+def _run_next_sitecustomize() -> None:
+    spec = PathFinder.find_spec("sitecustomize", [entry for entry in sys.path if entry != _HERE])
+    if spec is not None and spec.loader is not None:
+        spec.loader.exec_module(module_from_spec(spec))
+
+
+if __name__ == "sitecustomize":
+    _run_next_sitecustomize()
+    _watch_logging()
+    sys.meta_path.insert(0, _UvloopFinder)  # type: ignore[arg-type, unused-ignore]
+    faulthandler.register(_DUMP_SIGNAL, file=_NOTES, all_threads=True)

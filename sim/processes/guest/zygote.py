@@ -1,0 +1,194 @@
+"""The fork server of an app: import its installed modules once, and then run its entry point in each fork.
+
+The argument is the path of a JSON file that `apps/zygotes.py` has written.
+
+A module is imported before the fork only if its import touches nothing that differs between starts: the clock, entropy, the process id, the
+host's name and files, sockets, threads, or an environment variable that the app sets.  The preloaded library counts those.  If a module does,
+or fails, or needs one that is left out, this process prints the names of the others and ends.  The caller then tries again with them.
+"""
+
+from __future__ import annotations
+
+import ctypes
+import gc
+import importlib
+import json
+import os
+import runpy
+import sys
+from collections.abc import Awaitable, Collection, Mapping, Sequence
+from contextlib import suppress
+from functools import reduce
+from importlib.machinery import ModuleSpec, SourceFileLoader
+from types import CodeType
+from typing import Any
+
+_library = ctypes.PyDLL(None)
+_hooks: Any = sys.modules.get("sitecustomize")
+_bootstrap: Any = sys.modules["_frozen_importlib"]
+
+
+class _LeftOutError(BaseException):
+    """Ends the import of a module that each start must import itself.  Handlers for optional imports do not catch it."""
+
+
+class _Preloader:
+    """Imports modules.  `origins` has the file of each allowed one by name, and `variables` are those that differ in a host."""
+
+    def __init__(self, origins: Mapping[str, str], variables: Collection[str]) -> None:
+        self.is_clean = True
+        self._origins = origins
+        self._variables = variables
+        self.left_out: dict[str, None] = {}
+        self._reads = 0
+        self._by_children = 0
+        """The touches of the modules that the current one has imported."""
+
+    def _count_touches(self) -> int:
+        descriptors = len(os.listdir("/proc/self/fd"))  # noqa: PTH208
+        return int(_library.lockstep_count_touches()) + self._reads + descriptors
+
+    def _load(self, spec: ModuleSpec, load: Any) -> object:
+        is_standard = spec.name.partition(".")[0] in sys.stdlib_module_names
+        is_known = self._origins.get(spec.name) == (spec.origin or "")
+        if spec.name in self.left_out or not (is_known or is_standard):
+            self.is_clean = False
+            raise _LeftOutError
+        before, outer, self._by_children = self._count_touches(), self._by_children, 0
+        try:
+            module = load(spec)
+        except ImportError:
+            raise  # the importer may expect it
+        except BaseException:  # noqa: BLE001  # each start imports it, and gets the error there
+            self._leave_out(spec.name)
+            raise _LeftOutError from None
+        finally:
+            total = self._count_touches() - before
+            own, self._by_children = total - self._by_children, outer + total
+        if own and not is_standard:  # `_renew_state` repairs the standard library
+            self._leave_out(spec.name)
+            raise _LeftOutError
+        return module
+
+    def _leave_out(self, name: str) -> None:
+        self.is_clean = False
+        self.left_out[name] = None
+        sys.modules.pop(name, None)
+
+    def _is_loaded(self, name: str) -> bool:
+        """Return True if a module and its packages are loaded."""
+        return name in sys.modules and ("." not in name or self._is_loaded(name.rpartition(".")[0]))
+
+    def run(self, names: Sequence[str]) -> list[str]:
+        """Import the modules, and return the names of those that are loaded."""
+        load, environment = _bootstrap._load_unlocked, type(os.environ)
+        read = environment.__getitem__
+
+        def count_and_read(variables: Any, name: Any) -> Any:
+            self._reads += name in self._variables
+            return read(variables, name)
+
+        _bootstrap._load_unlocked = lambda spec: self._load(spec, load)
+        environment.__getitem__ = count_and_read  # type: ignore[method-assign, assignment]
+        for name in names:
+            with suppress(Exception, _LeftOutError):
+                importlib.import_module(name)
+        _bootstrap._load_unlocked = load
+        environment.__getitem__ = read  # type: ignore[method-assign]
+        return [name for name in names if self._is_loaded(name)]
+
+
+def _compile_sources(sources: Mapping[str, str], installed: Sequence[str]) -> None:
+    """Compile the modules that each start executes again.  `sources` has the real path of the user's, by the path that a host imports."""
+    compiled: dict[str, CodeType | None] = {}
+    for path in installed:
+        with suppress(OSError, SyntaxError, ValueError):
+            compiled[path] = SourceFileLoader("module", path).get_code("module")
+    for path, real in sources.items():
+        with suppress(OSError, SyntaxError, ValueError), open(real, "rb") as file:  # noqa: PTH123
+            compiled[path] = compile(file.read(), real, "exec", dont_inherit=True)
+    get_code = SourceFileLoader.get_code
+
+    def find_code(loader: SourceFileLoader, name: str) -> CodeType | None:
+        is_plain = type(loader) is SourceFileLoader  # a subclass may rewrite the code
+        return compiled[loader.path] if is_plain and loader.path in compiled else get_code(loader, name)
+
+    SourceFileLoader.get_code = find_code  # type: ignore[method-assign, assignment]
+
+
+def _renew_state() -> None:
+    """Give the standard library the state that it would have computed in this process."""
+    modules: Mapping[str, Any] = sys.modules
+    sys.dont_write_bytecode = True
+    os.environ.update(HOSTNAME=os.uname().nodename, PYTHONDONTWRITEBYTECODE="1")
+    importlib.invalidate_caches()
+    if "random" in modules:
+        modules["random"].seed()
+    if "platform" in modules:
+        modules["platform"]._uname_cache = None
+    if "multiprocessing.process" in modules:
+        modules["multiprocessing.process"].ORIGINAL_DIR = os.getcwd()  # noqa: PTH109
+        modules["multiprocessing.process"].current_process().authkey = os.urandom(32)
+
+
+def _run_target(target: str, loop: str) -> object:
+    """Run an entry point, and return the argument for `sys.exit`."""
+    if target.endswith(".py"):
+        runpy.run_path(target, run_name="__main__")
+        return None
+    if target.startswith("/"):
+        command = sys.argv if os.access(target, os.X_OK) else ["/bin/sh", *sys.argv]
+        os.execv(command[0], command)  # noqa: S606
+    module, _, function = target.partition(":")
+    if not function:
+        runpy.run_module(module, run_name="__main__", alter_sys=True)
+        return None
+    entry: Any = reduce(getattr, function.split("."), importlib.import_module(module))
+    result = entry()
+    if not isinstance(result, Awaitable):
+        return result
+
+    async def await_result() -> None:
+        await result
+
+    if loop == "trio":
+        importlib.import_module("trio").run(await_result)
+    else:
+        importlib.import_module("asyncio").run(await_result())
+    return None
+
+
+def main() -> None:
+    """Load the app, and run it in each fork."""
+    with open(sys.argv[1], encoding="utf-8") as file:  # noqa: PTH123
+        settings = json.load(file)
+    sys.argv = settings["argv"]
+    del sys.path[0]
+    preloader = _Preloader(settings["origins"], settings["variables"])
+    loaded = preloader.run(settings["modules"])
+    is_complete = preloader.is_clean and loaded == settings["modules"]
+    if is_complete:
+        _compile_sources(settings["sources"], settings["installed"])
+    if not is_complete or settings["is_trial"]:
+        os.write(1, b"\n" + json.dumps([loaded, list(preloader.left_out), is_complete]).encode())
+        os._exit(0)
+    gc.collect()
+    gc.freeze()  # a collection in a fork would copy every page
+    _library.lockstep_serve()
+
+    _renew_state()
+    if settings["learns"]:
+        _hooks.learn_imports()
+    sys.path.insert(0, settings["path"])
+    first = os.getpid()
+    try:
+        status: Any = _run_target(settings["target"], settings["loop"])
+    except Exception as error:
+        if os.getpid() == first:
+            _hooks.note_error("crash", error, error.__traceback__, str(error))
+        raise
+    sys.exit(status)
+
+
+if __name__ == "__main__":
+    main()

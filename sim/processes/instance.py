@@ -1,0 +1,83 @@
+"""The real files and processes of one machine, over all its incarnations."""
+
+from __future__ import annotations
+
+import os
+import time
+from collections import deque
+from collections.abc import Callable, Collection
+
+from ..runtime.driving import outside
+from ..threaded.context import as_real_thread
+from .folders import Snapshot, acquire_folder
+
+__all__ = ["Instance"]
+
+_LOG_LINES = 8
+
+
+class Instance:
+    """A folder, and the processes that run in it.  It is stored in `Machine.server`.
+
+    A killed host's processes stay parked until the next start or the end of the run.  Nothing can distinguish that from dead ones.
+
+    Args:
+        kind: The kind of host, such as `postgres`.  Its folders are reused.
+        version: The server's name and version, such as `PostgreSQL 15.4`, or "" for an app.
+        snapshot: The initial content of the working directory.
+        visible: Real folders that the host's own temporary folders must not hide.
+
+    Attributes:
+        accounts_changed: Whether a client may have created or dropped a role or a database.
+        known_accounts: The names that have been configured in the server, so that a login must not replace them.
+        has_started: Whether a start has succeeded.
+        is_used: Whether a client has connected.
+        installed: The digests of the programs whose initial files the folder has received.
+        unmodelled_sync: The way of syncing that the processes have used and that `durability.py` does not know, or "".
+        stale_files: The files of the working directory that a power loss removes.
+        notes: If it is not None, the notes that a run has no use for, as pairs of kind and text.
+        real_start: The real Unix time before which no file of the host was changed.
+        last_lines: The end of a server's output.
+        role: The role that a replicated server has last reported, and the number of promotions before its own.
+        stop: Ends the current processes.
+    """
+
+    def __init__(self, kind: str, version: str, snapshot: Snapshot, visible: Collection[str] = ()) -> None:
+        self.version = version
+        self.accounts_changed = snapshot.accounts_changed
+        self.known_accounts: set[bytes] = set()
+        self.has_started = self.is_used = False
+        self.installed: set[str] = set()
+        self.unmodelled_sync = ""
+        self.stale_files: Collection[str] = ()
+        self.notes: dict[tuple[str, str], None] | None = None
+        self.real_start = int(time.time()) - 1  # the file system's clock is coarse
+        self.last_lines: deque[str] = deque(maxlen=_LOG_LINES)
+        self.role = "", 0
+        self.stop: Callable[[], None] = lambda: None
+        self.folder = acquire_folder(kind, for_server=bool(version))
+        self.folder.reset_root(visible)
+        self.folder.restore(snapshot)
+        self._owner: int | None = os.getpid()
+
+    def take_snapshot(self) -> Snapshot:
+        """Return the files of the server, which has ended."""
+        return self.folder.take_snapshot()._replace(accounts_changed=self.accounts_changed)
+
+    def lose_power(self, keep: str) -> tuple[int, int]:
+        """Kill the processes and drop their unsynced changes.  See `DurableFiles.lose_power`."""
+        with outside(), as_real_thread():
+            self.stop()
+            for name in self.stale_files:
+                (self.folder.path / name).unlink(missing_ok=True)
+            return self.folder.durable.lose_power(self.folder.list_changed(), keep)
+
+    def close(self) -> None:
+        """Kill the processes and give up the folder."""
+        with outside(), as_real_thread():
+            if os.getpid() != self._owner:
+                return  # it is closed, or belongs to the parent of a forked process
+            self._owner = None
+            self.stop()
+            self.stop = lambda: None
+            self.folder.release()

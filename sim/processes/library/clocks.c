@@ -1,0 +1,145 @@
+/* Virtual time: clocks, sleeps and alarms. */
+#include "lockstep.h"
+
+#include <sched.h>
+#include <sys/resource.h>
+#include <sys/time.h>
+#include <sys/timerfd.h>
+#include <sys/times.h>
+
+#define MAX_TICKS 999
+#define YIELD (100 * MICROSECOND)
+
+static int is_wall(clockid_t clock) { return clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI; }
+
+static int64_t read_clock(clockid_t clock) { return is_wall(clock) ? shared->wall : shared->monotonic; }
+
+int64_t nanoseconds_of(const struct timespec *time) {
+    if (time->tv_sec < 0) return 0;
+    return time->tv_sec >= NEVER / SECOND ? NEVER : time->tv_sec * SECOND + time->tv_nsec;
+}
+
+/* Return the monotonic time at which `clock` shows `end`. */
+int64_t deadline_at(clockid_t clock, const struct timespec *end) {
+    int64_t left = nanoseconds_of(end) - read_clock(clock);
+    return deadline_after(left > 0 ? left : 0);
+}
+
+/* An app's readings at one instant are a nanosecond apart, because programs make unique names of them. */
+int clock_gettime(clockid_t clock, struct timespec *result) {
+    touches++;
+    if (is_scheduled() && is_app() && is_wall(clock) && shared->ticks < MAX_TICKS) shared->ticks++;
+    int64_t now = read_clock(clock) + (is_wall(clock) ? shared->ticks : 0);
+    *result = (struct timespec){now / SECOND, now % SECOND};
+    return 0;
+}
+
+int gettimeofday(struct timeval *result, void *zone) {
+    touches++;
+    *result = (struct timeval){shared->wall / SECOND, shared->wall % SECOND / MICROSECOND};
+    if (zone) memset(zone, 0, sizeof(struct timezone));
+    return 0;
+}
+
+time_t time(time_t *result) {
+    touches++;
+    if (result) *result = shared->wall / SECOND;
+    return shared->wall / SECOND;
+}
+
+int timespec_get(struct timespec *result, int base) { return clock_gettime(CLOCK_REALTIME, result) ? 0 : base; }
+
+/* Computing takes no virtual time. */
+clock_t clock(void) { return 0; }
+
+clock_t times(struct tms *usage) {
+    memset(usage, 0, sizeof *usage);
+    return shared->monotonic / (10 * MILLISECOND);
+}
+
+int getrusage(__rusage_who_t who UNUSED, struct rusage *usage) {
+    memset(usage, 0, sizeof *usage);
+    return 0;
+}
+
+/* -- sleeps -------------------------------------------------------------------------------------- */
+
+int sched_yield(void) {
+    if (is_scheduled()) pause_for(YIELD);
+    return 0;
+}
+
+int clock_nanosleep(clockid_t clock, int flags, const struct timespec *time, struct timespec *remaining) {
+    if (!is_scheduled()) return flags & TIMER_ABSTIME || sys(SYS_nanosleep, time, remaining) == 0 ? 0 : errno;
+    if (!is_app() && self == 0 && !has_parked) return 0; /* a start takes no time, although Valkey sleeps to measure the processor */
+    struct wait wait = {.deadline = flags & TIMER_ABSTIME ? deadline_at(clock, time) : deadline_after(nanoseconds_of(time))};
+    if (wait.deadline <= shared->monotonic) return sched_yield();
+    int error;
+    while (!(error = wait_once(&wait))) {}
+    if (error == ETIMEDOUT) return 0;
+    int64_t left = wait.deadline - shared->monotonic;
+    if (remaining) *remaining = (struct timespec){left / SECOND, left % SECOND};
+    return error;
+}
+
+int nanosleep(const struct timespec *duration, struct timespec *remaining) {
+    int error = clock_nanosleep(CLOCK_MONOTONIC, 0, duration, remaining);
+    return error ? fail(error) : 0;
+}
+
+int usleep(useconds_t microseconds) { return nanosleep(&(struct timespec){microseconds / 1000000, microseconds % 1000000 * MICROSECOND}, NULL); }
+
+unsigned sleep(unsigned seconds) {
+    struct timespec left = {seconds, 0};
+    return nanosleep(&left, &left) ? left.tv_sec : 0;
+}
+
+/* -- alarms -------------------------------------------------------------------------------------- */
+
+static int64_t from_timeval(struct timeval time) { return time.tv_sec * SECOND + time.tv_usec * MICROSECOND; }
+
+static struct timeval to_timeval(int64_t time) { return (struct timeval){time / SECOND, time % SECOND / MICROSECOND}; }
+
+void check_alarm(void) {
+    struct process *process = &shared->processes[self];
+    if (shared->monotonic < process->alarm) return;
+    process->alarm = process->interval ? deadline_after(process->interval) : NEVER;
+    signal_process(self, SIGALRM);
+}
+
+/* The timers for processor time never expire. */
+int getitimer(__itimer_which_t kind, struct itimerval *timer) {
+    const struct process *process = &shared->processes[self];
+    *timer = (struct itimerval){0};
+    if (kind != ITIMER_REAL || !is_attached() || process->alarm == NEVER) return 0;
+    int64_t left = process->alarm - shared->monotonic;
+    *timer = (struct itimerval){to_timeval(process->interval), to_timeval(left > MICROSECOND ? left : MICROSECOND)};
+    return 0;
+}
+
+int setitimer(__itimer_which_t kind, const struct itimerval *timer, struct itimerval *previous) {
+    touches++;
+    if (previous) getitimer(kind, previous);
+    if (kind != ITIMER_REAL) return 0;
+    int64_t duration = from_timeval(timer->it_value);
+    shared->processes[self].alarm = duration ? deadline_after(duration) : NEVER;
+    shared->processes[self].interval = from_timeval(timer->it_interval);
+    return 0;
+}
+
+unsigned alarm(unsigned seconds) {
+    struct itimerval previous;
+    setitimer(ITIMER_REAL, &(struct itimerval){.it_value.tv_sec = seconds}, &previous);
+    return previous.it_value.tv_sec + (previous.it_value.tv_usec > 0);
+}
+
+/* These timers would follow the real clock. */
+int timerfd_create(int clock UNUSED, int flags UNUSED) {
+    note("missing", "timerfd_create");
+    return fail(ENOSYS);
+}
+
+int timer_create(clockid_t clock UNUSED, struct sigevent *event UNUSED, timer_t *timer UNUSED) {
+    note("missing", "timer_create");
+    return fail(ENOSYS);
+}

@@ -1,0 +1,63 @@
+/* Let the kernel enforce a host's limits, also for code that does not call the C library.  guards.py warns if the kernel cannot. */
+#include "lockstep.h"
+
+#include <linux/filter.h>
+#include <linux/seccomp.h>
+#include <stddef.h>
+#include <sys/prctl.h>
+
+/* These are from Landlock's documentation, because older systems lack its header. */
+enum { CREATE_RULESET = 444, ADD_RULE, RESTRICT_SELF };
+enum { WRITE_FILE = 1 << 1, REMOVE_AND_MAKE = 0x1FF << 4, REFER = 1 << 13, TRUNCATE = 1 << 14 };
+enum { SCOPE_ABSTRACT_SOCKETS = 1, SCOPE_SIGNALS = 2, PATH_BENEATH = 1, QUERY_VERSION = 1 };
+struct ruleset { uint64_t files, network, scopes; };
+struct __attribute__((packed)) rule { uint64_t allowed; int32_t file; };
+
+#define IO_URING_SETUP 425
+
+#define LOAD(field) BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, field))
+#define REFUSE(error) BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | (error))
+#define ALLOW BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW)
+#define REFUSE_CALL(number, error) BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, 1), REFUSE(error)
+#define REFUSE_UNLESS(number, argument, value, error) \
+    BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, number, 0, 4), LOAD(args[argument]), BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, value, 1, 0), REFUSE(error), ALLOW
+
+/* Refuse network sockets, also those of the resolver, and the calls in which a logical process id would name a real process. */
+void forbid_calls(void) {
+    struct sock_filter steps[] = {
+        LOAD(nr),
+        REFUSE_UNLESS(SYS_socket, 0, AF_UNIX, EAFNOSUPPORT),
+        REFUSE_UNLESS(SYS_setpriority, 1, 0, EPERM),
+        REFUSE_UNLESS(SYS_ioprio_set, 1, 0, EPERM),
+        REFUSE_UNLESS(SYS_prlimit64, 0, 0, EPERM),
+        REFUSE_UNLESS(SYS_sched_setaffinity, 0, 0, EPERM),
+        REFUSE_UNLESS(SYS_sched_setscheduler, 0, 0, EPERM),
+        REFUSE_UNLESS(SYS_sched_setparam, 0, 0, EPERM),
+        REFUSE_CALL(SYS_rt_sigqueueinfo, EPERM),
+        REFUSE_CALL(SYS_ptrace, EPERM),
+        REFUSE_CALL(SYS_setsid, EPERM),
+        REFUSE_CALL(IO_URING_SETUP, ENOSYS),
+        ALLOW,
+    };
+    struct sock_fprog filter = {COUNT(steps), steps};
+    prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0);
+    prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter);
+}
+
+/* Allow writes only in the host's folder, and signals only to its processes.  Version 1 would also refuse moves between folders. */
+void confine_files(void) {
+    long version = sys(CREATE_RULESET, NULL, 0, QUERY_VERSION);
+    if (version < 2) return;
+    struct ruleset handled = {.files = WRITE_FILE | REMOVE_AND_MAKE | REFER};
+    if (version >= 3) handled.files |= TRUNCATE;
+    if (version >= 6) handled.scopes = SCOPE_ABSTRACT_SOCKETS | SCOPE_SIGNALS;
+    int rules = sys(CREATE_RULESET, &handled, sizeof handled, 0);
+    int null = sys(SYS_openat, AT_FDCWD, "/dev/null", O_PATH);
+    struct rule own = {handled.files, ROOT_FD}, discard = {handled.files & (WRITE_FILE | TRUNCATE), null};
+    if (sys(ADD_RULE, rules, PATH_BENEATH, &own, 0) || sys(ADD_RULE, rules, PATH_BENEATH, &discard, 0) || sys(RESTRICT_SELF, rules, 0)) {
+        perror("cannot confine the host with Landlock");
+        _exit(1);
+    }
+    sys(SYS_close, null);
+    sys(SYS_close, rules);
+}

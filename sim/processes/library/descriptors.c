@@ -1,0 +1,110 @@
+/* Keep the library's descriptors away from the program, which may close all that it does not know. */
+#include "lockstep.h"
+
+#include <spawn.h>
+#include <sys/file.h>
+
+#define MAX_RESERVED 65536
+#define CLOSE_RANGE 436
+#define LONGEST_RETRY (50 * MILLISECOND)
+
+static char reserved[MAX_RESERVED];
+static int highest;
+
+void mark_reserved(int descriptor) {
+    reserved[descriptor] = 1;
+    if (descriptor > highest) highest = descriptor;
+}
+
+int is_reserved(int descriptor) { return descriptor >= MEMORY_FD && descriptor <= highest && reserved[descriptor]; }
+
+/* Move a descriptor above those that the program usually has.  Return its new number, or -1. */
+int reserve(int descriptor) {
+    int moved = sys(SYS_fcntl, descriptor, F_DUPFD_CLOEXEC, FIRST_THREAD_FD);
+    sys(SYS_close, descriptor);
+    if (moved < 0 || moved >= MAX_RESERVED) return fail(EMFILE);
+    mark_reserved(moved);
+    return moved;
+}
+
+void release(int descriptor) {
+    if (!is_reserved(descriptor)) return;
+    reserved[descriptor] = 0;
+    sys(SYS_close, descriptor);
+}
+
+void release_other_threads(void) {
+    for (int descriptor = FIRST_THREAD_FD; descriptor <= highest; descriptor++) {
+        if (descriptor != thread.channel && descriptor != thread.poller) release(descriptor);
+    }
+}
+
+int close(int descriptor) { return is_reserved(descriptor) ? fail(EBADF) : sys(SYS_close, descriptor); }
+
+int dup3(int source, int target, int flags) { return is_reserved(target) ? fail(EBADF) : sys(SYS_dup3, source, target, flags); }
+
+int dup2(int source, int target) {
+    if (source != target) return dup3(source, target, 0);
+    return sys(SYS_fcntl, source, F_GETFD) < 0 ? -1 : target;
+}
+
+int close_unreserved(unsigned first, unsigned last, int flags) {
+    for (unsigned descriptor = first; descriptor <= last && descriptor <= (unsigned)highest; descriptor++) {
+        if (!is_reserved(descriptor)) continue;
+        if (descriptor > first && sys(CLOSE_RANGE, first, descriptor - 1, flags)) return -1;
+        first = descriptor + 1;
+    }
+    return first <= last ? sys(CLOSE_RANGE, first, last, flags) : 0;
+}
+
+int close_range(unsigned first, unsigned last, int flags) { return close_unreserved(first, last, flags); }
+
+void closefrom(int first) {
+    if (close_unreserved(first, ~0U, 0) == 0) return;
+    for (int descriptor = first; descriptor < MAX_RESERVED; descriptor++) close(descriptor);
+}
+
+int posix_spawn_file_actions_addclosefrom_np(posix_spawn_file_actions_t *actions, int first) {
+    int error = 0;
+    for (int descriptor = first; descriptor < MEMORY_FD && !error; descriptor++) {
+        if (sys(SYS_fcntl, descriptor, F_GETFD) >= 0) error = posix_spawn_file_actions_addclose(actions, descriptor);
+    }
+    return error;
+}
+
+/* Nothing reports the release of a file's lock, so a waiter tries again after longer and longer times. */
+static int await_file_lock(long call, int file, long operation, void *argument) {
+    struct wait wait = {.restarts = 1};
+    for (int64_t delay = MILLISECOND;; delay = delay < LONGEST_RETRY ? 2 * delay : delay) {
+        int result = sys(call, file, operation, argument);
+        if (result == 0 || (errno != EAGAIN && errno != EACCES)) return result;
+        wait.deadline = deadline_after(delay);
+        if (wait_once(&wait)) return fail(EINTR);
+    }
+}
+
+int flock(int file, int operation) {
+    if (!is_scheduled() || operation & LOCK_NB) return sys(SYS_flock, file, operation);
+    return await_file_lock(SYS_flock, file, operation | LOCK_NB, NULL);
+}
+
+int fcntl(int file, int command, ...) {
+    va_list arguments;
+    va_start(arguments, command);
+    void *argument = va_arg(arguments, void *);
+    va_end(arguments);
+    if (is_reserved(file)) return fail(EBADF);
+    if (!is_scheduled()) return sys(SYS_fcntl, file, command, argument);
+    if (command == F_SETLKW) return await_file_lock(SYS_fcntl, file, F_SETLK, argument);
+    if (command == F_OFD_SETLKW) return await_file_lock(SYS_fcntl, file, F_OFD_SETLK, argument);
+    if (command == F_SETOWN || command == F_SETOWN_EX) return fail(EPERM); /* the id would name a real process */
+    return sys(SYS_fcntl, file, command, argument);
+}
+ALIAS(fcntl64, fcntl);
+
+int lockf(int file, int command, off_t length) {
+    if (command != F_LOCK) return REAL(lockf)(file, command, length);
+    struct flock region = {.l_type = F_WRLCK, .l_whence = SEEK_CUR, .l_len = length};
+    return fcntl(file, F_SETLKW, &region);
+}
+ALIAS(lockf64, lockf);

@@ -1,0 +1,217 @@
+/* The calls that take a path.  See paths.c. */
+#include "lockstep.h"
+
+#include <dirent.h>
+#include <sys/statfs.h>
+#include <sys/statvfs.h>
+#include <sys/time.h>
+#include <sys/xattr.h>
+#include <utime.h>
+
+#define LOCATE(path) char path##_room[PATH_MAX]; path = locate(path, path##_room)
+#define CHANGE(folder, path, access, call) (refuse_write(folder, path, access) ? -1 : (call))
+
+/* -- opening ------------------------------------------------------------------------------------- */
+
+static int open_at(int folder, const char *path, int flags, mode_t mode) {
+    if (strcmp(path, "/dev/urandom") == 0 || strcmp(path, "/dev/random") == 0) return open_entropy(flags);
+    if (shared->flags & NOTES_READS && *path != '/' && folder != AT_FDCWD && !is_own(folder, NULL, CHANGES)) note("untraced", path);
+    LOCATE(path);
+    enum access access = FOLLOWS | (flags & O_CREAT ? CREATES : 0) | (flags & (O_WRONLY | O_RDWR | O_TRUNC) ? CHANGES : 0);
+    if (flags & O_EXCL && flags & O_CREAT && is_attached()) access = CREATES;
+    if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
+    if (flags & O_DSYNC) note("sync", "O_SYNC or O_DSYNC");
+    return sys(SYS_openat, folder, path, flags, mode);
+}
+
+#define READ_MODE(flags) ({ va_list rest; va_start(rest, flags); mode_t given = va_arg(rest, mode_t); va_end(rest); given; })
+
+int openat(int folder, const char *path, int flags, ...) { return open_at(folder, path, flags, READ_MODE(flags)); }
+ALIAS(openat64, openat);
+ALIAS(__openat_2, openat);
+ALIAS(__openat64_2, openat);
+
+int open(const char *path, int flags, ...) { return open_at(AT_FDCWD, path, flags, READ_MODE(flags)); }
+ALIAS(open64, open);
+ALIAS(__open_2, open);
+ALIAS(__open64_2, open);
+
+int creat(const char *path, mode_t mode) { return open(path, O_WRONLY | O_CREAT | O_TRUNC, mode); }
+ALIAS(creat64, creat);
+
+FILE *fopen(const char *path, const char *mode) {
+    int flags = *mode == 'r' ? O_RDONLY : O_WRONLY | O_CREAT | (*mode == 'a' ? O_APPEND : O_TRUNC);
+    if (strchr(mode, '+')) flags = (flags & ~O_ACCMODE) | O_RDWR;
+    if (strchr(mode, 'x')) flags |= O_EXCL;
+    if (strchr(mode, 'e')) flags |= O_CLOEXEC;
+    int file = open(path, flags, 0666);
+    FILE *stream = file < 0 ? NULL : fdopen(file, mode);
+    if (file >= 0 && !stream) close(file);
+    return stream;
+}
+ALIAS(fopen64, fopen);
+
+DIR *opendir(const char *path) {
+    note_read("list", path);
+    LOCATE(path);
+    return REAL(opendir)(path);
+}
+
+/* -- reading names ------------------------------------------------------------------------------- */
+
+int chdir(const char *path) { LOCATE(path); return sys(SYS_chdir, path); }
+int faccessat(int folder, const char *path, int mode, int flags) { LOCATE(path); return REAL(faccessat)(folder, path, mode, flags); }
+int access(const char *path, int mode) { LOCATE(path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
+int statfs(const char *path, struct statfs *status) { LOCATE(path); return sys(SYS_statfs, path, status); }
+ALIAS(statfs64, statfs);
+int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REAL(statvfs)(path, status); }
+ALIAS(statvfs64, statvfs);
+ssize_t listxattr(const char *path, char *list, size_t size) { LOCATE(path); return sys(SYS_listxattr, path, list, size); }
+
+ssize_t readlinkat(int folder, const char *path, char *target, size_t size) {
+    LOCATE(path);
+    return sys(SYS_readlinkat, folder, path, target, size);
+}
+ssize_t readlink(const char *path, char *target, size_t size) { return readlinkat(AT_FDCWD, path, target, size); }
+ALIAS(__readlink_chk, readlink);
+
+char *realpath(const char *path, char *given) {
+    LOCATE(path);
+    char resolved[PATH_MAX];
+    if (!REAL(realpath)(path, resolved)) return NULL;
+    hide_root(resolved);
+    return given ? strcpy(given, resolved) : strdup(resolved);
+}
+ALIAS(__realpath_chk, realpath);
+
+char *getcwd(char *buffer, size_t size) {
+    touches++;
+    char *result = REAL(getcwd)(buffer, size);
+    if (result) hide_root(result);
+    return result;
+}
+ALIAS(__getcwd_chk, getcwd);
+
+/* -- changing names ------------------------------------------------------------------------------ */
+
+int mkdirat(int folder, const char *path, mode_t mode) { LOCATE(path); return CHANGE(folder, path, CREATES, sys(SYS_mkdirat, folder, path, mode)); }
+int mkdir(const char *path, mode_t mode) { return mkdirat(AT_FDCWD, path, mode); }
+
+int mkfifo(const char *path, mode_t mode) {
+    LOCATE(path);
+    return CHANGE(AT_FDCWD, path, CREATES, sys(SYS_mknodat, AT_FDCWD, path, mode | S_IFIFO, 0));
+}
+
+int unlinkat(int folder, const char *path, int flags) { LOCATE(path); return CHANGE(folder, path, CHANGES, sys(SYS_unlinkat, folder, path, flags)); }
+int unlink(const char *path) { return unlinkat(AT_FDCWD, path, 0); }
+int rmdir(const char *path) { return unlinkat(AT_FDCWD, path, AT_REMOVEDIR); }
+int remove(const char *path) { return unlink(path) == 0 ? 0 : errno == EISDIR ? rmdir(path) : -1; }
+
+int renameat2(int from, const char *source, int to, const char *target, unsigned flags) {
+    LOCATE(source);
+    LOCATE(target);
+    return CHANGE(from, source, CHANGES, CHANGE(to, target, CREATES | CHANGES, sys(SYS_renameat2, from, source, to, target, flags)));
+}
+int renameat(int from, const char *source, int to, const char *target) { return renameat2(from, source, to, target, 0); }
+int rename(const char *source, const char *target) { return renameat2(AT_FDCWD, source, AT_FDCWD, target, 0); }
+
+int linkat(int from, const char *source, int to, const char *target, int flags) {
+    LOCATE(source);
+    LOCATE(target);
+    return CHANGE(from, source, CHANGES | FOLLOWS, CHANGE(to, target, CREATES, sys(SYS_linkat, from, source, to, target, flags)));
+}
+int link(const char *source, const char *target) { return linkat(AT_FDCWD, source, AT_FDCWD, target, 0); }
+
+/* The kernel follows the link, so an absolute one must lead to the host's folder too. */
+int symlinkat(const char *content, int folder, const char *path) {
+    char room[PATH_MAX];
+    if (*content == '/') content = locate(content, room);
+    LOCATE(path);
+    return CHANGE(folder, path, CREATES, sys(SYS_symlinkat, content, folder, path));
+}
+int symlink(const char *content, const char *path) { return symlinkat(content, AT_FDCWD, path); }
+
+/* -- changing attributes, which Landlock does not guard ------------------------------------------ */
+
+static enum access access_for(int flags) { return flags & AT_SYMLINK_NOFOLLOW ? CHANGES : CHANGES | FOLLOWS; }
+
+int truncate(const char *path, off_t size) { LOCATE(path); return CHANGE(AT_FDCWD, path, access_for(0), sys(SYS_truncate, path, size)); }
+ALIAS(truncate64, truncate);
+
+int fchmodat(int folder, const char *path, mode_t mode, int flags) {
+    LOCATE(path);
+    return CHANGE(folder, path, access_for(flags), REAL(fchmodat)(folder, path, mode, flags));
+}
+int chmod(const char *path, mode_t mode) { return fchmodat(AT_FDCWD, path, mode, 0); }
+int fchmod(int file, mode_t mode) { return CHANGE(file, NULL, CHANGES, sys(SYS_fchmod, file, mode)); }
+
+int fchownat(int folder, const char *path, uid_t user, gid_t group, int flags) {
+    LOCATE(path);
+    return CHANGE(folder, path, access_for(flags), sys(SYS_fchownat, folder, path, user, group, flags));
+}
+int chown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, 0); }
+int lchown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, AT_SYMLINK_NOFOLLOW); }
+int fchown(int file, uid_t user, gid_t group) { return CHANGE(file, NULL, CHANGES, sys(SYS_fchown, file, user, group)); }
+
+int setxattr(const char *path, const char *name, const void *value, size_t size, int flags) {
+    LOCATE(path);
+    return CHANGE(AT_FDCWD, path, access_for(0), sys(SYS_setxattr, path, name, value, size, flags));
+}
+
+static int set_times(int folder, const char *path, const struct timespec times[2], int flags) {
+    LOCATE(path);
+    return CHANGE(folder, path, access_for(flags), sys(SYS_utimensat, folder, path, times, flags));
+}
+int utimensat(int folder, const char *path, const struct timespec times[2], int flags) { return set_times(folder, path, times, flags); }
+int futimens(int file, const struct timespec times[2]) { return set_times(file, NULL, times, 0); }
+int utimes(const char *path, const struct timeval times[2]) { LOCATE(path); return CHANGE(AT_FDCWD, path, access_for(0), REAL(utimes)(path, times)); }
+int utime(const char *path, const struct utimbuf *times) { LOCATE(path); return CHANGE(AT_FDCWD, path, access_for(0), REAL(utime)(path, times)); }
+
+/* -- status -------------------------------------------------------------------------------------- */
+
+static int is_real_time(struct timespec time) { return time.tv_sec >= shared->real_start; }
+
+/* The kernel stamps a changed file with the real time.  The first look at it replaces that with the virtual time. */
+static void replace_times(int folder, const char *path, struct stat *status, int flags) {
+    if (!is_attached() || !is_app() || !is_real_time(status->st_ctim) || !(S_ISREG(status->st_mode) || S_ISDIR(status->st_mode))) return;
+    if (!is_own(folder, path, access_for(flags))) return;
+    struct timespec now = {shared->wall / SECOND, shared->wall % SECOND};
+    if (is_real_time(status->st_mtim)) {
+        sys(SYS_utimensat, folder, path, ((struct timespec[]){now, now}), path ? flags & AT_SYMLINK_NOFOLLOW : 0);
+        status->st_mtim = now;
+    }
+    status->st_atim = status->st_mtim;
+    status->st_ctim = now;
+}
+
+int fstatat(int folder, const char *path, struct stat *status, int flags) {
+    LOCATE(path);
+    if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
+    replace_times(folder, *path ? path : NULL, status, flags);
+    return 0;
+}
+ALIAS(fstatat64, fstatat);
+
+int stat(const char *path, struct stat *status) { return fstatat(AT_FDCWD, path, status, 0); }
+ALIAS(stat64, stat);
+int lstat(const char *path, struct stat *status) { return fstatat(AT_FDCWD, path, status, AT_SYMLINK_NOFOLLOW); }
+ALIAS(lstat64, lstat);
+int fstat(int file, struct stat *status) { return file < 0 ? fail(EBADF) : fstatat(file, "", status, AT_EMPTY_PATH); }
+ALIAS(fstat64, fstat);
+
+int statx(int folder, const char *path, int flags, unsigned mask, struct statx *status) {
+    struct stat stamped;
+    fstatat(folder, path, &stamped, flags & (AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH));
+    LOCATE(path);
+    return sys(SYS_statx, folder, path, flags, mask, status);
+}
+
+/* Programs that were built for a glibc before 2.33 call these. */
+int __xstat(int version UNUSED, const char *path, struct stat *status) { return stat(path, status); }
+ALIAS(__xstat64, __xstat);
+int __lxstat(int version UNUSED, const char *path, struct stat *status) { return lstat(path, status); }
+ALIAS(__lxstat64, __lxstat);
+int __fxstat(int version UNUSED, int file, struct stat *status) { return fstat(file, status); }
+ALIAS(__fxstat64, __fxstat);
+int __fxstatat(int version UNUSED, int folder, const char *path, struct stat *status, int flags) { return fstatat(folder, path, status, flags); }
+ALIAS(__fxstatat64, __fxstatat);

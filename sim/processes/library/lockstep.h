@@ -1,0 +1,180 @@
+/* The library that is preloaded into the real processes of a host.  It gives them virtual time, logical process ids, seeded entropy and
+ * simulated sockets, and lets only one of their threads run at a time.
+ *
+ * Each thread has a channel to lockstep.py.  A call that would wait reports its deadline there, and parks until it gets its next turn.
+ * A process is "detached" until a fork server makes it a host.  Its clock then stands still, and its calls block as usual.
+ *
+ * jemalloc reads the clock and locks mutexes while it initialises, so those functions must call neither dlsym nor malloc. */
+#ifndef LOCKSTEP_H
+#define LOCKSTEP_H
+
+#ifndef _GNU_SOURCE
+#define _GNU_SOURCE
+#endif
+#include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+#define NEVER INT64_MAX
+#define MICROSECOND 1000LL
+#define MILLISECOND 1000000LL
+#define SECOND 1000000000LL
+#define MAX_THREADS (1 << 18) /* of one start of a host, including those that have ended */
+#define MAX_WAITERS 4096
+#define MAX_PAYLOAD 256
+
+#define COUNT(array) (sizeof(array) / sizeof *(array))
+#define UNUSED __attribute__((unused))
+#define REAL(name) ({ static __typeof__(name) *found; if (!found) found = dlsym(RTLD_NEXT, #name); found; })
+#define ALIAS(name, target) __asm__(".globl " #name "\n.type " #name ", %function\n.set " #name ", " #target)
+#define SIGNAL_BIT(number) (1ULL << ((number) - 1))
+
+/* Make a system call without the C library, whose `syscall` is replaced too.  Return -1 and set errno on failure. */
+#define sys(...) sys_padded(__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
+#define sys_padded(number, a, b, c, d, e, f, ...) call_kernel(number, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), (long)(f))
+
+/* The values from here to `struct message` must match protocol.py. */
+enum { MEMORY_FD = 512, ROOT_FD, NOTES_FD, LIFELINE_FD, LIBRARY_FD, FIRST_THREAD_FD };
+#define ROOT_PATH "/proc/self/fd/513"
+#define LIBRARY_PATH "/proc/self/fd/516"
+#define HOME_PATH "/home/host"
+#define SKELETON_MODE 01711 /* marks a folder that only leads to the host's own folders */
+#define DUMP_SIGNAL 60
+#define FILLER 65536
+#define NOT_SIMULATED INT64_MIN
+
+enum flag { IS_APP = 1, NOTES_READS = 2 };
+enum command { RUN, DUMP_STACKS };
+enum report {
+    PARKED, THREAD_ENDED, WOKE, SIGNALLED, EXECUTED,
+    /* The rest get an answer. */
+    STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE,
+    OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER, SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE,
+};
+struct message { int64_t kind, first, second, third; char payload[MAX_PAYLOAD]; };
+
+/* A process has the number of its first thread.  `real` is 0 once it is reaped.  `mask` has the signals that its main thread blocks. */
+struct process { pid_t real; int parent, group; uint64_t mask; int64_t alarm, interval; };
+struct waiter { int thread, process; uint64_t key; };
+
+/* The state that the processes of a host share.  It needs no lock, because only one thread runs. */
+struct host {
+    int64_t wall, monotonic, ticks;
+    int64_t real_start; /* the real Unix time from which the host's files have their real time stamps */
+    uint64_t entropy, tickets;
+    int flags, first_pid, count, waiter_count;
+    char name[MAX_PAYLOAD], root[PATH_MAX];
+    struct waiter waiters[MAX_WAITERS];
+    struct process processes[MAX_THREADS];
+};
+
+/* `poller` is an epoll object with the descriptors that the parked thread waits for.  lockstep.py polls it. */
+struct thread { int number, channel, poller, is_main, spins; };
+
+/* One call that may wait.  `mask` replaces the signal mask meanwhile.  With `restarts`, a handler with SA_RESTART does not end it. */
+struct wait { int64_t deadline; const struct pollfd *files; nfds_t count; const sigset_t *mask; int restarts, is_interrupted; };
+
+/* What a call does to a path. */
+enum access { CREATES = 1, CHANGES = 2, FOLLOWS = 4 };
+
+#pragma GCC visibility push(hidden)
+
+extern struct host *shared;
+extern int self;    /* the number of this process */
+extern int touches; /* how often a detached process has used something that differs between starts */
+extern int has_parked;
+extern __thread struct thread thread __attribute__((tls_model("initial-exec")));
+
+static inline int fail(int error) { errno = error; return -1; }
+static inline int is_attached(void) { return shared->count > 0; }
+static inline int is_scheduled(void) { return thread.channel > 0; }
+static inline int is_app(void) { return shared->flags & IS_APP; }
+static inline int starts_with(const char *text, const char *prefix) { return strncmp(text, prefix, strlen(prefix)) == 0; }
+
+/* syscalls.c */
+long call_kernel(long number, long a, long b, long c, long d, long e, long f);
+
+/* channel.c */
+int send_message(int socket, const void *data, size_t size, const int *descriptors, int count);
+ssize_t receive_message(int socket, void *data, size_t size, int *descriptors, int count);
+void report(enum report kind, int64_t first, int64_t second);
+int64_t exchange(struct message *message, size_t size, const int *descriptors, int count);
+int64_t ask(enum report kind, int64_t first, int64_t second);
+void note(const char *kind, const char *text);
+
+/* turns.c */
+uint64_t set_mask(uint64_t mask);
+uint64_t block_signals(void);
+void await_turn(int64_t deadline);
+int64_t deadline_after(int64_t nanoseconds);
+int wait_once(struct wait *wait);
+void pause_for(int64_t nanoseconds);
+
+/* clocks.c */
+int64_t nanoseconds_of(const struct timespec *time);
+int64_t deadline_at(clockid_t clock, const struct timespec *end);
+void check_alarm(void);
+
+/* descriptors.c */
+int reserve(int descriptor);
+void mark_reserved(int descriptor);
+void release(int descriptor);
+void release_other_threads(void);
+int is_reserved(int descriptor);
+int close_unreserved(unsigned first, unsigned last, int flags);
+
+/* signals.c */
+int signal_process(int process, int number);
+void forward_signals(void);
+
+/* locks.c */
+int await_key(int process, uint64_t key, int64_t deadline);
+int wake_key(int process, uint64_t key, int most);
+void forget_waiters(int process);
+long call_futex(uint32_t *word, int operation, uint32_t value, const struct timespec *timeout);
+
+/* processes.c */
+int find_process(pid_t pid);
+int create_thread(struct thread *created, int *scheduler_end);
+void announce(const struct thread *created, int scheduler_end, int process, pid_t real);
+void adopt_child(void);
+
+/* paths.c */
+const char *locate(const char *path, char *buffer);
+void note_read(const char *kind, const char *path);
+int is_own(int folder, const char *path, enum access access);
+int refuse_write(int folder, const char *path, enum access access);
+void hide_root(char *path);
+
+/* machine.c */
+int open_entropy(int flags);
+unsigned draw_below(unsigned limit);
+
+/* sockets.c */
+int64_t ask_socket(enum report kind, int descriptor, int64_t value, void *data, socklen_t *size);
+int open_simulated(enum report kind, int64_t origin, int type, void *address, socklen_t *size);
+int locate_socket(const struct sockaddr **address, socklen_t *size, struct sockaddr_storage *buffer);
+
+/* confine.c */
+void forbid_calls(void);
+void confine_files(void);
+
+/* postgres.c */
+void hook_postgres(void);
+
+#pragma GCC visibility pop
+
+#endif

@@ -1,0 +1,82 @@
+/* Entropy, and the facts about the machine that must not differ between runs. */
+#include "lockstep.h"
+
+#include <sched.h>
+#include <sys/mman.h>
+#include <sys/random.h>
+#include <sys/sysinfo.h>
+#include <sys/utsname.h>
+
+#define PROCESSORS 2
+#define DEVICE_BYTES 65536 /* what a program can read from /dev/urandom before it must open it again */
+
+/* The generator is SplitMix64. */
+static uint64_t draw(void) {
+    uint64_t bits = shared->entropy += 0x9E3779B97F4A7C15;
+    touches++;
+    bits = (bits ^ (bits >> 30)) * 0xBF58476D1CE4E5B9;
+    bits = (bits ^ (bits >> 27)) * 0x94D049BB133111EB;
+    return bits ^ (bits >> 31);
+}
+
+unsigned draw_below(unsigned limit) { return limit ? draw() % limit : 0; }
+
+ssize_t getrandom(void *buffer, size_t size, unsigned flags UNUSED) {
+    for (size_t done = 0; done < size; done += sizeof(uint64_t)) {
+        uint64_t bits = draw();
+        memcpy((char *)buffer + done, &bits, size - done < sizeof bits ? size - done : sizeof bits);
+    }
+    return size;
+}
+
+int getentropy(void *buffer, size_t size) { return getrandom(buffer, size, 0) < 0 ? -1 : 0; }
+void arc4random_buf(void *buffer, size_t size) { ssize_t drawn UNUSED = getrandom(buffer, size, 0); }
+uint32_t arc4random(void) { return draw(); }
+uint32_t arc4random_uniform(uint32_t limit) { return draw_below(limit); }
+
+/* These replace OpenSSL's generator, which PostgreSQL uses. */
+int RAND_bytes(unsigned char *buffer, int size) { return getrandom(buffer, size, 0) == size; }
+int RAND_poll(void) { return 1; }
+int RAND_status(void) { return 1; }
+
+int open_entropy(int flags) {
+    int file = memfd_create("urandom", flags & O_CLOEXEC ? MFD_CLOEXEC : 0);
+    for (int offset = 0; file >= 0 && offset < DEVICE_BYTES; offset += 4096) {
+        char page[4096];
+        sys(SYS_pwrite64, file, page, getrandom(page, sizeof page, 0), offset);
+    }
+    return file;
+}
+
+int gethostname(char *name, size_t size) {
+    touches++;
+    snprintf(name, size, "%s", shared->name);
+    return 0;
+}
+
+int uname(struct utsname *result) {
+    if (sys(SYS_uname, result)) return -1;
+    snprintf(result->nodename, sizeof result->nodename, "%.64s", shared->name);
+    strcpy(result->release, "6.1.0");
+    strcpy(result->version, "#1");
+    return 0;
+}
+
+int getloadavg(double loads[], int count) {
+    memset(loads, 0, count * sizeof *loads);
+    return count;
+}
+
+/* Programs derive their number of workers from these. */
+long sysconf(int name) {
+    extern long __sysconf(int);
+    return name == _SC_NPROCESSORS_ONLN || name == _SC_NPROCESSORS_CONF ? PROCESSORS : __sysconf(name);
+}
+
+int get_nprocs(void) { return PROCESSORS; }
+
+int sched_getaffinity(pid_t pid UNUSED, size_t size, cpu_set_t *set) {
+    CPU_ZERO_S(size, set);
+    for (int processor = 0; processor < PROCESSORS; processor++) CPU_SET_S(processor, size, set);
+    return 0;
+}

@@ -1,0 +1,99 @@
+/* Signals.  The kernel delivers them, but only in a turn.  A logical id never reaches it, so a host can signal only its own processes. */
+#include "lockstep.h"
+
+#include <pthread.h>
+#include <sys/signalfd.h>
+
+/* Prefer the main thread, as Linux does.  Python runs its handlers only there. */
+int signal_process(int process, int number) {
+    pid_t real = shared->processes[process].real;
+    if (sys(SYS_getpgid, real) != sys(SYS_getpgid, 0)) return fail(ESRCH); /* the kernel has reaped it, and may have reused its id */
+    if (number == 0) return 0;
+    if (number == SIGSTOP || number == SIGTSTP) {
+        note("missing", "SIGSTOP");
+        return fail(EPERM);
+    }
+    int is_blocked = (shared->processes[process].mask & SIGNAL_BIT(number)) != 0;
+    int is_to_self = process == self && thread.is_main;
+    if (is_blocked ? sys(SYS_kill, real, number) : sys(SYS_tgkill, real, real, number)) return -1;
+    if (number == SIGKILL) ask(KILLED, process, 0);
+    else if (!is_to_self || is_blocked) report(SIGNALLED, process, is_blocked);
+    return 0;
+}
+
+static int signal_group(pid_t pid, int number) {
+    int group = pid ? -pid - shared->first_pid : shared->processes[self].group, result = fail(ESRCH);
+    for (int process = 0; process < shared->count; process++) {
+        int is_member = pid == -1 || shared->processes[process].group == group;
+        if (is_member && process != self && shared->processes[process].real && signal_process(process, number) == 0) result = 0;
+    }
+    return pid != -1 && shared->processes[self].group == group ? signal_process(self, number) : result;
+}
+
+int kill(pid_t pid, int number) {
+    if (number < 0 || number >= NSIG) return fail(EINVAL);
+    if (!is_scheduled()) return pid == getpid() ? raise(number) : fail(ESRCH);
+    if (pid <= 0) return signal_group(pid, number);
+    return find_process(pid) < 0 ? fail(ESRCH) : signal_process(find_process(pid), number);
+}
+
+int killpg(pid_t group, int number) { return group < 0 ? fail(EINVAL) : kill(-group, number); }
+
+int sigqueue(pid_t pid, int number, const union sigval value UNUSED) { return kill(pid, number); }
+
+int pthread_kill(pthread_t target, int number) {
+    int error = REAL(pthread_kill)(target, number);
+    if (!error && number && is_scheduled()) report(SIGNALLED, self, 1);
+    return error;
+}
+
+/* -- waiting for signals ------------------------------------------------------------------------- */
+
+int sigsuspend(const sigset_t *mask) { return ppoll(NULL, 0, NULL, mask); }
+
+int pause(void) { return ppoll(NULL, 0, NULL, NULL); }
+
+int sigtimedwait(const sigset_t *wanted, siginfo_t *details, const struct timespec *timeout) {
+    if (!is_scheduled()) return REAL(sigtimedwait)(wanted, details, timeout);
+    struct wait wait = {.deadline = timeout ? deadline_after(nanoseconds_of(timeout)) : NEVER};
+    for (;;) {
+        int number = REAL(sigtimedwait)(wanted, details, &(struct timespec){0});
+        if (number > 0) return number;
+        int error = wait_once(&wait);
+        if (error) return fail(error == EINTR ? EINTR : EAGAIN);
+    }
+}
+
+int sigwaitinfo(const sigset_t *wanted, siginfo_t *details) { return sigtimedwait(wanted, details, NULL); }
+
+int sigwait(const sigset_t *wanted, int *number) {
+    while ((*number = sigtimedwait(wanted, NULL, NULL)) < 0) {}
+    return 0;
+}
+
+/* A real signalfd shows the signals of the process that polls it, and that would be the simulator.  So the program gets a pipe.
+ * One in each process is enough for PostgreSQL. */
+static struct { int process, input, has_reader; sigset_t wanted; } forwarding;
+
+int signalfd(int file, const sigset_t *wanted, int flags) {
+    if (!is_scheduled()) return REAL(signalfd)(file, wanted, flags);
+    forwarding.wanted = *wanted;
+    if (file >= 0) return file;
+    int ends[2];
+    if (sys(SYS_pipe2, ends, flags)) return -1;
+    if (forwarding.has_reader && forwarding.process == self) release(forwarding.input);
+    forwarding.input = reserve(ends[1]);
+    forwarding.process = self;
+    forwarding.has_reader = 1;
+    return ends[0];
+}
+
+void forward_signals(void) {
+    if (!forwarding.has_reader || forwarding.process != self) return;
+    int error = errno;
+    for (int number; (number = sys(SYS_rt_sigtimedwait, &forwarding.wanted, NULL, &(struct timespec){0}, sizeof(uint64_t))) > 0;) {
+        struct signalfd_siginfo details = {.ssi_signo = number};
+        sys(SYS_write, forwarding.input, &details, sizeof details);
+    }
+    errno = error;
+}

@@ -1,0 +1,170 @@
+/* Start a host, by a fork of a process that has already loaded its program.  fork_server.py is the other side. */
+#include "lockstep.h"
+
+#include <grp.h>
+#include <pthread.h>
+#include <sys/mman.h>
+#include <sys/personality.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+
+#define DETACHED_PID 100
+#define PID_RANGE 30000
+
+/* These must match fork_server.py. */
+enum { START, REAP };
+enum { CHANNEL, POLLER, ROOT, OUTPUT, ERRORS, NOTES, LIFELINE, PASSED };
+struct request { int64_t kind, value, flags, real_start; char name[MAX_PAYLOAD]; };
+
+static struct host detached;
+struct host *shared = &detached;
+int self, touches;
+
+static int control = -1;
+
+static void abort_start(const char *what) {
+    perror(what);
+    _exit(1);
+}
+
+/* Remove a variable from the environment, and return its value or NULL.  A program such as bash may have its own unsetenv. */
+static const char *take_variable(const char *prefix) {
+    char **entry = environ;
+    while (*entry && !starts_with(*entry, prefix)) entry++;
+    if (!*entry) return NULL;
+    const char *value = *entry + strlen(prefix);
+    for (; *entry; entry++) entry[0] = entry[1];
+    return value;
+}
+
+static void map_host(void) {
+    void *memory = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, MEMORY_FD, 0);
+    if (memory == MAP_FAILED) abort_start("cannot map the shared memory");
+    shared = memory;
+    for (int descriptor = MEMORY_FD; descriptor < FIRST_THREAD_FD; descriptor++) mark_reserved(descriptor);
+}
+
+static void move(int descriptor, int target) {
+    if (descriptor == target) return;
+    if (sys(SYS_dup3, descriptor, target, 0) < 0) abort_start("cannot move a descriptor; raise the limit on open files");
+    sys(SYS_close, descriptor);
+}
+
+/* Make this child of the fork server the first process of a host. */
+static void attach(const struct request *request, const int *passed) {
+    sys(SYS_close, control);
+    move(passed[OUTPUT], STDOUT_FILENO);
+    move(passed[ERRORS], STDERR_FILENO);
+    move(passed[ROOT], ROOT_FD);
+    move(passed[NOTES], NOTES_FD);
+    move(passed[LIFELINE], LIFELINE_FD);
+    move(sys(SYS_memfd_create, "lockstep", 0), MEMORY_FD);
+    if (sys(SYS_ftruncate, MEMORY_FD, sizeof *shared)) abort_start("cannot create the shared memory");
+    map_host();
+    shared->entropy = request->value;
+    shared->first_pid = DETACHED_PID + shared->entropy % PID_RANGE; /* programs seed rand with it, and Sentinels with equal seeds split every vote */
+    shared->flags = request->flags;
+    shared->real_start = request->real_start;
+    memcpy(shared->name, request->name, sizeof shared->name - 1);
+    shared->processes[shared->count++] = (struct process){.real = sys(SYS_getpid), .parent = -1, .alarm = NEVER};
+    if (sys(SYS_readlinkat, AT_FDCWD, ROOT_PATH, shared->root, sizeof shared->root - 1) < 0) abort_start("cannot read /proc");
+    if (sys(SYS_chdir, ROOT_PATH HOME_PATH)) abort_start("cannot enter the host's folder");
+    confine_files();
+    thread = (struct thread){.channel = reserve(passed[CHANNEL]), .poller = reserve(passed[POLLER]), .is_main = 1};
+    block_signals();
+    await_turn(0);
+    set_mask(0);
+}
+
+/* Wait for all processes of a group that was killed, and return the status of its first. */
+static int reap(pid_t group) {
+    int first = 0, status;
+    for (pid_t ended; (ended = sys(SYS_wait4, -group, &status, 0, NULL)) > 0 || errno == EINTR;) {
+        if (ended == group) first = status;
+    }
+    return first;
+}
+
+/* Answer requests until the simulator ends.  Return only in a new host.
+ * This loop is C, so that every host of a Python program starts from the same heap. */
+void lockstep_serve(void) {
+    prctl(PR_SET_CHILD_SUBREAPER, 1);
+    for (int64_t answer = 0;;) {
+        struct request request = {0};
+        int passed[PASSED];
+        send_message(control, &answer, sizeof answer, NULL, 0);
+        if (receive_message(control, &request, sizeof request, passed, PASSED) <= 0) _exit(0);
+        if (request.kind == REAP) {
+            answer = reap(request.value);
+            continue;
+        }
+        answer = REAL(fork)();
+        if (answer >= 0) sys(SYS_setpgid, answer, 0);
+        if (answer == 0) {
+            attach(&request, passed);
+            return;
+        }
+        if (answer < 0) answer = -errno;
+        for (int index = 0; index < PASSED; index++) sys(SYS_close, passed[index]);
+    }
+}
+
+int lockstep_count_touches(void) { return touches; }
+
+/* Continue as the thread that has called exec, or that posix_spawn has created. */
+static void continue_thread(const char *state) {
+    int is_spawned = 0;
+    map_host();
+    sscanf(state, "%d %d %d %d %d", &self, &thread.number, &thread.channel, &thread.poller, &is_spawned);
+    thread.is_main = 1;
+    mark_reserved(thread.channel);
+    mark_reserved(thread.poller);
+    sys(SYS_fcntl, thread.channel, F_SETFD, FD_CLOEXEC);
+    sys(SYS_fcntl, thread.poller, F_SETFD, FD_CLOEXEC);
+    if (is_spawned) {
+        uint64_t mask = block_signals();
+        await_turn(0);
+        set_mask(mask);
+        return;
+    }
+    forget_waiters(self);
+    report(EXECUTED, 0, 0);
+}
+
+/* Python hashes many objects by their address.  A container may refuse this, and then only runs in one process have equal addresses. */
+static void fix_addresses(char **arguments) {
+    int current = personality(0xFFFFFFFF);
+    if (current < 0 || current & ADDR_NO_RANDOMIZE || personality(current | ADDR_NO_RANDOMIZE) < 0) return;
+    if (personality(0xFFFFFFFF) & ADDR_NO_RANDOMIZE) sys(SYS_execve, arguments[0], arguments, environ);
+}
+
+static long read_number(const char *name) {
+    const char *text = getenv(name);
+    return text ? strtol(text, NULL, 10) : 0;
+}
+
+__attribute__((constructor)) static void start(int count UNUSED, char **arguments) {
+    pthread_atfork(NULL, NULL, adopt_child);
+    const char *state = take_variable("LOCKSTEP_THREAD=");
+    if (state) {
+        take_variable("LD_PRELOAD=");
+        continue_thread(state);
+        return;
+    }
+    detached.first_pid = DETACHED_PID;
+    detached.wall = read_number("LOCKSTEP_WALL") * SECOND;
+    control = read_number("LOCKSTEP_CONTROL");
+    if (control) fix_addresses(arguments);
+    int user = read_number("LOCKSTEP_USER");
+    if (user && geteuid() == 0 && (setgroups(0, NULL) || setgid(user) || setuid(user))) abort_start("cannot become the user nobody");
+    if (!control) return; /* a tool such as initdb, whose children need the variables too */
+
+    move(read_number("LOCKSTEP_LIBRARY"), LIBRARY_FD);
+    move(read_number("LOCKSTEP_LIFELINE"), LIFELINE_FD);
+    detached.flags = read_number("LOCKSTEP_FLAGS");
+    while (take_variable("LOCKSTEP_") || take_variable("LD_PRELOAD=")) {}
+    forbid_calls();
+    if (is_app()) return; /* zygote.py calls lockstep_serve after its imports */
+    hook_postgres();
+    lockstep_serve();
+}

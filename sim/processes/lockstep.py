@@ -1,0 +1,296 @@
+"""Run the threads of a host's real processes one at a time.  `library/turns.c` is the other side.
+
+A parked thread becomes runnable when its deadline passes, when a descriptor in its poller is ready, or when another thread wakes or signals
+it.  It then runs until it would wait again.  Only one thread runs, so the kernel's state between two turns depends on nothing else.
+
+This module uses the real operating system, so a host must call it inside `outside`.
+"""
+
+from __future__ import annotations
+
+import _socket
+import os
+import select
+import socket
+import struct
+from collections.abc import Callable, Sequence
+from contextlib import closing, suppress
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from .fork_server import HostGroup
+from .protocol import DUMP_STACKS, HEADER, NEVER, RUN, Answer, Message, Report, receive
+from .stuck import PATIENCE, TurnWatch, await_end
+
+__all__ = ["Lockstep", "Process"]
+
+_PARKED, _THREAD_ENDED, _WOKE, _SIGNALLED, _EXECUTED, _STARTED, _KILLED = map(int, list(Report)[:7])
+_RECEIVE_TIMEOUT = struct.pack("ll", 0, round(PATIENCE * 1e6))
+_NO_SIGNAL = int(socket.MSG_NOSIGNAL)
+_CHUNK = 1 << 16
+
+
+@dataclass(eq=False, slots=True)
+class Process:
+    """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first."""
+
+    number: int
+    pid: int
+    parent: Process | None
+    threads: list[_Thread] = field(default_factory=list)
+
+
+@dataclass(eq=False, slots=True)
+class _Thread:
+    """One thread.  `deadline` is in nanoseconds on the monotonic clock, and `signal` is sent to its process at its next turn."""
+
+    number: int
+    process: Process
+    channel: _socket.socket
+    poller: int
+    deadline: int = NEVER
+    signal: int = 0
+
+
+class Lockstep:
+    """One start of a host.
+
+    Args:
+        group: The host's first process, which has not had a turn yet.
+        watch: Decides when a turn has taken too much real time.
+
+    Attributes:
+        processes: The live processes by number, the oldest first.  The host ends with process 0.
+        running: The process that has the turn, or had the latest one.
+        starts: The number of processes and programs that have started.
+        answer: Answers the questions that are not about threads.
+        choose_order: Takes the number of runnable threads, and returns their order or None for oldest first.
+        is_halted: Set it to end a batch after the current turn.
+        is_querying: True during `query`.
+    """
+
+    def __init__(self, group: HostGroup, watch: TurnWatch) -> None:
+        self.running = Process(0, group.pid, None)
+        self.processes = {0: self.running}
+        self.starts = 0
+        self.answer: Callable[[Message], Answer] = lambda _message: 0
+        self.choose_order: Callable[[int], Sequence[int] | None] = lambda _count: None
+        self.is_halted = self.is_querying = False
+        self.runnable: dict[int, _Thread] = {}
+        self._group = group
+        self._watch = watch
+        self._threads: dict[int, _Thread] = {}
+        self._poller = select.poll()
+        self._callbacks: dict[int, Callable[[int], None]] = {}
+        self._wall = self._monotonic = 0
+
+    def begin(self) -> None:
+        """Wait until the first process is parked."""
+        self._add_thread(0, self.running, self._group.channel, self._group.poller)
+
+    @property
+    def deadline(self) -> int:
+        """The earliest time at which a thread wakes by itself, in nanoseconds on the monotonic clock, or `NEVER`."""
+        return min([thread.deadline for thread in self._threads.values()], default=NEVER)
+
+    def set_time(self, wall: int, monotonic: int) -> None:
+        """Set the clocks, in nanoseconds."""
+        self._wall, self._monotonic = wall, monotonic
+        for thread in self._threads.values():
+            if thread.deadline <= monotonic:
+                self.runnable[thread.number] = thread
+
+    def send_signal(self, process: Process, number: int) -> None:
+        """Send a signal to a process, at the beginning of its next turn."""
+        main = self.runnable[process.threads[0].number] = process.threads[0]
+        main.signal = number
+
+    # -- descriptors ------------------------------------------------------------------------------
+
+    def watch(self, descriptor: int, callback: Callable[[int], None], events: int = select.POLLIN) -> None:
+        """Call `callback` with the events of a descriptor whenever it has any after a turn."""
+        self._callbacks[descriptor] = callback
+        self._poller.register(descriptor, events)
+
+    def unwatch(self, descriptor: int) -> None:
+        """Stop watching a descriptor."""
+        if self._callbacks.pop(descriptor, None) is not None:
+            self._poller.unregister(descriptor)
+
+    def poll(self) -> None:
+        """Call the callbacks of the ready descriptors, in the order in which they were first watched."""
+        callbacks = self._callbacks
+        for descriptor, events in self._poller.poll(0):
+            callback = callbacks.get(descriptor)
+            if callback is not None:
+                callback(events)
+
+    def query(self, folder: Path, name: str, request: bytes) -> bytes:
+        """Send a request to the Unix socket `name` in a folder, and return what is answered without any time passing."""
+        reply = b""
+        with closing(self.connect(folder, name)) as connection, suppress(OSError):
+            connection.send(request, _NO_SIGNAL)
+            self.is_querying = True
+            try:
+                self.poll()
+                while self.runnable:
+                    self.run_batch()
+            finally:
+                self.is_querying = False
+            while data := connection.recv(_CHUNK):
+                reply += data
+        return reply
+
+    @staticmethod
+    def connect(folder: Path, name: str) -> _socket.socket:
+        """Return a non-blocking connection to a Unix socket.  If nothing listens there, its first use raises `OSError`."""
+        connection = _socket.socket(socket.AF_UNIX)
+        connection.setblocking(False)
+        descriptor = os.open(folder, os.O_PATH)  # the full path may be too long for a socket
+        connection.connect_ex(f"/proc/self/fd/{descriptor}/{name}")
+        os.close(descriptor)
+        return connection
+
+    # -- turns ------------------------------------------------------------------------------------
+
+    def run_batch(self) -> None:
+        """Give a turn to each thread that is runnable now.
+
+        Raises:
+            StuckError: A turn took too much real time.
+        """
+        runnable = self.runnable
+        batch = sorted(runnable)
+        order = self.choose_order(len(batch)) if len(batch) > 1 else None
+        for place in order or range(len(batch)):
+            thread = runnable.get(batch[place])
+            if thread is not None:
+                self._run(thread)
+            if self.is_halted:
+                return
+
+    def _run(self, thread: _Thread) -> None:
+        del self.runnable[thread.number]
+        self.running = thread.process
+        number, thread.signal = thread.signal, 0
+        self._command(thread, HEADER.pack(RUN, self._wall, self._monotonic, number))
+        self.poll()
+
+    def dump_stacks(self, process: Process) -> None:
+        """Let a Python process write the stacks of its threads to the notes.  This does not change the run."""
+        self._command(process.threads[0], HEADER.pack(DUMP_STACKS, 0, 0, 0))
+
+    def _command(self, thread: _Thread, command: bytes) -> None:
+        """Send a command, unless it is empty, and handle the thread's messages until it is parked or has ended."""
+        while True:
+            if command:
+                with suppress(ConnectionError):
+                    thread.channel.send(command, _NO_SIGNAL)
+            message = self._receive(thread)
+            if message is None:
+                self._remove_process(thread.process)
+                return
+            if message.kind == _PARKED:
+                thread.deadline = message.first
+                return
+            if message.kind == _THREAD_ENDED:
+                self._end_thread(thread, message.first)
+                return
+            command = self._handle(thread, message)
+
+    def _receive(self, thread: _Thread) -> Message | None:
+        waits = 0
+        while True:
+            try:
+                return receive(thread.channel)
+            except BlockingIOError:
+                waits += 1
+                self._watch.check(thread.process.pid, waits)
+
+    def _handle(self, thread: _Thread, message: Message) -> bytes:
+        """Act on a message, and return the answer or b"" if it needs none."""
+        kind = message.kind
+        if kind == _WOKE:
+            if message.first in self._threads:
+                self.runnable[message.first] = self._threads[message.first]
+            return b""
+        if kind == _SIGNALLED:
+            if message.first in self.processes:
+                threads = self.processes[message.first].threads
+                self._wake(threads if message.second else threads[:1])
+            return b""
+        if kind == _EXECUTED:
+            self.starts += 1
+            for other in [other for other in thread.process.threads if other is not thread]:
+                self._remove_thread(other)
+            return b""
+        answer: Answer = 0
+        if kind == _STARTED:
+            self._start(thread.process, message)
+        elif kind == _KILLED:
+            if message.first in self.processes:
+                self._remove_process(self.processes[message.first])
+        else:
+            answer = self.answer(message)
+        if isinstance(answer, bytes):
+            return HEADER.pack(0, 0, len(answer), 0) + answer
+        return HEADER.pack(0, answer, 0, 0)
+
+    def _wake(self, threads: Sequence[_Thread]) -> None:
+        for thread in threads:
+            self.runnable[thread.number] = thread
+
+    # -- starting and ending ----------------------------------------------------------------------
+
+    def _start(self, creator: Process, message: Message) -> None:
+        process = creator
+        if message.third:
+            self.starts += 1
+            process = self.processes[message.second] = Process(message.second, message.third, creator)
+        channel, poller = message.descriptors
+        self._add_thread(message.first, process, _socket.socket(fileno=channel), poller)
+
+    def _add_thread(self, number: int, process: Process, channel: _socket.socket, poller: int) -> None:
+        channel.setblocking(True)  # whatever the default timeout is
+        channel.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _RECEIVE_TIMEOUT)
+        thread = self._threads[number] = self.runnable[number] = _Thread(number, process, channel, poller)
+        process.threads.append(thread)
+        self.watch(poller, lambda _events: self.runnable.__setitem__(number, thread))
+        self._command(thread, b"")
+
+    def _end_thread(self, thread: _Thread, real_id: int) -> None:
+        process = thread.process
+        if len(process.threads) == 1:
+            self._remove_process(process)
+            return
+        await_end(process.pid, real_id, self._watch)
+        self._remove_thread(thread)
+
+    def _remove_thread(self, thread: _Thread) -> None:
+        del self._threads[thread.number]
+        self.runnable.pop(thread.number, None)
+        thread.process.threads.remove(thread)
+        self.unwatch(thread.poller)
+        thread.channel.close()
+        os.close(thread.poller)
+
+    def _remove_process(self, process: Process) -> None:
+        """Wait until a process is a zombie.  Only then are its descriptors closed, and its parent's SIGCHLD pending."""
+        await_end(process.pid, None, self._watch)
+        del self.processes[process.number]
+        for thread in process.threads[:]:
+            self._remove_thread(thread)
+        if process.number == 0:
+            self.is_halted = True
+        elif process.parent is not None:
+            self._wake(process.parent.threads)
+
+    def close(self) -> None:
+        """End all processes at once, without any of their cleanup code."""
+        self._group.close()
+        for thread in list(self._threads.values()):
+            self._remove_thread(thread)
+        self.processes.clear()
+        self._callbacks.clear()
+        self.answer = lambda _message: 0
+        self.choose_order = lambda _count: None

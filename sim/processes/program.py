@@ -1,0 +1,87 @@
+"""The base class of host programs that run as real processes."""
+
+from __future__ import annotations
+
+import signal
+from abc import ABC, abstractmethod
+from collections.abc import Mapping
+from math import inf
+from typing import TYPE_CHECKING, ClassVar
+
+from ..machine import SimHost
+from ..runtime.watchdog import watchdog
+from .engine import LockstepEngine
+from .errors import ServerError
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..scenario import Scenario
+
+__all__ = ["ProcessProgram", "describe_status", "find_process_hosts", "prepare_process_hosts"]
+
+
+class ProcessProgram(ABC):
+    """A host program that runs as real processes.  It holds no state of a run, so any number of hosts and runs can share it."""
+
+    is_app: ClassVar[bool] = False
+    stop_signal: ClassVar[int] = signal.SIGTERM
+    """The signal that the first process gets when its host gets SIGTERM."""
+    patience = 0.8
+    """The real time that one turn may take, as a multiple of the watchdog's limit."""
+
+    @abstractmethod
+    def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
+        """Do all that the host `name` needs before a run.  `programs` has those of all hosts.  Only the first call in a process is slow.
+
+        Raises:
+            AuthorError: Something is missing, or the declaration has an error.
+        """
+
+    @abstractmethod
+    def start(self, machine: Machine, engine: LockstepEngine) -> None:
+        """Set `machine.server` if this is the first incarnation, and call `engine.launch`."""
+
+    def create_engine(self, machine: Machine) -> LockstepEngine:
+        """Return the engine for a new incarnation."""
+        return LockstepEngine(machine, self)
+
+    def __call__(self, host: object) -> None:
+        """Refuse to run, because only a machine can start this program."""
+        if not isinstance(host, SimHost):
+            raise ServerError(f"{self} runs only in the simulator, and not on real processes")
+        advice = "put it directly into the scenario's `hosts` or `outsiders`"
+        host._machine.world.drive.abort(ServerError(f"the program of {host.name} calls {self}, which cannot be wrapped: {advice}"))
+
+    def find_time_limit(self) -> float:
+        """Return the most real seconds of one turn."""
+        return watchdog.limit * self.patience if watchdog.limit > 0 else inf
+
+    def read_line(self, machine: Machine, level: str, line: str) -> None:
+        """Record a line of the processes' output."""
+        machine.world.event_log.log(level, line)
+
+    def report_exit(self, machine: Machine, status: int) -> None:
+        """Record the crash of a host whose first process has ended with `status`, which is negative for a signal."""
+        machine.world.crash_now(machine, "Exit", f"its first process {describe_status(status)}", "", ())
+
+
+def describe_status(status: int) -> str:
+    """Return a phrase such as `ended with the status 1`."""
+    if status > 0 or -status not in set(signal.Signals):
+        return f"ended with the status {status}"
+    return f"was killed by {signal.Signals(-status).name}"
+
+
+def find_process_hosts(scenario: Scenario | type[Scenario]) -> list[tuple[str, ProcessProgram]]:
+    """Return the name and the program of each host with real processes, in any version of the scenario."""
+    groups = (scenario.hosts, scenario.outsiders, scenario.spares, *scenario.versions.values())
+    return [(name, program) for group in groups for name, program in group.items() if isinstance(program, ProcessProgram)]
+
+
+def prepare_process_hosts(scenario: Scenario | type[Scenario]) -> None:
+    """Prepare the hosts with real processes, the servers first.  See `ProcessProgram.prepare_among`."""
+    hosts = find_process_hosts(scenario)
+    if hosts:
+        programs = {**scenario.hosts, **scenario.outsiders, **scenario.spares}
+        for name, program in sorted(hosts, key=lambda host: host[1].is_app):
+            program.prepare_among(name, programs, scenario.loop)

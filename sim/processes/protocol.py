@@ -1,0 +1,90 @@
+"""The messages and constants that the simulator shares with the preloaded library.  They must match `library/lockstep.h`."""
+
+from __future__ import annotations
+
+import _socket
+import socket
+import struct
+from enum import IntEnum, IntFlag
+from typing import NamedTuple
+
+__all__ = [
+    "DUMP_STACKS",
+    "FILLER",
+    "HEADER",
+    "HOME",
+    "NEVER",
+    "NOT_SIMULATED",
+    "RUN",
+    "SKELETON_MODE",
+    "Answer",
+    "Flag",
+    "Message",
+    "Report",
+]
+__all__ += ["receive"]
+
+NEVER = 2**63 - 1
+NOT_SIMULATED = -(2**63)
+"""The answer about a socket that the relay does not know."""
+HOME = "/home/host"
+"""The working directory and home folder, as the processes see it."""
+SKELETON_MODE = 0o1711
+"""The mode of a folder that only leads to the host's own folders."""
+FILLER = 65536
+"""The bytes that keep a connecting socket unwritable."""
+
+RUN, DUMP_STACKS = range(2)
+HEADER = struct.Struct("4q")
+
+_MAX_SIZE = HEADER.size + 256
+_ATTACHED = socket.CMSG_SPACE(8)
+_CLOSE_ON_EXEC = int(socket.MSG_CMSG_CLOEXEC)
+
+
+class Flag(IntFlag):
+    """The options of one start of a host."""
+
+    IS_APP = 1
+    NOTES_READS = 2
+
+
+class Report(IntEnum):
+    """The kinds of a thread's messages.  It waits for an answer to those from `STARTED` on."""
+
+    PARKED, THREAD_ENDED, WOKE, SIGNALLED, EXECUTED = 0, 1, 2, 3, 4
+    STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE = 5, 6, 7, 8, 9, 10
+    OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER = 11, 12, 13, 14, 15, 16, 17
+    SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE = 18, 19, 20, 21, 22
+
+
+class Message(NamedTuple):
+    """A thread's message.  The receiver must close the `descriptors`."""
+
+    kind: int
+    first: int
+    second: int
+    third: int
+    payload: bytes
+    descriptors: tuple[int, ...]
+
+
+Answer = int | bytes
+"""A result or a negative errno, or else the payload of a success."""
+
+
+def receive(channel: _socket.socket) -> Message | None:
+    """Return the next message, or None if the sender has ended.
+
+    Raises:
+        BlockingIOError: The channel's timeout has passed.
+    """
+    try:
+        data, attached, _, _ = channel.recvmsg(_MAX_SIZE, _ATTACHED, _CLOSE_ON_EXEC)
+    except ConnectionError:
+        return None
+    if not data:
+        return None
+    kind, first, second, third = HEADER.unpack_from(data)
+    descriptors = tuple(memoryview(attached[0][2]).cast("i")) if attached else ()
+    return Message(kind, first, second, third, data[HEADER.size :], descriptors)

@@ -1,0 +1,244 @@
+"""Make the socket calls of real processes on simulated sockets.  `library/sockets.c` is the other side, and `links.py` moves the data."""
+
+from __future__ import annotations
+
+import _socket
+import socket
+import struct
+from collections.abc import Callable, Mapping
+from errno import EINPROGRESS, ENOPROTOOPT, EOPNOTSUPP
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..kernel.address import format_endpoint, resolve
+from ..kernel.datagram_socket import DatagramSocket
+from ..kernel.descriptors import OPEN_FILES
+from ..kernel.stream_socket import StreamSocket
+from ..runtime.engine import Watch
+from .addresses import decode_address, encode_address
+from .errors import HostKilledError
+from .links import DatagramLink, Handshake, Link, StreamLink
+from .lockstep import Lockstep
+from .protocol import NOT_SIMULATED, Answer, Message, Report
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["Relay", "SocketOptions"]
+
+SocketOptions = Mapping[tuple[int, int], int]
+"""Values for `setsockopt`, by level and option."""
+
+_INT = struct.Struct("i")
+
+
+class Relay:
+    """The sockets of one start of a host.
+
+    Attributes:
+        create_handshake: Returns the filter for a connection that was accepted on a port.
+        options: Options for accepted connections, besides those that the processes set.
+        on_send: Called with a TCP link after each of its sends.
+        accepted: The number of accepted connections.
+        has_new_connection: Set when a connection begins to wait for `accept`.  The caller resets it.
+    """
+
+    def __init__(self, machine: Machine, lockstep: Lockstep) -> None:
+        self.create_handshake: Callable[[int], Handshake] = lambda _port: Handshake()
+        self.options: SocketOptions = {}
+        self.on_send: Callable[[Link], None] | None = None
+        self.accepted = 0
+        self.has_new_connection = False
+        self.pending: dict[Link | Callable[[], None], None] = {}
+        """The links with news for the processes."""
+        self._machine = machine
+        self._handle = machine.handle
+        self._lockstep = lockstep
+        self._links: dict[int, Link] = {}
+        """By the inode of the processes' socket.  A closed link stays, because they may still ask about it."""
+        self._stack = machine.kernel()
+        self._stack.descriptors.limit = OPEN_FILES[1], OPEN_FILES[1]  # each process has a real limit of its own
+
+    def _mark(self, link: Link) -> None:
+        self.pending[link] = None
+
+    def deliver(self) -> None:
+        """Pass the news of all simulated sockets to the processes."""
+        while self.pending:
+            link = next(iter(self.pending))
+            del self.pending[link]
+            if not isinstance(link, Link):
+                link()
+            elif not link.is_closed:
+                link.deliver()
+                self.has_new_connection |= link.socket.listening
+
+    def find_connection(self, process: int) -> Link | None:
+        """Return the open connection on which a process has last sent data."""
+        return next((link for link in reversed(self._links.values()) if link.process == process and not link.is_closed), None)
+
+    def discard(self) -> None:
+        """Close all real sockets."""
+        for link in self._links.values():
+            link.discard()
+        self._links.clear()
+        self.pending.clear()
+
+    # -- the calls of the processes ---------------------------------------------------------------
+
+    def answer(self, message: Message) -> Answer:
+        """Make a socket call of the running process."""
+        try:
+            answer = self._call(message)
+        except OSError as error:
+            answer = -(error.errno or EOPNOTSUPP)
+        if self._machine.handle is not self._handle:
+            raise HostKilledError
+        return answer
+
+    def _call(self, message: Message) -> Answer:
+        if message.kind == Report.RESOLVE:
+            return self._resolve(message)
+        if message.kind == Report.OPEN:
+            return self._open(message)
+        if message.kind == Report.ACCEPT:
+            return self._accept(message)
+        link = self._links.get(message.first)
+        if link is None:
+            return NOT_SIMULATED
+        return _CALLS[message.kind](self, link, message)
+
+    def _resolve(self, message: Message) -> Answer:
+        addresses = resolve(self._machine.world, message.payload.decode(errors="replace"))
+        if not addresses:
+            return -1
+        return addresses[message.first == socket.AF_INET6].encode()
+
+    def _open(self, message: Message) -> Answer:
+        end = _socket.socket(fileno=message.descriptors[0])
+        if message.second == socket.SOCK_STREAM:
+            self._add_stream(message.third, end, StreamSocket(self._stack, message.first, 0))
+        else:
+            self._links[message.third] = DatagramLink(self._lockstep, end, DatagramSocket(self._stack, message.first, 0), self._mark)
+        return 0
+
+    def _add_stream(self, inode: int, end: _socket.socket, simulated: StreamSocket) -> StreamLink:
+        link = self._links[inode] = StreamLink(self._lockstep, end, simulated, self._mark)
+        link.on_send = self.on_send
+        return link
+
+    def _accept(self, message: Message) -> Answer:
+        end = _socket.socket(fileno=message.descriptors[0])
+        listener = self._links.get(message.first)
+        if not isinstance(listener, StreamLink):
+            end.close()
+            return NOT_SIMULATED
+        listener.has_token = False
+        try:
+            link = self._admit(listener.socket, message.third, end)
+        except OSError:
+            end.close()
+            raise
+        listener.deliver()
+        if type(link.handshake) is Handshake:
+            link.deliver()  # a filter may run the processes, which is impossible during a turn
+        assert link.socket.peer is not None
+        return encode_address(format_endpoint(link.socket.peer, link.socket.family), link.socket.family)
+
+    def _admit(self, listener: StreamSocket, inode: int, end: _socket.socket) -> StreamLink:
+        accepted, _ = listener.accept()
+        assert isinstance(accepted, StreamSocket)
+        for (level, option), value in self.options.items():
+            accepted.set_option(level, option, _INT.pack(value))
+        self.accepted += 1
+        link = self._add_stream(inode, end, accepted)
+        link.is_connected = True
+        link.handshake = self.create_handshake(accepted.getsockname()[1])
+        self._mark(link)
+        return link
+
+    def forward(self, port: int, folder: Path, name: str) -> None:
+        """Listen on a simulated port for a server that has only the Unix socket `name` in a folder."""
+        listener = StreamSocket(self._stack, socket.AF_INET6, 0)
+        self._stack.descriptors.add(listener)
+        listener.set_option(socket.SOL_SOCKET, socket.SO_REUSEADDR, _INT.pack(1))
+        listener.bind(("::", port))
+        listener.listen(socket.SOMAXCONN)
+
+        def accept_all() -> None:
+            watch.wake = lambda _value: self.pending.setdefault(accept_all)
+            while listener.readable:
+                self._admit(listener, -self.accepted - 1, self._lockstep.connect(folder, name))
+
+        watch = Watch()
+        listener.waiting.watches.append(watch)
+        accept_all()
+
+    def _bind(self, link: Link, message: Message) -> Answer:
+        self._lockstep.poll()  # the process may have closed another socket on this port during its turn
+        link.socket.bind(decode_address(message.payload, link.socket.family))
+        return 0
+
+    def _listen(self, link: Link, message: Message) -> Answer:
+        link.socket.listen(message.second)
+        return 0
+
+    def _connect(self, link: Link, message: Message) -> Answer:
+        try:
+            link.socket.connect(decode_address(message.payload, link.socket.family))
+        except OSError as error:
+            if isinstance(link, StreamLink) and error.errno == EINPROGRESS:
+                link.is_connecting = True
+                self._mark(link)
+            raise
+        return 0
+
+    def _find_local(self, link: Link, _message: Message) -> Answer:
+        return encode_address(link.socket.getsockname(), link.socket.family)
+
+    def _find_peer(self, link: Link, _message: Message) -> Answer:
+        return encode_address(link.socket.getpeername(), link.socket.family)
+
+    def _set_option(self, link: Link, message: Message) -> Answer:
+        try:
+            link.socket.set_option(*divmod(message.second >> 32, 1 << 16), message.payload)
+        except OSError as error:
+            if error.errno not in (ENOPROTOOPT, EOPNOTSUPP):  # the options that are not simulated only tune the kernel
+                raise
+        return 0
+
+    def _get_option(self, link: Link, message: Message) -> Answer:
+        option = divmod(message.second >> 32, 1 << 16)
+        if option == (socket.SOL_SOCKET, socket.SO_ERROR) and link.error:
+            return _INT.pack(self._take_error(link, message))
+        return link.socket.get_option(*option)
+
+    def _take_error(self, link: Link, _message: Message) -> int:
+        error, link.error = link.error, 0
+        return error
+
+    def _set_destination(self, link: Link, message: Message) -> Answer:
+        if isinstance(link, DatagramLink):
+            link.collect(0)
+            link.destination = decode_address(message.payload, link.socket.family)
+        return 0
+
+    def _find_source(self, link: Link, message: Message) -> Answer:
+        if not isinstance(link, DatagramLink) or not link.sources:
+            return NOT_SIMULATED
+        source = link.sources[0] if message.second else link.sources.popleft()
+        return encode_address(source, link.socket.family)
+
+
+_CALLS: Mapping[int, Callable[[Relay, Link, Message], Answer]] = {
+    Report.BIND: Relay._bind,
+    Report.LISTEN: Relay._listen,
+    Report.CONNECT: Relay._connect,
+    Report.LOCAL: Relay._find_local,
+    Report.PEER: Relay._find_peer,
+    Report.SET_OPTION: Relay._set_option,
+    Report.GET_OPTION: Relay._get_option,
+    Report.TAKE_ERROR: Relay._take_error,
+    Report.DESTINATION: Relay._set_destination,
+    Report.SOURCE: Relay._find_source,
+}

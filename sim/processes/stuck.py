@@ -1,0 +1,106 @@
+"""Notice a real process that does not end its turn.  Like the watchdog, this depends on the speed of the machine."""
+
+from __future__ import annotations
+
+import os
+import re
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+
+from ..base.c_library import BuildError, list_macros
+from .errors import StuckError
+
+__all__ = ["PATIENCE", "TurnWatch", "await_end"]
+
+PATIENCE = 0.2
+"""The real seconds between two looks at a process that has the turn."""
+
+_BLOCKED_LOOKS = 15
+"""No other thread runs, so one that sleeps in the kernel at this many successive looks will not wake."""
+_YIELDS_PER_LOOK = 20_000
+_RECEIVING = "recvmsg"
+"""The system call in which a parked thread sleeps."""
+
+
+class TurnWatch:
+    """The limit on the real time of one turn.
+
+    Args:
+        limit: The most seconds.
+        on_wait: Called at each look.
+    """
+
+    def __init__(self, limit: float, on_wait: Callable[[], None]) -> None:
+        self._limit = limit
+        self._on_wait = on_wait
+        self._blocked = 0
+
+    def check(self, pid: int, looks: int) -> None:
+        """Look at the process that has the turn.  `looks` counts the looks of this turn.
+
+        Raises:
+            StuckError: The process is blocked, or has computed for too long.
+        """
+        self._on_wait()
+        if looks == 1 or not _is_asleep(pid):
+            self._blocked = 0
+        self._blocked += 1
+        if self._blocked >= _BLOCKED_LOOKS:
+            raise StuckError(f"it waits in {_name_call(pid)}, which cannot wait in virtual time")
+        if looks * PATIENCE >= self._limit:
+            raise StuckError(f"it was still computing after {self._limit:g} s of real time")
+
+
+def _read_state(task: str) -> bytes:
+    """Return the letter for the state of a thread, such as `Z`, or b"" if it no longer exists."""
+    try:
+        descriptor = os.open(f"{task}/stat", os.O_RDONLY)
+        try:
+            return os.read(descriptor, 256).rpartition(b") ")[2][:1]
+        finally:
+            os.close(descriptor)
+    except OSError:
+        return b""
+
+
+def _list_tasks(pid: int) -> list[str]:
+    try:
+        return [f"/proc/{pid}/task/{name}" for name in os.listdir(f"/proc/{pid}/task")]  # noqa: PTH208  # this is called at each exit
+    except OSError:
+        return []
+
+
+def _is_asleep(pid: int) -> bool:
+    return all(_read_state(task) in (b"S", b"T", b"Z") for task in _list_tasks(pid))
+
+
+def _name_call(pid: int) -> str:
+    """Return a phrase for the system call in which a process is blocked."""
+    names: dict[str, str] = {}
+    with suppress(BuildError):
+        names = {number: name for name, number in re.findall(r"#define __NR(?:3264)?_(\w+) (\d+)", list_macros("sys/syscall.h"))}
+    found = "a system call"
+    for task in _list_tasks(pid):
+        with suppress(OSError):
+            number = Path(task, "syscall").read_text(encoding="ascii").partition(" ")[0]
+            found = f"the system call {names.get(number, number)}"
+            if names.get(number) != _RECEIVING:
+                break
+    return found
+
+
+def await_end(pid: int, thread: int | None, watch: TurnWatch) -> None:
+    """Wait until the kernel has ended a thread, or with None all threads of a process.  They are about to end."""
+    yields = 0
+    while True:
+        tasks = _list_tasks(pid) if thread is None else [f"/proc/{pid}/task/{thread}"]
+        if len(tasks) <= 1 and all(_read_state(task) in (b"", b"Z", b"X") for task in tasks):
+            break
+        os.sched_yield()
+        yields += 1
+        if yields % _YIELDS_PER_LOOK == 0:
+            watch.check(pid, yields // _YIELDS_PER_LOOK)
+    # The kernel sends SIGCHLD just after it marks the zombie, under a lock for which this call waits.
+    with suppress(ChildProcessError):
+        os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOHANG | os.WNOWAIT)
