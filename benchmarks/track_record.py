@@ -310,9 +310,7 @@ def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits, command: str
     lines = [
         "# Track record",
         "",
-        "`benchmarks/protocols/` has six protocols with 30 planted bugs that need two to four faults. They were written without looking at the",
-        "generator, and only client-visible properties judge them. They are much harder than the bugs below, and a minute's search misses some.",
-        "`python benchmarks/deep_bugs.py` measures them. Chain replication and leases are held out from all tuning.",
+        "`benchmarks/protocols/` has six protocols with 30 planted bugs that need two to four faults. They are much harder than those below.",
         "",
         "This page shows how fast `killpoint explore` finds the planted bugs that `killpoint mutants` describes. Each search uses the",
         f"default generator, for at most {limits.seconds:g} CPU seconds or {limits.examples:,} schedules.",

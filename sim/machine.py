@@ -109,6 +109,7 @@ class MachineWorld(KernelWorld, Protocol):
     @property
     def network(self) -> _Network: ...  # noqa: D102
     def pause(self, machine: Machine, cause: int | None = None) -> None: ...  # noqa: D102
+    def wake(self, machine: Machine, deadline: float) -> None: ...  # noqa: D102
     def retire(self, machine: Machine, engine: Engine) -> None: ...  # noqa: D102
     def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None: ...  # noqa: D102
     def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None: ...  # noqa: D102

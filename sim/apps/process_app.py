@@ -57,7 +57,7 @@ class ProcessApp(ProcessProgram):
         """Return the app's Python files, for `Scenario.code_digest`.  A server such as gunicorn has the app among its arguments."""
         target = self.command.target
         found = find_sources(target if isinstance(target, Path) else re.split("[.:]", target)[0])
-        for name in {re.split("[.:]", argument.rpartition("=")[2])[0] for argument in self.command.args}:
+        for name in [re.split("[.:]", argument.rpartition("=")[2])[0] for argument in self.command.args]:
             if name.isidentifier() and any(
                 Path(folder, entry).exists() for folder in self.command.folders for entry in (name, f"{name}.py")
             ):

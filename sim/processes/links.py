@@ -68,7 +68,7 @@ class Link:
         self.is_closed = False
         self._lockstep = lockstep
         self._end = end
-        self._mark = lambda _value=None: mark(self)
+        self._mark: Callable[..., None] = lambda _value=None: mark(self)
         self._watch = Watch(self._mark)
         self._descriptor = simulated.stack.descriptors.add(simulated)
         simulated.nonblocking = True
@@ -115,6 +115,7 @@ class StreamLink(Link):
         is_connected: Whether data can flow.
         has_token: Whether a listener's socket is readable, to show that a connection waits.
         on_send: Called with the link after each send.
+        on_advice: Called with the handshake's advice when the client leaves.
     """
 
     socket: StreamSocket
@@ -124,6 +125,7 @@ class StreamLink(Link):
         self.handshake = Handshake()
         self.is_connecting = self.is_connected = self.has_token = False
         self.on_send: Callable[[Link], None] | None = None
+        self.on_advice: Callable[[str], None] = lambda _advice: None
         self._inbound = self._outbound = b""
         self._has_input = self._has_output = True
         """False once the end of the stream has passed in that direction."""
@@ -168,7 +170,7 @@ class StreamLink(Link):
         with suppress(OSError):
             self._end.shutdown(socket.SHUT_WR)
         if advice := self.handshake.explain_end():
-            self.socket.machine.world.event_log.log("stderr", advice)
+            self.on_advice(advice)
 
     def _write(self) -> bool:
         """Write the waiting bytes to the processes.  Return True if none are left."""
@@ -205,6 +207,7 @@ class StreamLink(Link):
                 self._end_output(events)
                 return
             self.process = self._lockstep.running.number
+            self._lockstep.has_changed = True
             self._outbound = self.handshake.translate_reply(data)
             self._send()
 
@@ -269,6 +272,7 @@ class DatagramLink(Link):
     def collect(self, events: int) -> None:
         """Send the datagrams of the processes."""
         while data := self._read():
+            self._lockstep.has_changed = True
             destination, self.destination = self.destination, None
             with suppress(OSError):
                 if destination is None:

@@ -66,6 +66,7 @@ class Lockstep:
         answer: Answers the questions that are not about threads.
         choose_order: Takes the number of runnable threads, and returns their order or None for oldest first.
         is_halted: Set it to end a batch after the current turn.
+        has_changed: A callback sets it if it has read or closed a descriptor, which may have made a thread runnable.
         is_querying: True during `query`.
     """
 
@@ -75,7 +76,7 @@ class Lockstep:
         self.starts = 0
         self.answer: Callable[[Message], Answer] = lambda _message: 0
         self.choose_order: Callable[[int], Sequence[int] | None] = lambda _count: None
-        self.is_halted = self.is_querying = False
+        self.is_halted = self.is_querying = self.has_changed = False
         self.runnable: dict[int, _Thread] = {}
         self._group = group
         self._watch = watch
@@ -116,14 +117,18 @@ class Lockstep:
         """Stop watching a descriptor."""
         if self._callbacks.pop(descriptor, None) is not None:
             self._poller.unregister(descriptor)
+            self.has_changed = True
 
     def poll(self) -> None:
         """Call the callbacks of the ready descriptors, in the order in which they were first watched."""
         callbacks = self._callbacks
-        for descriptor, events in self._poller.poll(0):
-            callback = callbacks.get(descriptor)
-            if callback is not None:
-                callback(events)
+        self.has_changed = True
+        while self.has_changed:
+            self.has_changed = False
+            for descriptor, events in self._poller.poll(0):
+                callback = callbacks.get(descriptor)
+                if callback is not None:
+                    callback(events)
 
     def query(self, folder: Path, name: str, request: bytes) -> bytes:
         """Send a request to the Unix socket `name` in a folder, and return what is answered without any time passing."""

@@ -31,6 +31,7 @@ class PipeReader:
         try:
             while data := os.read(self._descriptor, _CHUNK):
                 self._buffer += data
+                self._lockstep.has_changed = True
         except BlockingIOError:
             return
         self._lockstep.unwatch(self._descriptor)

@@ -27,7 +27,7 @@ __all__ += ["receive"]
 NEVER = 2**63 - 1
 NOT_SIMULATED = -(2**63)
 """The answer about a socket that the relay does not know."""
-HOME = "/home/host"
+HOME = "/srv/host"
 """The working directory and home folder, as the processes see it."""
 SKELETON_MODE = 0o1711
 """The mode of a folder that only leads to the host's own folders."""

@@ -7,6 +7,7 @@ import socket
 import struct
 from collections.abc import Callable, Mapping
 from errno import EINPROGRESS, ENOPROTOOPT, EOPNOTSUPP
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -153,6 +154,7 @@ class Relay:
         self.accepted += 1
         link = self._add_stream(inode, end, accepted)
         link.is_connected = True
+        link.on_advice = partial(self._machine.world.event_log.log, "stderr")
         link.handshake = self.create_handshake(accepted.getsockname()[1])
         self._mark(link)
         return link

@@ -60,7 +60,7 @@ def build_psql_command(path: Path, content: bytes, server: Path, host: str, port
     elif b"\r" in content and b"\n" not in content:
         files[_COPY] = content.replace(b"\r", b"\n")
     connection = f"host={host} port={port} user=postgres dbname=postgres sslmode=disable gssencmode=disable client_encoding=UTF8"
-    args = ("--no-psqlrc", "--quiet", "--echo-errors", "--output=/dev/null", f"--dbname={connection}")
+    args: tuple[str, ...] = ("--no-psqlrc", "--quiet", "--echo-errors", "--output=/dev/null", f"--dbname={connection}")
     args += (f"--file={_COPY if files else path}", f"--command={_UNCOMMITTED}")
     return Command(psql, args, {}, files, frozenset(), path.parent, ())
 
@@ -81,7 +81,8 @@ class PsqlRun(TracedApp):
     def report_exit(self, machine: Machine, status: int) -> None:
         """End the host normally if a message gives the cause, because `check_output` reports that."""
         if self._messages:
-            machine.world.kill(machine)
+            assert machine.engine is not None
+            machine.engine.finished = True
         else:
             super().report_exit(machine, status)
 

@@ -276,7 +276,13 @@ ALLOWED = {
         for name in ("carriers", "context", "locks", "thread", "thread_state")
     },
     **{("sim/control/patching.py", module): "replaces its functions inside hosts only" for module in ("random", "threading", "uuid")},
-    ("sim/servers/lockstep.py", "time"): "a server that does not yield is unknown, and the verdict names the limit of real time",
+    ("sim/processes/costs.py", "time"): "measures real time for the summary",
+    ("sim/processes/instance.py", "time"): "recognizes the real time stamps of files, which are then replaced",
+    ("sim/processes/guest/zygote.py", "time"): "counts the readings of imports",
+    **{
+        (f"sim/{name}.py", "time"): "compares a command's start with the files that it read"
+        for name in ("apps/process_app", "servers/schemas")
+    },
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
     ("sim/base/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
@@ -368,7 +374,7 @@ def test_taking_in_the_order_of_a_set_is_seen() -> None:
 # -- file contents ------------------------------------------------------------------------------------
 
 # The patterns are split, so that this file does not match them.
-MACHINE_PATH = re.compile(r"(?<![\w.$}\-/])/(?:" + "work|root|tmp|home" + r")\b")
+MACHINE_PATH = re.compile(r"(?<![\w.$}\-/])/(?:" + "work|root|tmp(?=/)|home" + r")\b")  # every machine has the temporary folder itself
 REGISTRY = re.compile("pypi" + r"\.org|python" + "hosted|index" + "[-_]url|find" + "-links|trusted" + "-host")
 NUMBERED = re.compile(r"\bissue" + r" #?\d+|\(#" + r"\d+\)|\b(?:fixe[sd]|closes|resolves|see)" + r" #\d+|\bGH-" + r"\d+")
 

@@ -9,7 +9,7 @@ import time
 import pytest
 from server_clients import open_cluster
 
-from killpoint import Call, ClusterError, Noise, Scenario, Schedule, app, faults, operation, servers
+from killpoint import Call, Noise, Scenario, Schedule, app, faults, operation, servers
 from killpoint.properties import Status
 from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.servers import postgres
@@ -191,10 +191,11 @@ def test_the_server_follows_clock_faults_pauses_and_partitions():
         assert call(measure_wait) > 1.9
 
 
-def test_a_power_loss_is_refused_with_the_reason():
+def test_a_disk_fault_is_refused_with_the_reason():
     cluster, _call = open_cluster({"db": DB})
-    with cluster, pytest.raises(ClusterError, match="db is a real server"):
-        cluster.power_loss("db")
+    with cluster:
+        outcome = cluster.inject(faults.DiskFull(target="db", duration=1.0))
+    assert "db has real processes" in outcome.detail
 
 
 class Waiters(Scenario):

@@ -17,7 +17,7 @@ pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="servers need Li
 
 class Cached(Scenario):
     hosts = {"cache": servers.redis()}
-    faults = faults.kills() | faults.power_losses()
+    faults = faults.kills() | faults.power_losses() | faults.bit_rot()
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ class Cached(Scenario):
         (lambda: servers.postgres(listen_addresses="*"), "cannot set listen_addresses"),
         (lambda: servers.postgres("schema.sql"), r"pass Path\('schema.sql'\)"),
         (lambda: servers.postgres(["CREATE TABLE item ()"]), "the schema is SQL"),
-        (lambda: servers.redis(cluster_enabled=True), "cannot set cluster-enabled"),
+        (lambda: servers.redis(replicaof="a 1"), "cannot set replicaof"),
         (lambda: servers.redis(save=None), "the setting save is a string"),
         (lambda: servers.redis(save="1 1 --port 6379"), "is another setting"),
         (lambda: servers.redis(port="6379"), "port is a number"),
@@ -46,7 +46,7 @@ def test_a_missing_server_says_what_to_install(monkeypatch):
 
 def test_faults_that_cannot_apply_get_a_warning():
     (warning,) = preflight_warnings(Cached)
-    assert warning.startswith("power-loss cannot be injected into cache")
+    assert warning.startswith("bit-rot cannot be injected into cache")
 
 
 def test_a_real_run_is_refused(tmp_path):

@@ -16,9 +16,10 @@ import json
 import os
 import runpy
 import sys
+import time
 from collections.abc import Awaitable, Collection, Mapping, Sequence
 from contextlib import suppress
-from functools import reduce
+from functools import partial, reduce
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from types import CodeType
 from typing import Any
@@ -26,6 +27,14 @@ from typing import Any
 _library = ctypes.PyDLL(None)
 _hooks: Any = sys.modules.get("sitecustomize")
 _bootstrap: Any = sys.modules["_frozen_importlib"]
+
+_HARMLESS = {
+    "billiard.process": "draws a key that `_renew_state` replaces",
+    "dateutil.parser._parser": "reads the current year",
+    "opentelemetry.": "draws keys that never leave the process",
+    "pydantic_core.": "seeds its hash tables",
+}
+"""The prefixes of modules whose touches cannot matter.  Popular packages import them, and would otherwise be left out with them."""
 
 
 class _LeftOutError(BaseException):
@@ -48,6 +57,16 @@ class _Preloader:
         descriptors = len(os.listdir("/proc/self/fd"))  # noqa: PTH208
         return int(_library.lockstep_count_touches()) + self._reads + descriptors
 
+    def watch_clocks(self) -> None:
+        """Count the readings of the monotonic clock too.  Modules keep the wrappers, so this is only for a process that never forks."""
+
+        def count_and_call(function: Any, *arguments: object) -> object:
+            self._reads += 1
+            return function(*arguments)
+
+        for name in ("monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "clock_gettime", "clock_gettime_ns"):
+            setattr(time, name, partial(count_and_call, getattr(time, name)))
+
     def _load(self, spec: ModuleSpec, load: Any) -> object:
         is_standard = spec.name.partition(".")[0] in sys.stdlib_module_names
         is_known = self._origins.get(spec.name) == (spec.origin or "")
@@ -65,7 +84,7 @@ class _Preloader:
         finally:
             total = self._count_touches() - before
             own, self._by_children = total - self._by_children, outer + total
-        if own and not is_standard:  # `_renew_state` repairs the standard library
+        if own and not is_standard and not spec.name.startswith(tuple(_HARMLESS)):  # `_renew_state` repairs the standard library
             self._leave_out(spec.name)
             raise _LeftOutError
         return module
@@ -113,7 +132,7 @@ def _compile_sources(sources: Mapping[str, str], installed: Sequence[str]) -> No
         is_plain = type(loader) is SourceFileLoader  # a subclass may rewrite the code
         return compiled[loader.path] if is_plain and loader.path in compiled else get_code(loader, name)
 
-    SourceFileLoader.get_code = find_code  # type: ignore[method-assign, assignment]
+    SourceFileLoader.get_code = find_code  # type: ignore[method-assign, assignment, unused-ignore]
 
 
 def _renew_state() -> None:
@@ -126,9 +145,9 @@ def _renew_state() -> None:
         modules["random"].seed()
     if "platform" in modules:
         modules["platform"]._uname_cache = None
-    if "multiprocessing.process" in modules:
-        modules["multiprocessing.process"].ORIGINAL_DIR = os.getcwd()  # noqa: PTH109
-        modules["multiprocessing.process"].current_process().authkey = os.urandom(32)
+    for name in ("multiprocessing.process", "billiard.process"):
+        if name in modules:
+            modules[name].current_process().authkey = os.urandom(32)
 
 
 def _run_target(target: str, loop: str) -> object:
@@ -165,6 +184,8 @@ def main() -> None:
     sys.argv = settings["argv"]
     del sys.path[0]
     preloader = _Preloader(settings["origins"], settings["variables"])
+    if settings["is_trial"]:
+        preloader.watch_clocks()
     loaded = preloader.run(settings["modules"])
     is_complete = preloader.is_clean and loaded == settings["modules"]
     if is_complete:

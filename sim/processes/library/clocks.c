@@ -27,7 +27,7 @@ int64_t deadline_at(clockid_t clock, const struct timespec *end) {
 
 /* An app's readings at one instant are a nanosecond apart, because programs make unique names of them. */
 int clock_gettime(clockid_t clock, struct timespec *result) {
-    touches++;
+    touches += is_wall(clock); /* each lock of Python reads the other clock, so zygote.py counts that itself */
     if (is_scheduled() && is_app() && is_wall(clock) && shared->ticks < MAX_TICKS) shared->ticks++;
     int64_t now = read_clock(clock) + (is_wall(clock) ? shared->ticks : 0);
     *result = (struct timespec){now / SECOND, now % SECOND};

@@ -84,8 +84,9 @@ char *realpath(const char *path, char *given) {
 }
 ALIAS(__realpath_chk, realpath);
 
+/* A zygote shows the working directory that all its hosts will have. */
 char *getcwd(char *buffer, size_t size) {
-    touches++;
+    if (!is_attached() && is_app() && buffer && size >= sizeof HOME_PATH) return strcpy(buffer, HOME_PATH);
     char *result = REAL(getcwd)(buffer, size);
     if (result) hide_root(result);
     return result;

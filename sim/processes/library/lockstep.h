@@ -50,7 +50,7 @@
 enum { MEMORY_FD = 512, ROOT_FD, NOTES_FD, LIFELINE_FD, LIBRARY_FD, FIRST_THREAD_FD };
 #define ROOT_PATH "/proc/self/fd/513"
 #define LIBRARY_PATH "/proc/self/fd/516"
-#define HOME_PATH "/home/host"
+#define HOME_PATH "/srv/host"
 #define SKELETON_MODE 01711 /* marks a folder that only leads to the host's own folders */
 #define DUMP_SIGNAL 60
 #define FILLER 65536
