@@ -3,16 +3,19 @@
 python benchmarks/server_costs.py
 """
 
+import os
 import resource
 import socket
 import time
+from contextlib import suppress
+from pathlib import Path
 
 from killpoint import Call, Inject, Scenario, Schedule, faults, operation, servers
 from killpoint.sim.servers import ServerProgram
 from killpoint.sim.servers.postgres_protocol import run_sql
 from killpoint.sim.session import run
 
-RUNS, ACTIONS = 5, 10
+RUNS, ACTIONS = 10, 10
 
 
 def measure_run(program: ServerProgram, actions: list[Call | Inject]) -> float:
@@ -42,9 +45,15 @@ def measure_run(program: ServerProgram, actions: list[Call | Inject]) -> float:
 
 
 def read_cpu_seconds() -> float:
-    """Return the CPU time of this process and of the servers that have ended."""
-    children = resource.getrusage(resource.RUSAGE_CHILDREN)
-    return time.process_time() + children.ru_utime + children.ru_stime
+    """Return the CPU time of this process, of its children, and of theirs that have ended."""
+    ended = resource.getrusage(resource.RUSAGE_CHILDREN)
+    ticks = 0
+    for file in Path("/proc").glob("[0-9]*/stat"):
+        with suppress(OSError):
+            fields = file.read_text().rpartition(") ")[2].split()
+            if int(fields[1]) == os.getpid():
+                ticks += sum(map(int, fields[11:15]))
+    return time.process_time() + ended.ru_utime + ended.ru_stime + ticks / os.sysconf("SC_CLK_TCK")
 
 
 def main() -> None:

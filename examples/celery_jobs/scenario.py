@@ -17,11 +17,11 @@ from kombu.exceptions import OperationalError
 from killpoint import Client, Scenario, Unknown, app, faults, operation, servers, unique
 from killpoint.properties import Durable
 
-# The default pool forks, which a host cannot do. The options `--without-*` only save time.
-ARGS = ["-A", "tasks", "worker", "--pool=threads", "--concurrency=8", "--without-mingle", "--without-gossip", "--without-heartbeat"]
+# The options `--without-*` only save time.
+ARGS = ["-A", "tasks", "worker", "--concurrency=4", "--without-mingle", "--without-gossip", "--without-heartbeat"]
 
-early_worker = app("celery", args=ARGS)
-late_worker = app("celery", args=ARGS, env={"ACKS_LATE": "1"})
+early_worker = app("celery", args=ARGS, process=True)
+late_worker = app("celery", args=ARGS, env={"ACKS_LATE": "1"}, process=True)
 
 
 def send(job: int) -> None:
@@ -41,7 +41,7 @@ class EarlyAck(Scenario):
     outsiders = {"redis": servers.redis()}
     clients = 2
     tolerates = 2
-    hash_seed = 0  # Celery iterates over sets of strings
+    hash_seed = 0  # the clients use Celery too, which iterates over sets of strings
     faults = faults.kills()
     run_for = 5  # the kills end before a job is delivered again, because each delivery can be lost as in `SentJobs`
     properties = [Durable("submit", "finished")]

@@ -12,8 +12,8 @@ ENV = {
     "DB_HOST": "db",
     "DB_PASSWORD": "secret",
 }
-web = app("launch:serve", env=ENV)
-db = servers.postgres(app("launch:prepare", env=ENV))
+web = app("gunicorn", args=["shop.wsgi", "--bind", "0.0.0.0:8000"], env=ENV, process=True)
+db = servers.postgres(app("prepare.py", env=ENV, process=True))
 
 
 def request(client, method, path, **options):

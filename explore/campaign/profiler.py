@@ -1,6 +1,7 @@
 """A small sampling profiler that explains a slow campaign.
 
-Ten times a second, it attributes the main thread to a function of the system under test, to checking, to the simulator or to exploration.
+Ten times a second, it attributes the main thread to a function of the system under test, to real processes, to checking, to the simulator or
+to exploration.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from pathlib import Path
 from types import FrameType
 
 from ...sim.base.frames import is_program
+from ...sim.processes import find_work
 
 __all__ = ["Sampler", "why_slow"]
 
@@ -57,16 +59,18 @@ def why_slow(schedules: int, seconds: float, found: Mapping[str, int]) -> str:
         return ""
     shares = sorted(((number / samples, place) for place, number in found.items()), reverse=True)
     parts: list[str] = []
-    for share, place in shares[:3]:
+    for share, place in shares[:4]:
         if share >= MOST:
             link = "to" if parts else "of the time went to"
             parts.append(f"{100 * share:.0f} % {link} {place}")
     where = ", ".join(parts)
-    return f"{schedules / seconds:.1f} schedules a second{f': {where}' if where else ''}."
+    return f"{seconds / max(schedules, 1):.2f} seconds per schedule{f': {where}' if where else ''}."
 
 
 def _locate_sample(frame: FrameType | None) -> str:
     """Return the location to charge for a sample: the innermost function of the user's code, or a part of Killpoint."""
+    if work := find_work(frame):
+        return work
     library = ""
     while frame is not None:
         code = frame.f_code

@@ -10,7 +10,7 @@ import re
 import socket
 import time
 from collections.abc import Callable, Mapping
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -67,10 +67,11 @@ class ProcessApp(ProcessProgram):
     def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
         """Start the app's zygote, and a new one if a module of the user's has been edited since."""
         servers = {host: program for host, program in programs.items() if isinstance(program, ProcessProgram) and not program.is_app}
-        key = self.command.digest, loop, tuple(f"{host} {program}" for host, program in servers.items())
+        first = next((host for host, program in programs.items() if program is self), name)  # its hosts share one zygote
+        key = self.command.digest, first, loop, tuple(f"{host} {program}" for host, program in servers.items())
         preload, states = self._preloads.get(key, (None, []))
         if preload is None or states != _read_states(preload):
-            preload = self._find_preload(key, name, servers, loop)
+            preload = self._find_preload(key, first, servers, loop)
             states = _read_states(preload)
             self._preloads[key] = preload, states
         self._zygotes[name] = partial(find_fork_server, (key, *states), partial(start_zygote, self.command, loop, preload))
@@ -84,7 +85,7 @@ class ProcessApp(ProcessProgram):
                 return msgspec.convert(entry.data, Preload)
         began = time.time()
         learner = TracedApp(self.command, loop, learns=True)
-        with open_setup_world({**servers, name: learner, _VISITOR: partial(_visit, name)}) as setup:
+        with closing(learner), open_setup_world({**servers, name: learner, _VISITOR: partial(_visit, name)}) as setup:
             setup.world.advance(_LEARNING_SECONDS)
         preload = plan_preload(self.command, loop, learner.notes)
         read_cache.store(
@@ -140,6 +141,10 @@ class TracedApp(ProcessApp):
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
         """Fork the first process."""
         self._launch(machine, engine, self._zygote, Flag.NOTES_READS).notes = self.notes
+
+    def close(self) -> None:
+        """End the zygote."""
+        self._zygote.close()
 
     def check_output(self, purpose: str) -> None:
         """Raise `ServerError` if the output shows a failure that the exit status does not.  `purpose` is the subject of its message."""

@@ -1,58 +1,87 @@
-"""Keep hosts away from uvloop, whose sockets and clocks are in C and therefore real.
+"""Give hosts asyncio's loop in place of uvloop, whose sockets and clocks are in C and therefore real.
 
-While a world with threads is driven, `import uvloop` fails as if it were not installed.  uvicorn and others then fall back to the standard
-loop.  A program that imported uvloop before the run gets an error when it creates or installs such a loop.
+While a world with threads is driven, `import uvloop` gives a module with the same interface, if uvloop is installed.  A module that was
+imported before the run gets the same functions.  Only a class that was taken from it before the run cannot be replaced, and raises an error.
 """
 
 from __future__ import annotations
 
 import importlib.util
 import sys
+from collections.abc import Callable
+from functools import cache, partial
+from importlib.machinery import PathFinder
+from pathlib import Path
+from types import ModuleType
 from typing import Any, NoReturn
 
+from ..base.decisions import CodeUse
 from ..base.frames import part_of_importlib
+from ..runtime import driving as running
 from ..runtime.refused_calls import note_refusal
+from ..threaded.context import as_real_thread
 from .unsupported import describe_caller
 
 __all__ = ["UvloopGuard"]
 
 _ABSENT = object()
 _BOOTSTRAP = sys.modules["_frozen_importlib"]
-_real_load, _real_find_spec = _BOOTSTRAP._find_and_load_unlocked, importlib.util.find_spec
-
-
-def _explain() -> str:
-    return f'uvloop cannot run on a simulated host{describe_caller()}; use the standard loop, such as asyncio.run or loop="asyncio"'
+_real_load = _BOOTSTRAP._find_and_load_unlocked
+_SUBSTITUTE = Path(__file__).resolve().parents[1] / "processes" / "guest" / "plain_uvloop.py"
 
 
 def _refuse(*_: object, **__: object) -> NoReturn:
-    raise note_refusal(RuntimeError(_explain()), "uvloop")
+    message = f"a class of uvloop cannot run on a simulated host{describe_caller()}; import it inside the host, or call uvloop.run"
+    raise note_refusal(RuntimeError(message), "uvloop")
 
 
-def _find_spec(name: str, package: str | None = None) -> Any:
-    return None if name == "uvloop" else _real_find_spec(name, package)
+@cache
+def _load_substitute() -> ModuleType:
+    spec = importlib.util.spec_from_file_location("uvloop", _SUBSTITUTE)
+    assert spec is not None
+    assert spec.loader is not None
+    module = importlib.util.module_from_spec(spec)
+    with as_real_thread(), running.outside():
+        spec.loader.exec_module(module)
+    return module
+
+
+def _use_substitute() -> ModuleType:
+    """Return the module that replaces uvloop, and note that for the summary."""
+    machine = running.machine()
+    if machine is not None:
+        machine.world.noise.threaded_code.add((CodeUse.UVLOOP, machine.name))
+    return _load_substitute()
+
+
+def _call_substitute(name: str, *arguments: Any, **options: Any) -> Any:
+    function: Callable[..., Any] = getattr(_use_substitute(), name)
+    return function(*arguments, **options)
 
 
 @part_of_importlib
 def _load(name: str, import_: object) -> Any:
     if name == "uvloop":
-        raise ModuleNotFoundError(_explain(), name=name)
+        with as_real_thread(), running.outside():
+            is_installed = PathFinder.find_spec(name) is not None
+        if is_installed:
+            return _use_substitute()
     return _real_load(name, import_)
 
 
 class UvloopGuard:
-    """The patches that hide uvloop.  Creating this object installs them, and `restore` removes them."""
+    """The patches that replace uvloop.  Creating this object installs them, and `restore` removes them."""
 
     def __init__(self) -> None:
         self._before: list[tuple[Any, str, object]] = []
         self._module = module = sys.modules.pop("uvloop", None)
         self._replace(_BOOTSTRAP, "_find_and_load_unlocked", _load)
-        self._replace(importlib.util, "find_spec", _find_spec)
         if module is not None:
-            self._replace(module, "install", _refuse)
             for name in ("Loop", "EventLoopPolicy"):
                 if name in vars(module):
                     self._replace(vars(module)[name], "__init__", _refuse)
+            for name in ("Loop", "EventLoopPolicy", "install", "new_event_loop", "run"):
+                self._replace(module, name, partial(_call_substitute, name))
 
     def _replace(self, owner: object, name: str, replacement: object) -> None:
         self._before.append((owner, name, vars(owner).get(name, _ABSENT)))

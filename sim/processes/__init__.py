@@ -15,8 +15,17 @@
 The rest of the simulator uses only the names below, `Machine.processes` and `Machine.server`.
 """
 
+from .engine import find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
 
-__all__ = ["ProcessProgram", "find_process_hosts", "find_refusal", "list_missing_guards", "list_refused_kinds", "prepare_process_hosts"]
+__all__ = [
+    "ProcessProgram",
+    "find_process_hosts",
+    "find_refusal",
+    "find_work",
+    "list_missing_guards",
+    "list_refused_kinds",
+    "prepare_process_hosts",
+]

@@ -8,6 +8,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from math import ceil, inf
 from pathlib import Path
+from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from ...properties.verdict import Status, Verdict
@@ -17,7 +18,6 @@ from ..noise import keyed_integer
 from ..recording.digest import Tag
 from ..runtime.driving import outside
 from ..runtime.engine import LivelockError
-from . import costs
 from .errors import HostKilledError, StuckError
 from .fork_server import ForkServer, HostGroup
 from .instance import Instance
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
     from ..machine import Machine
     from .program import ProcessProgram
 
-__all__ = ["LockstepEngine"]
+__all__ = ["LockstepEngine", "find_work"]
 
 _MAX_BATCHES = 200_000
 _FIRST_PID, _PID_RANGE = 100, 30_000
@@ -63,7 +63,7 @@ class LockstepEngine:
         self._readers: list[PipeReader] = []
         self._requests: list[Callable[[], None]] = []
         """What faults have asked for since the last slice."""
-        self._first_pid = 0
+        self._first_pid = self._starts = 0
         self._origin = 0.0
         """The seconds by which the monotonic clock is ahead of the clock for deadlines."""
 
@@ -120,9 +120,8 @@ class LockstepEngine:
     def slice(self) -> float | None:
         """Run the processes until all of them wait."""
         self.halted = False
-        starts = self.lockstep.starts if self._group is not None else -1
+        self._starts = self.lockstep.starts if self._group is not None else -1
         with outside():
-            began = costs.read_clock()
             try:
                 self._run()
             except HostKilledError:
@@ -132,14 +131,15 @@ class LockstepEngine:
             except AuthorError as error:
                 self.poison()
                 self._machine.world.drive.abort(error)
-            costs.add_cost(self._classify_slice(starts), began)
         return None if self.halted or self.finished else self.next_deadline()
 
-    def _classify_slice(self, starts: int) -> str:
-        """Return the kind of cost of a slice, before which `starts` processes had started."""
+    def describe_work(self) -> str:
+        """Return what the processes do in the current slice, for the profile of a slow search."""
         if not self._program.is_app:
-            return costs.SERVERS
-        return costs.STARTS if self._group is None or self.lockstep.starts != starts else costs.REQUESTS
+            return "the servers"
+        if self._group is None or self.lockstep.starts != self._starts:
+            return "starts of processes"
+        return "requests and jobs of the apps"
 
     def _run(self) -> None:
         machine = self._machine
@@ -333,3 +333,12 @@ class LockstepEngine:
                 address, port = link.socket.peer
                 log.traced(index, "suspend", machine.name, None, {"client": address, "port": port, "seconds": seconds})
         return round(seconds * 1e9)
+
+
+def find_work(frame: FrameType | None) -> str:
+    """Return `describe_work` if the innermost frame of a stack waits for a host's processes, and otherwise ""."""
+    if frame is None or not frame.f_code.co_filename.endswith(("/protocol.py", "/stuck.py", "/fork_server.py")):
+        return ""
+    while frame is not None and frame.f_code is not LockstepEngine.slice.__code__:
+        frame = frame.f_back
+    return "" if frame is None else str(frame.f_locals["self"].describe_work())

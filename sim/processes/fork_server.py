@@ -118,6 +118,7 @@ class ForkServer:
         is_app: Whether the command is the zygote of an app.  Otherwise it is a server, which stops before its `main`.
 
     Attributes:
+        close: Ends the fork server.  It also ends when nothing refers to it.
         early_output: The output of a command that has ended instead of getting ready, or else None.
     """
 
@@ -135,7 +136,7 @@ class ForkServer:
                 theirs.close()
             self._process = process
             finalize(self, self._control.close)
-            finalize(self, _stop, os.getpid(), process, lifeline)
+            self.close = finalize(self, _stop, os.getpid(), process, lifeline)
             self.early_output = None if self._await_answer() is not None else _read_output(output)
 
     @property

@@ -6,7 +6,7 @@ import inspect
 import os
 import time
 from collections.abc import Callable
-from contextlib import chdir, suppress
+from contextlib import chdir, closing, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
@@ -88,8 +88,8 @@ def _run_command(command: Command, database: Database, kind: type[TracedApp] = T
         unchanged = {name: empty[name] for name in entry.data["unchanged"]}
         return Snapshot(frozenset(entry.data["folders"]), {**unchanged, **entry.files}, entry.data["accounts_changed"])
     began = time.time()
-    program = kind(command, "asyncio")
-    result = database.run_setup(program)
+    with closing(kind(command, "asyncio")) as program:
+        result = database.run_setup(program)
     program.check_output(f"the schema of {database.host}")
     if not any(kind == "untraced" for kind, _ in program.notes):
         changed = {name: content for name, content in result.files.items() if isinstance(content, bytes)}

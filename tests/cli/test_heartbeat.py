@@ -52,7 +52,9 @@ def test_a_step_with_its_own_progress_is_not_reported_twice() -> None:
 
 def test_a_slow_campaign_reports_its_bottleneck() -> None:
     found = {"serve (store.py)": 70, "the simulation itself": 25, "judging": 5}
-    assert why_slow(20, 10.0, found) == "2.0 schedules a second: 70 % of the time went to serve (store.py), 25 % to the simulation itself."
+    assert (
+        why_slow(20, 10.0, found) == "0.50 seconds per schedule: 70 % of the time went to serve (store.py), 25 % to the simulation itself."
+    )
     assert why_slow(200, 10.0, found) == ""
     assert why_slow(2, 1.0, found) == "", "too short to say"
     assert why_slow(20, 10.0, {}) == "", "nobody looked"

@@ -11,7 +11,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("needs_redis")]
 
 EXAMPLE = Path(__file__).resolve().parents[2] / "examples" / "celery_jobs"
 
-# A search would take minutes, because each restart imports Celery again.  The pause holds a popped job in the worker's socket.
+# The pause holds a popped job in the worker's socket.
 PROGRAM = """
 from contextlib import closing
 

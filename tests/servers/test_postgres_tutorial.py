@@ -38,7 +38,7 @@ def check_transcript(transcript, folder, exit_code):
 
 @pytest.fixture
 def folder(tmp_path, needs_postgres):
-    for package in ("django", "psycopg", "httpx"):
+    for package in ("django", "gunicorn", "psycopg", "httpx"):
         pytest.importorskip(package)
     shutil.copytree(EXAMPLE, tmp_path, dirs_exist_ok=True, ignore=shutil.ignore_patterns("__pycache__", ".killpoint"))
     return tmp_path

@@ -191,7 +191,7 @@ IMPORTS = "import asyncio, concurrent.futures, multiprocessing, os, subprocess, 
 def test_starting_a_process_is_refused_with_the_line_and_advice(write, call):
     script = write("script.py", IMPORTS + call)
     (crash,) = play({"a": app(script, files={"hook": "#!/bin/sh"})})["a"]
-    assert "it has no other processes; use a thread" in crash
+    assert "it has no other processes; run the program with killpoint.app(..., process=True)" in crash
     assert crash.endswith(f"({script}:2)")
 
 
@@ -210,29 +210,16 @@ def test_a_missing_program_is_not_found(write, call):
     assert crash.startswith("FileNotFoundError: [Errno 2] No such file or directory: ")
 
 
-def test_uvloop_is_hidden_from_imports_and_refused_if_it_was_imported_earlier(write):
+def test_uvloop_is_replaced_by_the_loop_of_asyncio_even_if_it_was_imported_earlier(write):
     write("site-packages/uvloop.py", "class Loop: pass\ndef new_event_loop(): return Loop()")
     uvloop = importlib.import_module("uvloop")
-    script = write("script.py", "import importlib.util\nprint(importlib.util.find_spec('uvloop'))\nimport uvloop")
-    lines = play({"a": app(script), "b": lambda _host: uvloop.new_event_loop()})
-    assert lines["a"][0] == "None"
-    assert lines["a"][1].startswith(f"ModuleNotFoundError: uvloop cannot run on a simulated host ({script}:3); use the standard loop")
-    assert lines["b"][0].startswith(f"RuntimeError: uvloop cannot run on a simulated host ({__file__}:")
+    taken = uvloop.Loop
+    script = write("script.py", "import asyncio, uvloop\nuvloop.install()\nprint(uvloop.run(asyncio.sleep(0.1, 'slept')))")
+    lines = play({"a": app(script), "b": lambda _host: print(type(uvloop.new_event_loop()) is taken), "c": lambda _host: taken()})
+    assert lines["a"][0] == "slept"
+    assert lines["b"][0] == "False"
+    assert lines["c"][0].startswith(f"RuntimeError: a class of uvloop cannot run on a simulated host ({__file__}:")
     assert isinstance(sys.modules["uvloop"].new_event_loop(), uvloop.Loop)
-
-
-def test_a_library_that_requires_uvloop_fails_with_that_error_and_not_with_its_dropped_coroutine(write):
-    source = """
-        import asyncio
-
-        async def serve(): pass
-        def choose_loop(): import uvloop
-        def run(): asyncio.run(serve(), debug=choose_loop())
-    """
-    write("site-packages/server.py", source)
-    script = write("script.py", "import server\nserver.run()")
-    (crash,) = play({"a": app(script)})["a"]
-    assert crash.startswith(f"ModuleNotFoundError: uvloop cannot run on a simulated host ({script}:2)")
 
 
 def test_the_code_digest_changes_when_a_module_of_the_app_is_edited(tmp_path):

@@ -20,7 +20,7 @@ def test_gunicorn_exits_with_the_advice_in_its_last_output():
     pytest.importorskip("gunicorn")
     [crash] = run(app("gunicorn", args=["wsgiref.simple_server:demo_app"]))
     assert crash["error"] == "SystemExit"
-    assert "serve its application with wsgiref" in crash["output"][-1]
+    assert "process=True" in crash["output"][-1]
 
 
 def test_a_callback_of_the_garbage_collector_does_not_outlive_its_host():

@@ -1,0 +1,87 @@
+"""What a report shows of real processes: output, errors, crashes, hangs and calls that cannot be simulated."""
+
+import socket
+
+import pytest
+from process_runs import declare, play, printed
+
+from killpoint import Call, Schedule, Unknown, operation
+from killpoint.properties import Progress
+from killpoint.report.notes import logged_error_lines
+from killpoint.report.stats import Tally
+from killpoint.sim.runtime.watchdog import watchdog
+from killpoint.sim.session import run
+
+pytestmark = pytest.mark.slow
+
+
+def test_a_crash_has_its_exception_and_line(script, tmp_path):
+    record = play({"a": script("import json\ndef load():\n    json.loads('')\nload()")})
+    assert record.failure.evidence.kind == "crash:JSONDecodeError"
+    assert f"at {tmp_path}/project/main.py:3 in load" in record.failure.evidence.lines[1]
+
+
+@pytest.mark.parametrize(("end", "text"), [("sys.exit(3)", "ended with the status 3"), ("os.abort()", "was killed by SIGABRT")])
+def test_an_exit_has_its_status_and_last_output(script, end, text):
+    lines = "\n".join(play({"a": script(f"import os, sys\nprint('x' * 200_000)\nprint('why', end='')\n{end}")}).failure.evidence.lines)
+    assert text in lines
+    assert lines.endswith("why")
+
+
+def test_an_error_that_a_child_logs_to_its_own_file_is_counted(script, tmp_path):
+    source = """
+        import logging, os
+        logging.basicConfig(filename="app.log")
+        if os.fork() == 0:
+            try:
+                {}["key"]
+            except KeyError:
+                logging.exception("no %s", "luck")
+            os._exit(0)
+        os.wait()
+    """
+    record = play({"a": script(source)})
+    assert [(error.error, error.where) for error in record.errors] == [("KeyError", f"{tmp_path}/project/main.py:6 in <module>")]
+    assert "root: no luck" in logged_error_lines(record)[1]
+
+
+def test_a_hang_shows_the_stack_of_each_process(script, tmp_path):
+    @operation(final=True)
+    def ask(_self, _client):
+        with socket.create_connection(("a", 1), timeout=1) as peer:
+            try:
+                peer.recv(1)
+            except TimeoutError:
+                raise Unknown("no answer") from None
+
+    source = "import os, socket, threading\nlistener = socket.create_server(('', 1))\nos.wait() if os.fork() else threading.Event().wait()"
+    scenario = declare({"a": script(source)}, 0.1, ask=ask, properties=[Progress()])
+    record = run(Schedule("hosts", 0, (Call(0.1, "c1", "ask"),)), scenario)
+    assert sum(line.endswith(f"{tmp_path}/project/main.py:3 in <module>") for line in record.failure.evidence.lines) == 2
+
+
+def test_a_call_that_blocks_in_the_kernel_is_unknown_and_named(script):
+    record = play({"a": script("import os, time\ntime.sleep(7)\nos.mkfifo('pipe')\nopen('pipe')")}, seconds=8.0)
+    assert record.status == "unknown"
+    assert "on a did not yield: it waits in the system call openat" in record.verdicts[0].reason
+
+
+def test_a_loop_that_never_waits_is_unknown(script, monkeypatch):
+    hosts = {"a": script("import time\ntime.sleep(7)\nwhile True: pass")}
+    play(hosts, seconds=1.0)
+    monkeypatch.setattr(watchdog, "limit", 1.0)
+    assert "still computing" in play(hosts, seconds=8.0).verdicts[0].reason
+
+
+def test_the_summary_names_uvloop_and_what_such_a_host_lacks(script, tmp_path, monkeypatch):
+    (tmp_path / "site-packages").mkdir()
+    (tmp_path / "site-packages/uvloop.py").write_text("raise SystemExit('the real one')")
+    monkeypatch.syspath_prepend(tmp_path / "site-packages")
+    record = play({"a": script("import asyncio, uvloop\nprint(uvloop.run(asyncio.sleep(1, 'slept')))")})
+    assert printed(record) == ["slept"]
+    tally = Tally()
+    tally.add(record)
+    assert tally.unpreempted == [
+        "The real processes of a switch only when they block, and get no disk or memory faults.",
+        "uvloop was replaced by asyncio's loop on a.",
+    ]
