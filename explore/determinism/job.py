@@ -101,6 +101,8 @@ def run_schedules(request: Request, parent: Connection) -> None:
         if traced and leaks is not None:
             answer = msgspec.structs.replace(answer, events=tuple(_events(record)), leaked=tuple(leaks.find_changes()))
             answer = msgspec.structs.replace(answer, generators=leaks.list_used_generators())
+        elif leaks is not None:
+            leaks.add_imported()
         parent.send(answer)
         if request.unlike or done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.collect()

@@ -3,11 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import count
 from random import Random
-from types import FunctionType
+from types import CellType, FunctionType, ModuleType
 
 from ...sim.state.caches import is_lazy_import
-from ...sim.state.holders import MISSING, SCALARS, Attributes, Holder, Value
+from ...sim.state.holders import MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
 from ...sim.state.packages import is_library, is_user_module
 from ...sim.state.watch import Change, StateWatch, list_standard_objects
 
@@ -22,28 +23,67 @@ class Leaks:
     """A snapshot of the loaded modules, for comparison after some runs."""
 
     def __init__(self) -> None:
-        self._watch = StateWatch(_is_watched, list_standard_objects())
-        generators = dict(_find_generators(self._watch.add_loaded(_is_watched)))
+        seen = list_standard_objects()
+        self._watch = StateWatch(_is_watched, seen)
+        self._late_watch = StateWatch(_is_watched, seen)
+        self._globals: dict[int, list[str]] = {}
+        holders = self._watch.add_loaded(_is_watched)
+        self._add_globals(holders)
+        generators = dict(_find_generators(holders))
         self._generators = {name: (generator, Random.getstate(generator)) for name, generator in generators.items()}
 
     def list_used_generators(self) -> tuple[str, ...]:
         """Return the names of the random generators whose state has changed since the snapshot."""
         return tuple(name for name, (generator, state) in self._generators.items() if Random.getstate(generator) != state)
 
+    def add_imported(self) -> None:
+        """Add the modules that the last run has imported to the snapshot."""
+        self._add_globals(self._late_watch.add_loaded(_is_watched))
+
     def find_changes(self) -> list[str]:
         """Describe each changed attribute or container, the user's first."""
         texts: dict[str, str] = {}
-        for change in self._watch.find_changes():
-            if not is_lazy_import(change, is_user_module):
-                texts.setdefault(change.path, f"{change.path}: {_describe(change)}")
-        return list(texts.values())
+        for watch, since in ((self._watch, "before the first run"), (self._late_watch, "after the run that imported it")):
+            for change in watch.find_changes():
+                if is_lazy_import(change, is_user_module):
+                    continue
+                old, new = _describe(change)
+                for name in self._list_names(change):
+                    texts.setdefault(name, f"{name}: {old} {since}, {new} after this one")
+        names = sorted(texts, key=lambda name: not is_user_module(name.partition(".")[0]))
+        return [texts[name] for name in names]
+
+    def _add_globals(self, holders: list[Holder]) -> None:
+        for holder in holders:
+            if issubclass(type(holder.owner), ModuleType):
+                for key, value in holder.saved:
+                    self._globals.setdefault(id(value), []).append(holder.name(key))
+
+    def _list_names(self, change: Change) -> list[str]:
+        """Return the names to report a change under.  The watch knows only one, which may be in a module that merely imports the object."""
+        holder = change.holder
+        if type(holder) is FunctionCache and "__qualname__" in vars(holder.owner):
+            return [f"{holder.owner.__module__}.{holder.owner.__qualname__}"]
+        if change.path != holder.path:  # an attribute
+            return [change.path]
+        return self._globals.get(id(holder.owner), [change.path])
 
 
-def _describe(change: Change) -> str:
-    holder = change.holder
-    if type(holder) in (Attributes, Value):
-        return f"{_show(change.old)} before the first run, {_show(change.new)} after this one"
-    return f"{len(holder.saved):,} entries before the first run, {len(holder.read()):,} after this one"
+def _describe(change: Change) -> tuple[str, str]:
+    """Describe what has changed, before and after the change."""
+    holder, key, old, new = change
+    if type(holder) is Value and type(holder.owner) is count:
+        return old, new
+    if type(holder) in (Attributes, Value) or change.path != holder.path or type(holder.owner) is CellType:
+        return _show(old), _show(new)
+    before, after = len(holder.saved), len(holder.read())
+    if type(holder) is FunctionCache:
+        return f"a cache of {before:,} results", f"{after:,}"
+    if before != after:
+        return f"{before:,} entries", f"{after:,}"
+    if type(holder) is Items:
+        return f"the entry {_show(key)} was {_show(old)}", _show(new)
+    return f"{before:,} entries", "as many, but not the same,"
 
 
 def _show(value: object) -> str:

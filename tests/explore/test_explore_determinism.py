@@ -78,6 +78,21 @@ def test_leaked_state_of_an_installed_package_is_named(tmp_path: Path, monkeypat
 
 
 @pytest.mark.slow
+def test_leaked_state_of_a_module_that_a_host_imports_is_named(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    (tmp_path / "imported_late.py").write_text("counts = {'requests': 0}\n")
+    reply = "from imported_late import counts; counts['requests'] += 1; message.reply(counts['requests'])"
+    planted = (PLANTED / "module_counter.py").read_text()
+    (tmp_path / "importing.py").write_text(planted.replace("message.reply(next(request_numbers))", reply))
+    monkeypatch.setenv("PYTHONPATH", str(tmp_path))
+    monkeypatch.syspath_prepend(str(tmp_path))
+    found = check_determinism(f"{tmp_path / 'importing.py'}:ModuleCounter", schedules=3).divergence
+    assert found is not None
+    (leak,) = found.leaked
+    assert leak.startswith("imported_late.counts: the entry 'requests' was ")
+    assert "after the run that imported it" in leak
+
+
+@pytest.mark.slow
 def test_another_interpreter_runs_the_second_half_and_is_named_if_it_matters() -> None:
     python = Path(sys.executable)
     assert check_determinism(f"{PLANTED / 'honest.py'}:Honest", schedules=3, python=python).differing == ()
