@@ -276,3 +276,53 @@ def test_the_summary_says_when_most_writes_are_overwritten_unread() -> None:
     assert "75% of the writes were overwritten" in warnings_of(run_actions(Pooled, *calls(4)))
     assert "overwritten" not in warnings_of(run_actions(Pooled, *calls(1)))
     assert "overwritten" not in warnings_of(run_actions(Appending, *calls(4)))
+
+
+class Numbering(Server):
+    """A lookup returns a position, which happens to equal the number of a document."""
+
+    @operation(number=unique)
+    async def add(self, client, number):
+        client.memory[number] = len(client.memory) + 1
+
+    @operation(number=range(1, 61))
+    async def get(self, client, number):
+        return client.memory.get(number)
+
+
+class Summing(Server):
+    @operation(number=unique)
+    async def add(self, client, number):
+        client.memory["sum"] = client.memory.get("sum", 0) + number
+
+    @operation()
+    async def get(self, client):
+        return client.memory["sum"]
+
+
+class Queueing(Server):
+    @operation(number=unique)
+    async def add(self, client, number):
+        client.memory.setdefault("queue", []).append(number)
+
+    @operation()
+    async def get(self, client):
+        return client.memory["queue"][0]
+
+    @operation()
+    async def take(self, client):
+        return client.memory["queue"].pop(0)
+
+
+@pytest.mark.parametrize("scenario", [Numbering, Summing, Queueing])
+def test_a_read_that_returns_a_written_number_does_not_prove_that_writes_overwrite(scenario: type[Scenario]) -> None:
+    actions = []
+    for number in range(1, 61):
+        actions.append(Call(number / 10, "c1", "add", {"number": number}))
+        if number % 4 == 0:
+            actions.append(Call(number / 10 + 0.02, "c1", "get", {"number": number} if scenario is Numbering else {}))
+        if scenario is Queueing:
+            actions.append(Call(number / 10 + 0.04, "c1", "take", {}))
+    record = run_actions(scenario, *actions)
+    assert all(operation.ok for operation in record.history.operations)
+    assert "overwritten" not in warnings_of(record)
