@@ -27,7 +27,7 @@ class Planted(Scenario):
 @pytest.mark.parametrize(
     ("answer", "remedy"),
     [
-        ("max(map(id, [host]))", "remedies.py:8: id() may be a key here"),
+        ("max(map(id, [host]))", "If the event contains a result of id(), use a counter"),
         ("repr(object())", "The event contains a default repr"),
         ("used.random()", "remedies.used: this generator was seeded or used before the run"),
     ],
@@ -38,3 +38,4 @@ def test_a_remedy_fits_the_source(tmp_path, answer, remedy):
     report = check_determinism(f"{path}:Planted", schedules=1)
     lines = divergence_lines("planted", report)
     assert remedy in lines[lines.index("    What to check:") + 1]
+    assert any("remedies.py:8 in serve" in line for line in lines)

@@ -63,7 +63,8 @@ def test_each_command_of_the_page_prints_what_it_shows(shell, session, tmp_path)
     if command in ("killpoint faults", "killpoint nemeses", "killpoint check --list"):
         assert [line.split("'")[1] for line in done.stderr.splitlines()] == list(BROKEN)
     if "--faults" in command:
-        (saved,) = (path for path in tmp_path.rglob("*.json") if '"reboot"' in path.read_text())
+        (saved,) = tmp_path.glob(".killpoint/*.json")
+        assert '"reboot"' in saved.read_text()
         replayed = shell(f"killpoint replay {shlex.quote(str(saved))}")
         assert (replayed.returncode, shown in replayed.stdout) == (1, True), replayed.stderr
 

@@ -51,7 +51,7 @@ def test_a_failure_is_found_confirmed_and_replayed_under_the_pinned_seed(folder,
     assert found.returncode == 1, found.stderr
     assert expected in found.stdout
     assert "confirmed in a fresh process" in found.stdout
-    (saved,) = folder.rglob("*.json")
+    (saved,) = folder.glob(".killpoint/*.json")
     assert main(["replay", str(saved)]) == 1
     assert expected in capsys.readouterr().out
 

@@ -7,6 +7,7 @@ from functools import partial
 import pytest
 from explore_scenarios import OneServer
 from replicated_register import ReplicatedRegister
+from test_any_key import Pooled, Store
 
 from killpoint import Call, Inject, faults, nemeses
 from killpoint.cli import main
@@ -37,7 +38,7 @@ def usage(scenario, count=100, **options):
 
 @pytest.mark.slow
 def test_every_built_in_nemesis_is_used_by_default_for_some_scenario():
-    used = usage(CivicTrust, 300) + usage(ReplicatedRegister, 300)
+    used = usage(CivicTrust, 300) + usage(ReplicatedRegister, 300) + usage(Store, 30) + usage(Pooled, 30)
     assert set(used) == set(available())
     assert {name.replace("-", "_") for name in used} <= set(nemeses.__all__)
 
