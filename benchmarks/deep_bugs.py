@@ -3,7 +3,7 @@
     python benchmarks/deep_bugs.py [--seeds 3] [--seconds 60] [--shrink] [--clean N] [PROTOCOL[:MUTANT] ...]
 
 Each search runs in a new process, so it pays for its own calibration.  Seconds are CPU time.  Each result is printed when it is known, and
-a table follows at the end.  The exit code is 1 if a correct protocol fails.
+a table follows at the end.  `--seeds 0 --clean N` runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
 
 The protocols were written without looking at the generator.  Those in `HELD_OUT` must stay out of all tuning.
 """

@@ -5,7 +5,7 @@
 By default it covers all mutants of all installed scenarios and of the guide's examples (`guide_mutants.py`).  That takes hours, so the work
 can be resumed.  A *hunt* is the search for one mutant under one seed.  Its result is saved in the folder `--keep` after the search and
 again after shrinking, so an interruption loses only the hunts in progress.  Each invocation prints the table for everything in that folder,
-and `--page` also writes it to the document.
+and `--page` also writes it to the document.  The text above the heading `HEADING` is written by hand, and is kept.
 
 Results on the bugs that the generator was tuned on say little about new bugs.  So the table lists the mutants in `TUNED` separately.  If
 you tune with another mutant, add it there.
@@ -46,6 +46,7 @@ from killpoint.sim.session import run
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs" / "benchmarks" / "track-record.md"
+HEADING = "## Bundled systems"
 
 TUNED = {
     "civictrust": (
@@ -304,15 +305,13 @@ def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
 
 
 def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits, command: str) -> str:
-    """Return the Markdown page with the results."""
+    """Return the generated part of the page."""
     others = sum(hunt.code != code() for hunt in hunts)
     planted = [hunt for hunt in hunts if hunt.mutant is not None]
     lines = [
-        "# Track record",
+        HEADING,
         "",
-        "`benchmarks/protocols/` has six protocols with 30 planted bugs that need two to four faults. They are much harder than those below.",
-        "",
-        "This page shows how fast `killpoint explore` finds the planted bugs that `killpoint mutants` describes. Each search uses the",
+        "These tables show how fast `killpoint explore` finds the planted bugs that `killpoint mutants` describes. Each search uses the",
         f"default generator, for at most {limits.seconds:g} CPU seconds or {limits.examples:,} schedules.",
         "",
         f"    {command}",
@@ -323,19 +322,19 @@ def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits, command: str
         "*Minimal* is the number of actions in the trigger that the mutant documents. It is not a proven minimum, so a shrunk run",
         "can be shorter. `--shrink N` shrinks only N finds per mutant, so with 1 the median and the worst shrunk size are the same.",
         "",
-        "## Not used for tuning",
+        "### Not used for tuning",
         "",
         *half(scenarios, hunts, tuned=False),
         "",
-        "## Used for tuning the generator",
+        "### Used for tuning the generator",
         "",
         *half(scenarios, hunts, tuned=True),
         "",
-        "## Shrinking",
+        "### Shrinking",
         "",
         *shrinking(scenarios, planted),
         "",
-        "## Systems without a planted bug",
+        "### Systems without a planted bug",
         "",
         *survivors(scenarios, hunts),
         "",
@@ -398,7 +397,8 @@ def main() -> int:
     text = page(scenarios, hunts, limits, f"python benchmarks/track_record.py {chosen} --page")
     print(text)
     if options.page:
-        write_atomically(PAGE, [text.encode()])
+        kept_text = PAGE.read_text(encoding="utf-8").partition(f"{HEADING}\n")[0]
+        write_atomically(PAGE, [(kept_text + text).encode()])
     return 1 if any(hunt.found for hunt in hunts if hunt.mutant is None) else 0
 
 
