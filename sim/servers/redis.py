@@ -33,7 +33,10 @@ _DEFAULTS = {"appendfsync": "always", "repl-diskless-sync-delay": "0"}
 _ACCESS_CONTROL = ("requirepass", "user", "aclfile")
 _FILE = "redis.conf"
 """The file in which a server keeps the role that Sentinel gives it."""
+_LOST_PRIMARY = ("Connection with {} lost.", "Caching the disconnected {} state.")
+"""A replica logs these lines with the prefix of a primary when it only turns to another primary."""
 _ROLES = {"M": "primary", "S": "replica"}
+_BETWEEN_PRIMARIES = tuple(line.format(word) for line in _LOST_PRIMARY for word in ("master", "primary"))
 
 
 class Redis(ServerProgram):
@@ -115,6 +118,8 @@ class Redis(ServerProgram):
     def find_role(self, line: str) -> str | None:
         """Return the role that the prefix of a log line shows, as in `123:M`."""
         pid, _, rest = line.partition(":")
+        if rest.endswith(_BETWEEN_PRIMARIES):
+            return None
         return _ROLES.get(rest[:1]) if pid.isdecimal() else None
 
 
