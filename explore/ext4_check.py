@@ -64,12 +64,14 @@ def ext4_lines(check: Ext4Check | None) -> list[str]:
 
 
 def check_on_ext4(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> Ext4Check | None:
-    """Check a failing run under `ext4`.  Return None if no power loss is involved.
+    """Check a failing run under `ext4`.  Return None if no simulated disk has lost power.
 
     `stop` is called before each run.  If it returns True, the result is unknown.  Cost: up to `RUNS` runs.
     """
     replaced = {(host, strike.time) for strike in record.strikes if strike.fault in _REPLACING for host in strike.hosts}
-    incidents = (event for event in record.history if isinstance(event, Incident) and event.kind == "power-loss")
+    losses = (event for event in record.history if isinstance(event, Incident) and event.kind == "power-loss")
+    # The files of real processes lose sectors in the same way under every persistence model.
+    incidents = (event for event in losses if event.detail.get("unit") != "sector")
     if record.failure is None or all((event.host, event.time) in replaced for event in incidents):
         return None
     if record.schedule.persistence == EXT4:

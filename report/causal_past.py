@@ -245,6 +245,8 @@ class _LineBuilder:
             return _FAULT
         if event.kind in ("invoke", "complete"):
             return _OPERATION
+        if event.kind == "suspend":
+            return _NOTABLE
         return _NEW if event.kind == "observe" and not _STATE_KEYS.isdisjoint(event.detail) else _REST
 
 

@@ -9,7 +9,7 @@ Cost: one pass over both traces, and at worst quadratic time in `WINDOW`.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from difflib import SequenceMatcher
 from itertools import zip_longest
 
@@ -114,15 +114,15 @@ def _outcome_text(operation: Operation | None) -> str:
     return clean(f"-> {outcome} ({operation.error or 'open when the run ended'})", 80)
 
 
-def schedule_changes(a: Schedule, b: Schedule) -> list[str]:
-    """Return one line for each field, action and override in which two schedules differ."""
+def schedule_changes(a: Schedule, b: Schedule, servers: Collection[str] = ()) -> list[str]:
+    """Return one line for each field, action and override in which two schedules differ.  `servers` is as for `override_text`."""
     lines = [
         f"{field}: {_field_text(getattr(a, field))} in A, {_field_text(getattr(b, field))} in B"
         for field in Schedule.__struct_fields__
         if field not in ("actions", "overrides") and getattr(a, field) != getattr(b, field)
     ]
     for side, own, other in (("A", a, b), ("B", b, a)):
-        extra = _describe_extra_items([*own.actions, *own.overrides], [*other.actions, *other.overrides])
+        extra = _describe_extra_items([*own.actions, *own.overrides], [*other.actions, *other.overrides], servers)
         lines += [f"only in {side}: {text}" for text in extra]
     if not lines and a.actions != b.actions:
         lines.append("the same actions in another order")
@@ -133,7 +133,7 @@ def _field_text(value: object) -> str:
     return "none" if value is None else value_text(msgspec.to_builtins(value), 120)
 
 
-def _describe_extra_items(own: Iterable[Action | Override], other: Iterable[Action | Override]) -> Iterator[str]:
+def _describe_extra_items(own: Iterable[Action | Override], other: Iterable[Action | Override], servers: Collection[str]) -> Iterator[str]:
     left = Counter(map(repr, other))
     for item in own:
         left[repr(item)] -= 1
@@ -142,4 +142,4 @@ def _describe_extra_items(own: Iterable[Action | Override], other: Iterable[Acti
         if isinstance(item, Action):
             yield " ".join((format_action_time(item.at), *action_text(item, at_length=True))).strip()
         else:
-            yield clean(override_text(item))
+            yield clean(override_text(item, servers))

@@ -115,10 +115,12 @@ def message_name(body: Value) -> str:
     return type(body).__name__ if name in NAMELESS else name
 
 
-def loss_text(kept: int, unsynced: int) -> str:
-    """Describe the effect of a power loss on one disk."""
+def loss_text(kept: int, unsynced: int, unit: str) -> str:
+    """Describe the effect of a power loss on one disk.  See `UnsyncedLoss`."""
     if unsynced == 0:
         return "nothing was unsynced"
+    if unit == "sector":
+        return f"kept {kept:,} of {format_count(unsynced, 'unsynced 512-byte sector')}"
     return f"kept {kept} of {unsynced} unsynced changes"
 
 
@@ -126,7 +128,7 @@ def kept_text(detail: Mapping[str, Value]) -> str:
     """Describe the changes that survived a power loss, given the details of its event.  Older files have only the text `kept`."""
     match detail.get("loss"):
         case (int(kept), int(unsynced)):
-            return loss_text(kept, unsynced)
+            return loss_text(kept, unsynced, str(detail.get("unit", "change")))
     return value_text(detail.get("kept", ""))
 
 
@@ -214,6 +216,11 @@ def _crash(detail: Mapping[str, Value]) -> str:
     return f"{value_text(detail.get('error'))} at {value_text(detail.get('where'))}"
 
 
+def _suspend(detail: Mapping[str, Value]) -> str:
+    client = f"{value_text(detail.get('client'))} port {value_text(detail.get('port'))}"
+    return f"the statement from {client}, for {duration(float(str(detail['seconds'])))}"
+
+
 def _links(detail: Mapping[str, Value]) -> str:
     return clean(", ".join(f"{a} -> {b}" for a, b in link_pairs(detail)), 200)
 
@@ -238,6 +245,7 @@ _FORMATTERS = {
     "kill": _kill,
     "power-loss": _kill,
     "crash": _crash,
+    "suspend": _suspend,
     "cut": _links,
     "heal": _links,
 }

@@ -6,7 +6,7 @@ protocol, so the diagram can dim and fold them.
 
 A TCP segment or UDP datagram is compared by its content (`payloads.py`) with the previous message of the same type on its link.  Timestamps
 may differ too.  A repeat that keeps a steady period is routine even if the sender has heard from a client.  The set-up of a
-database connection (`wire/`) is always routine.
+database connection is always routine, and so is most traffic between servers (`wire/`).
 
 A delivery is *irregular* if it is a duplicate, if the receiver was paused during its flight, or if it is late.  Late means that a later
 message on the same link arrived first, or that the flight took far longer than usual for the run.  A routine message can be delivered
@@ -104,7 +104,7 @@ def arrows(events: Sequence[TraceEvent]) -> list[Arrow]:
             name = clean(payload.name) or segment.kind
             nameless = not payload.name
         routine = routine and clients.isdisjoint(link)
-        if isinstance(segment, ServerSegment) and segment.setup:
+        if isinstance(segment, ServerSegment) and (segment.setup or (segment.client_kind and is_bare(segment))):
             routine = True
         if nameless:
             name = f"{asked[to, event.host]} reply" if (to, event.host) in asked else name

@@ -127,7 +127,7 @@ def _facts(record: Record) -> str:
     messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} dropped)"
     if not record.digest:
         return f"{record.ended:.3f} seconds on real processes, {messages}; {schedule.budget}"
-    conditions = f"{settings_text(record)}{noise_text(schedule.noise)}; {schedule.budget}"
+    conditions = f"{settings_text(record)}{noise_text(schedule.noise, counts.servers.values())}; {schedule.budget}"
     simulated = f"{counts.disk_operations} disk operations; {conditions}; digest {record.digest[:16]}"
     return f"{record.ended:.3f} virtual seconds, {messages}, {simulated}"
 
@@ -213,7 +213,8 @@ def _schedule_html(record: Record) -> str:
     for read in list_decisive_reads(record):
         what = f'{escape_html(read_back_text(read))}<br><span class="became">in the read-back</span>'
         rows.append(f'<tr data-event="{read.invoked}"><td>{seconds(read.invoked_at)}</td><td>{what}</td></tr>')
-    rows += [f"<tr><td></td><td>{escape_html(override_text(override))}</td></tr>" for override in record.schedule.overrides]
+    overrides = [override_text(override, record.statistics.servers) for override in record.schedule.overrides]
+    rows += [f"<tr><td></td><td>{escape_html(text)}</td></tr>" for text in overrides]
     return f'<table class="plan">{"".join(rows)}</table>'
 
 

@@ -6,27 +6,34 @@ from typing import Literal
 
 import msgspec
 
+from ..properties.workloads.findings import join_with_and
 from .formatting import clean, seconds
 from .page import escape_html
 
 __all__ = ["Mark", "RowKind", "StatementReport", "StatementRow", "statement_report_html", "statement_report_lines"]
 
 RowKind = Literal["statement", "wait", "event", "skipped"]
-Mark = Literal["", "fault", "related"]
+Mark = Literal["", "fault", "role", "related"]
 
 _COLOURS = 6
 """The number of classes `q0`, `q1`, ... in `page.css`."""
+_OVERLAPS = 3
+"""The most clients that one row names as overlapping."""
 
 
 class StatementRow(msgspec.Struct, frozen=True):
     """A row of the table.  Its texts are printable and short.
 
     Attributes:
-        kind: `statement`; `wait` for a statement whose result comes in a later row; `event` for a fault or a disconnection; or `skipped`.
+        kind: `statement`; `wait` for a statement whose result comes in a later row; `event` for a fault, a change of role or a
+            disconnection; or `skipped`.
         time: When the server started or answered the statement, in virtual seconds.
         client: The host, with a number such as `web1#2` if it has several connections to the server.
         server: The server, or "" if the row is about no connection.
-        mark: `fault` for the start of a fault, and `related` for a statement that has a key or value of the violation.
+        mark: `fault` for the start of a fault, `role` for a change of role, and `related` for a statement that has a key or value of
+            the violation.
+        process: The id of the real process that sent the statement, or None.
+        overlaps: The clients whose statements were in progress together with this one, because noise suspended either.
     """
 
     kind: RowKind
@@ -36,6 +43,8 @@ class StatementRow(msgspec.Struct, frozen=True):
     text: str
     result: str = ""
     mark: Mark = ""
+    process: int | None = None
+    overlaps: tuple[str, ...] = ()
 
 
 class StatementReport(msgspec.Struct, frozen=True):
@@ -64,6 +73,8 @@ def statement_report_lines(report: StatementReport | None) -> list[str]:
             cells = f"-- {row.text} --"
         elif row.result:
             cells = f"{row.text:{texts}}  {'..' if row.kind == 'wait' else '->'} {row.result}"
+        if row.overlaps:
+            cells += f"  [{_format_overlaps(row)}]"
         lines.append(f"    {time:>{times}}  {_format_client(report, row):{clients}}  {cells}")
     return [*lines, *report.notes]
 
@@ -84,7 +95,8 @@ def statement_report_html(report: StatementReport | None) -> str:
         mark = f' data-mark="{row.mark}"' if row.mark else ""
         cells = f'<td colspan="2">{escape_html(row.text)}</td>'
         if row.kind in ("statement", "wait"):
-            cells = f"<td><code>{escape_html(row.text)}</code></td><td>{escape_html(row.result)}</td>"
+            overlaps = f" <mark>{escape_html(_format_overlaps(row))}</mark>" if row.overlaps else ""
+            cells = f"<td><code>{escape_html(row.text)}</code></td><td>{escape_html(row.result)}{overlaps}</td>"
         rows.append(f'<tr class="{style}{colour}"{mark}><td>{time}</td><th>{escape_html(_format_client(report, row))}</th>{cells}</tr>')
     heading = escape_html(_format_heading(report))
     table = f'<div class="rows"><table>{"".join(rows)}</table></div>'
@@ -92,10 +104,16 @@ def statement_report_html(report: StatementReport | None) -> str:
 
 
 def _format_heading(report: StatementReport) -> str:
-    return clean(f"Statements on {' and '.join(report.servers)}")
+    return clean(f"Statements on {join_with_and(report.servers)}")
 
 
 def _format_client(report: StatementReport, row: StatementRow) -> str:
+    client = row.client if row.process is None else f"{row.client} (pid {row.process})"
     if row.server and len(report.servers) > 1:
-        return f"{row.client} > {row.server}"
-    return row.client
+        return f"{client} > {row.server}"
+    return client
+
+
+def _format_overlaps(row: StatementRow) -> str:
+    more = len(row.overlaps) - _OVERLAPS
+    return f"overlaps {join_with_and([*row.overlaps[:_OVERLAPS], f'{more} more'] if more > 0 else row.overlaps)}"

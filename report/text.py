@@ -6,7 +6,7 @@ padded with spaces, so a table survives being pasted into a bug report.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
 from ..properties.history import History, Operation, Value
@@ -153,7 +153,8 @@ def conditions_text(record: Record, *, seed: bool = True) -> str:
     Reports of a search leave out the schedule's `seed`, which readers would mistake for the seed of the search.
     """
     model = "persistence ext4; " if record.schedule.persistence == EXT4 else ""
-    return f"{model}{settings_text(record)}{noise_text(record.schedule.noise)}{f'; seed {record.schedule.seed}' if seed else ''}"
+    noise = noise_text(record.schedule.noise, record.statistics.servers.values())
+    return f"{model}{settings_text(record)}{noise}{f'; seed {record.schedule.seed}' if seed else ''}"
 
 
 def unusual_conditions_text(record: Record) -> str:
@@ -177,10 +178,11 @@ def run_lines(record: Record) -> list[str]:
     schedule = record.schedule
     later = sum(action.at > record.ended for action in schedule.actions)
     reads = list_decisive_reads(record)
+    others, servers = describe_action_effects(record), record.statistics.servers
     if later <= _FEW_LATER:
-        return schedule_lines(schedule, record.strikes, others=describe_action_effects(record), calmed=record.calmed, reads=reads)
+        return schedule_lines(schedule, record.strikes, others=others, calmed=record.calmed, reads=reads, servers=servers)
     reached = schedule.replace(actions=schedule.actions[:-later])
-    lines = schedule_lines(reached, record.strikes, others=describe_action_effects(record), calmed=record.calmed)
+    lines = schedule_lines(reached, record.strikes, others=others, calmed=record.calmed, servers=servers)
     return [*lines, *indent_lines([f"(the run ended at {seconds(record.ended)}, before {later:,} more actions)"])]
 
 
@@ -206,11 +208,12 @@ def schedule_lines(
     others: Mapping[int, str] = _NONE,
     calmed: float | None = None,
     reads: Iterable[Operation] = (),
+    servers: Collection[str] = (),
 ) -> list[str]:
     """Return one line per action and override, in time order, with the effect of each action.
 
     `others` maps the position of an action to an effect that is not in `strikes` (see `describe_action_effects`).  `calmed` is the time at
-    which all faults were ended (see `Record`).  `reads` are the reads of the read-back to show.
+    which all faults were ended (see `Record`).  `reads` are the reads of the read-back to show.  `servers` is as for `override_text`.
     """
     results = {place: [what] for place, what in others.items()}
     times = [action.at for action in schedule.actions]
@@ -232,7 +235,7 @@ def schedule_lines(
     timed = [override for override in schedule.overrides if not isinstance(override, DiskNoise | TaskNoise)]
     rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row[0])
-    rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides)]
+    rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides, servers)]
     return indent_lines(columns([row for _, row in rows]))
 
 
@@ -308,7 +311,7 @@ def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) 
     parts = [(f"injected on {' '.join(strike.hosts)}" if strike.hosts else "injected") + (f" at {seconds(strike.time)}" if when else "")]
     parts += [f"phase {strike.phase}"] if strike.phase else []
     if strike.losses:
-        parts.append("; ".join(loss_text(loss.kept, loss.unsynced) for loss in strike.losses))
+        parts.append("; ".join(loss_text(loss.kept, loss.unsynced, loss.unit) for loss in strike.losses))
     elif strike.cancelled is not None and at_length:
         parts.append(f"cancelled {strike.cancelled.task} {strike.detail}")
     elif strike.detail:
@@ -337,8 +340,8 @@ def _abbreviate_hosts(hosts: Sequence[str]) -> str:
     return f"{' '.join(hosts[:_ASKED])}{more}"
 
 
-def override_text(override: Override) -> str:
-    """Describe an override of one noise decision: `drop n1 -> n2`."""
+def override_text(override: Override, servers: Collection[str] = ()) -> str:
+    """Describe an override of one noise decision: `drop n1 -> n2`.  On the real `servers`, disk noise suspends statements."""
     if isinstance(override, MessageNoise):
         which = f" ({_ordinal(override.ordinal + 1)} sent at that time)" if override.ordinal else ""
         deeds = ["drop"] if override.drop else [f"delay by {duration(override.delay)}"] if override.delay else []
@@ -353,6 +356,8 @@ def override_text(override: Override) -> str:
         return clean(f"collect garbage in thread {override.thread} of {override.host} {override.place.describe()}{visit}", 200)
     if isinstance(override, DelayNoise):
         return clean(_describe_delay(override), 200)
+    if isinstance(override, DiskNoise) and override.host in servers:
+        return _describe_suspensions(override.host, [override.latency])
     if isinstance(override, DiskNoise):
         return f"a disk operation of {override.host} takes {duration(override.latency)}"
     return f"{override.host} runs some tasks in another order"
@@ -390,7 +395,13 @@ def _describe_tcp_noise(noise: TcpNoise) -> str:
     return f"TCP holds {write} for {duration(noise.delay)} and merges it with the next writes"
 
 
-def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
+def _describe_suspensions(host: str, times: Sequence[float]) -> str:
+    if len(times) == 1:
+        return f"{host} suspends a statement for {duration(times[0])} after it has taken its snapshot"
+    return f"{host} suspends statements {len(times):,} times, for up to {duration(max(times))}, after they have taken their snapshots"
+
+
+def _describe_host_overrides(overrides: Iterable[Override], servers: Collection[str]) -> Iterator[str]:
     """Summarize the disk and task-order overrides in one line per host.  Individual ones would tell the reader nothing more."""
     slow: dict[str, list[float]] = {}
     orders: dict[str, int] = {}
@@ -400,14 +411,19 @@ def _describe_host_overrides(overrides: Iterable[Override]) -> Iterator[str]:
         elif isinstance(override, TaskNoise):
             orders[override.host] = orders.get(override.host, 0) + 1
     for host, times in slow.items():
-        yield f"{host}'s disk takes up to {duration(max(times))} for {format_count(len(times), 'operation')}"
+        if host in servers:
+            yield _describe_suspensions(host, times)
+        else:
+            yield f"{host}'s disk takes up to {duration(max(times))} for {format_count(len(times), 'operation')}"
     for host, number in orders.items():
         yield f"{host} runs its tasks in another order, {format_count(number, 'time')}"
 
 
-def noise_text(noise: Noise) -> str:
-    """Return `noise 0`, or the nonzero noise levels: `noise: latency 1.0, loss 0.05`."""
+def noise_text(noise: Noise, versions: Iterable[str] = ()) -> str:
+    """Return `noise 0`, or the nonzero noise levels: `noise: latency 1.0, loss 0.05`.  `versions` are those of the real servers."""
     remarks = {"tcp": " (split and merged writes)"}
+    if any(version.startswith("PostgreSQL") for version in versions):
+        remarks["disk"] = " (suspends statements)"
     parts = [f"{name} {getattr(noise, name):g}{remarks.get(name, '')}" for name in noise.__struct_fields__ if getattr(noise, name)]
     return f"noise: {', '.join(parts)}" if parts else "noise 0"
 

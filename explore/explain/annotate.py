@@ -59,6 +59,8 @@ class _KillObserver(Observer):
         if event.kind not in _KILLS:
             return
         machine = world.machines[str(event.host)]
+        if machine.processes is not None:  # their frames are in other processes, and the running stack is the simulator's
+            return
         running = running_stack() if world.running is machine else None
         # The newest task comes first, because a request's handler is younger than the loops that run all the time.
         lines = _locate([running] if running else task_stacks(machine)[::-1])

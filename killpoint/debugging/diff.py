@@ -107,7 +107,7 @@ class Difference:
         if limit is not None and limit < 1:
             raise ValueError(f"a limit of {limit} lines shows nothing: give at least 1, or None for no limit")
         self.a, self.b, self._limit = a, b, limit
-        self.schedules = schedule_changes(a.schedule, b.schedule)
+        self.schedules = schedule_changes(a.schedule, b.schedule, a.record.statistics.servers)
         self.operations = operation_changes(a.record, b.record)
         self.first: tuple[TraceEvent | None, TraceEvent | None] | None = None
         self.tasks: tuple[TaskState | None, TaskState | None] = (None, None)

@@ -201,7 +201,7 @@ const paintScenery = (run, view, { inPast, grid, shapes, words, room }) => {
   };
   const MARKS = {
     kill: ["kill", "killed"], "power-loss": ["power", "power loss"], restart: ["up", "restart"], crash: ["crash", "crash:"],
-    exit: ["exit", "exited"], pause: ["pause", "paused"], resume: ["play", "resumed"],
+    exit: ["exit", "exited"], pause: ["pause", "paused"], resume: ["play", "resumed"], suspend: ["pause", "statement suspended"],
   };
   const paintMarks = () => {
     for (let i = 0; i < run.count; i++) {

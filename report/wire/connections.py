@@ -8,16 +8,18 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .exchanges import Decoder, Exchange, Span
+from .peers import classify_peer_traffic
 from .postgres import PostgresDecoder
 from .redis import RedisDecoder
+from .redis_peers import BusDecoder
 
 __all__ = ["Connection", "read_connections"]
 
-_DECODERS: dict[str, Callable[[], Decoder]] = {"postgres": PostgresDecoder, "redis": RedisDecoder}
+_PROTOCOLS = ("postgres", "redis", "redis-bus")
 _IN_FLIGHT = 0.05
 """The seconds for which a reply may travel before it counts as overdue."""
 
@@ -50,19 +52,25 @@ class _Progress:
 
 
 class Connection:
-    """One TCP connection from `host` to `server`.
+    """One TCP connection from `host` to `server`.  `first` is its first segment.
 
     Attributes:
+        is_pooled: Whether the server is a pool, which passes statements on.
+        deliveries: The deliveries of data to the server.
+        suspensions: The events at which noise suspended one of its statements.
         sends: Every send of data, including retransmissions.
         failure: The send at which decoding failed, or None.
         server_death: The event at which the server died after the connection was used, or None.
     """
 
-    def __init__(self, host: str, server: str, protocol: str) -> None:
+    def __init__(self, host: str, server: str, first: ServerSegment) -> None:
         self.host = host
         self.server = server
-        self.protocol = protocol
-        self.decoder = _DECODERS[protocol]()
+        self.first = first
+        self.is_pooled = first.server_kind == "pgbouncer"
+        self.decoder = self._create_decoder()
+        self.deliveries: list[TraceEvent] = []
+        self.suspensions: list[TraceEvent] = []
         self.sends: list[tuple[TraceEvent, ServerSegment]] = []
         self.failure: TraceEvent | None = None
         self.server_death: TraceEvent | None = None
@@ -70,6 +78,18 @@ class Connection:
         self._delivered = {True: _Progress(), False: _Progress()}
         self._fin: int | None = None
         self._drops_replies = False
+
+    def _create_decoder(self) -> Decoder:
+        if self.first.protocol == "postgres":
+            return PostgresDecoder(is_pooled=self.is_pooled)
+        return RedisDecoder() if self.first.protocol == "redis" else BusDecoder()
+
+    @property
+    def is_between_peers(self) -> bool:
+        """True if servers replicate or watch each other over it.  A pool's connection has the statements of users instead."""
+        if self.first.protocol == "postgres":
+            return bool(self.first.client_kind) and self.decoder.replicates
+        return bool(self.first.client_kind)
 
     @property
     def exchanges(self) -> list[Exchange]:
@@ -91,6 +111,8 @@ class Connection:
             progress.add(segment, event)
         if not segment.to_server:
             return
+        if segment.kind == "data":
+            self.deliveries.append(event)
         if segment.kind == "fin":
             self._fin = segment.sequence
         if segment.kind == "rst" or (self._fin is not None and progress.end > self._fin):
@@ -121,6 +143,23 @@ class Connection:
                 exchange.started = _find_later(exchange.arrived, previous)
                 previous = exchange.replies[0] if exchange.replies else previous
 
+    def assign_processes(self) -> None:
+        """Set the process of each request.  Call this after `assign_times`.
+
+        The trace names the process only in the last segment of a write, and not at all if TCP has held the write back.
+        """
+        named = [event for event, segment in self.sends if segment.to_server and "process" in event.detail]
+        only = len({event.detail["process"] for event in named}) == 1
+        for exchange in self.exchanges if named else ():
+            if exchange.sent is None or exchange.kind != "request":
+                continue
+            place = min(bisect_left(named, exchange.sent.index, key=lambda event: event.index), len(named) - 1)
+            event = named[place]
+            process = event.detail["process"]
+            is_same_write = event.index >= exchange.sent.index and event.time == exchange.sent.time
+            if isinstance(process, int) and (only or is_same_write):
+                exchange.process = process
+
     def _reaches_server(self, exchange: Exchange) -> bool:
         return exchange.arrived is not None and (self.server_death is None or exchange.arrived.index < self.server_death.index)
 
@@ -143,11 +182,14 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
     connections: list[Connection] = []
     current: dict[tuple[str, int, str], Connection] = {}
     by_send: dict[int | None, Connection] = {}
+    hosts: dict[str, str] = {}  # by IP address
     for event in events:
         if event.kind in ("kill", "power-loss", "crash", "exit"):
             _record_death(current.values(), event)
+        if event.kind == "suspend":
+            _record_suspension(current, hosts, event)
         segment = event.detail.get("segment")
-        if not isinstance(segment, ServerSegment) or segment.protocol not in _DECODERS:
+        if not isinstance(segment, ServerSegment) or segment.protocol not in _PROTOCOLS:
             continue
         if event.kind == "deliver" and event.cause in by_send:
             by_send[event.cause].deliver(event, segment)
@@ -159,13 +201,16 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
         key = (sender, segment.source, receiver) if segment.to_server else (receiver, segment.target, sender)
         # A host may use a port again, above all after a restart.
         if key not in current or (segment.kind == "syn" and current[key].sends):
-            current[key] = Connection(key[0], key[2], segment.protocol)
+            current[key] = Connection(key[0], key[2], segment)
+            hosts[segment.client_address] = key[0]
             connections.append(current[key])
         by_send[event.index] = current[key]
         if segment.kind == "data":
             current[key].send(event, segment)
     for connection in connections:
         connection.assign_times(events[-1].time)
+        connection.assign_processes()
+        classify_peer_traffic(connection.exchanges, connection.first, hosts, is_between_peers=connection.is_between_peers)
     _name_clients(connections)
     return connections
 
@@ -176,9 +221,17 @@ def _record_death(connections: Iterable[Connection], event: TraceEvent) -> None:
             connection.server_death = event
 
 
+def _record_suspension(current: Mapping[tuple[str, int, str], Connection], hosts: Mapping[str, str], event: TraceEvent) -> None:
+    port = event.detail["port"]
+    assert isinstance(port, int)
+    connection = current.get((hosts.get(str(event.detail["client"]), ""), port, str(event.host)))
+    if connection is not None:
+        connection.suspensions.append(event)
+
+
 def _name_clients(connections: Sequence[Connection]) -> None:
     """Name each connection after its host, with a number if the host has several connections with statements to that server."""
-    used = [each for each in connections if not all(exchange.setup for exchange in each.exchanges)]
+    used = [each for each in connections if not all(exchange.setup or exchange.internal for exchange in each.exchanges)]
     totals = Counter((each.host, each.server) for each in used)
     numbers: Counter[tuple[str, str]] = Counter()
     names = {}

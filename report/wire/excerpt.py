@@ -1,8 +1,8 @@
 """Choose the rows of a long table of statements.
 
-Idle polls are left out first, and then the middle of each series of identical rounds.  Of the rest, the table keeps the last faults and the
-statements that are most relevant to the violation.  It is filled up with the rows that are nearest to those, to the evidence, to a lock
-wait or error, and to the end of the run.
+Idle polls are left out first, and then the middle of each series of identical rounds.  Of the rest, the table keeps the last faults and
+changes of role, and the statements that are most relevant to the violation.  It is filled up with the rows that are nearest to those, to the
+evidence, to a lock wait, overlap or error, and to the end of the run.
 """
 
 from __future__ import annotations
@@ -36,10 +36,11 @@ class Entry:
     Attributes:
         position: The index of its event.  A fraction places it after another row of that event.
         host: The host of the row.
-        exchange: The statement, or None for a fault.
+        exchange: The statement, or None for a fault or a change of role.
         weight: How far the rows around it matter, or 0.  Distances from it are divided by this.
         relevance: How closely its keys and values match those of the violation, or 0.
         is_idle: Whether it is one of many polls that found nothing.
+        is_landmark: Whether it is a fault, a change of role, or a command that asks for such a change.
     """
 
     position: float
@@ -49,6 +50,7 @@ class Entry:
     weight: int = 0
     relevance: float = 0.0
     is_idle: bool = False
+    is_landmark: bool = False
 
     def repeats(self, other: Entry) -> bool:
         """Return True if both are the same statement, apart from timestamps, with the same result and without any trouble."""
@@ -95,7 +97,7 @@ def _find_repeats(entries: Sequence[Entry]) -> set[Entry]:
 
 def _choose_entries(entries: Sequence[Entry], limit: int) -> set[Entry]:
     """Return the faults, the most relevant statements, and the entries near them.  No group may take the room of the others."""
-    faults = [entry for entry in reversed(entries) if entry.exchange is None][: limit // 3]
+    faults = [entry for entry in reversed(entries) if entry.is_landmark][: limit // 3]
     for entry in faults:
         entry.weight = _FAULT
     related = sorted((entry for entry in _sort_by_distance(entries) if entry.relevance), key=lambda entry: -entry.relevance)[: limit // 2]

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .connections import Connection, read_connections
 from .exchanges import Exchange
+from .suspensions import describe_suspension
 from .text import abbreviate
 from .waits import describe_wait, infer_waits
 
@@ -43,7 +44,8 @@ def _label_segment(connection: Connection, segment: ServerSegment) -> ServerSegm
     last = bisect_right(spans, end - 1, key=lambda span: span.start)
     exchanges = list(dict.fromkeys(span.exchange for span in spans[first:last]))
     if not exchanges:
-        return replace(segment, text="data that is not decoded" if decoder.failed else "the start of a message")
+        text = "data that is not decoded" if decoder.failed else "the start of a message"
+        return replace(segment, text=text, setup=connection.is_between_peers)
     shown = [each for each in exchanges if not each.setup] or exchanges
     if segment.to_server:
         name, texts = shown[0].name, [each.text for each in shown]
@@ -69,6 +71,8 @@ def _describe_reply(exchange: Exchange) -> str:
     text = exchange.result or "ok"
     if exchange.result is None:
         text = "the start of a reply"
+    if exchange.suspensions:
+        text += f" ({describe_suspension(exchange)})"
     if exchange.wait is not None:
         text += f" ({describe_wait(exchange.wait)})"
     return text

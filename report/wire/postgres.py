@@ -3,6 +3,9 @@
 The server answers messages in order.  So each request message that expects an answer is queued with its exchange, and the reply that ends
 it removes it from the queue.  In the extended protocol, Parse, Bind, Describe and Execute share one exchange.  Without an Execute, that
 exchange only prepares a statement.  After an error, the server skips all messages up to the next Sync.
+
+While the server reads the data of a COPY, it ignores Sync.  The client may send both before it learns that the statement is a COPY, so the
+end of the data is queued too.  In a COPY in both directions, which replication uses, each message of data is an exchange of its own.
 """
 
 from __future__ import annotations
@@ -11,7 +14,7 @@ import struct
 from collections import deque
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import Literal, NamedTuple
 
 from .exchanges import Decoder, Exchange
 from .postgres_values import format_value
@@ -28,8 +31,11 @@ _SHOWN_ROWS, _SHOWN_COLUMNS, _SHOWN_RESULTS = 3, 12, 8
 _ENDED_BY = {"P": "1", "B": "2", "C": "3", "D": "Tn", "E": "CIs", "S": "Z", "Q": "Z", "F": "Z", "startup": "Z"}
 """For each type of request, the types of reply that end it."""
 _ENDED_BY_READY = ("S", "Q", "F", "startup")
-_PRELIMINARY_REPLIES = "123GHNTWnt"
+_PRELIMINARY_REPLIES = "123GHNSTnt"
 """The replies that the server may send before a statement waits."""
+_COPY_ENDS = ("c", "f")
+_STREAMED = {b"w": "WAL", b"k": "keepalive", b"r": "standby status", b"h": "standby feedback"}
+"""The messages of the replication protocol, by their first byte."""
 _REPLY_TYPES = "123ACDEGHIKNRSTVWZcdnstv"
 
 
@@ -57,11 +63,11 @@ class _Fields:
         return self.take(size + 1)[: min(size, _LONGEST_SQL)].decode(errors="replace")
 
     def values(self) -> list[bytes | None]:
-        values: list[bytes | None] = []
-        for _ in range(self.integer(2)):
-            (size,) = struct.unpack("!i", self.take(4))
-            values.append(None if size < 0 else self.take(size))
-        return values
+        return [self.value() for _ in range(self.integer(2))]
+
+    def value(self) -> bytes | None:
+        (size,) = struct.unpack("!i", self.take(4))
+        return None if size < 0 else self.take(size)
 
 
 class _Column(NamedTuple):
@@ -85,6 +91,7 @@ class _Portal:
     values: Sequence[bytes | None] = ()
     value_formats: Sequence[int] = ()
     formats: Sequence[int] | None = None
+    was_executed: bool = False
 
     def format(self) -> str:
         types = dict(enumerate(self.prepared.types))
@@ -102,10 +109,11 @@ class _Pending(NamedTuple):
 
 
 class PostgresDecoder(Decoder):
-    """A decoder of one connection to PostgreSQL."""
+    """A decoder of one connection to PostgreSQL.  A connection to a pool `is_pooled`, and its session may outlive it."""
 
-    def __init__(self) -> None:
+    def __init__(self, *, is_pooled: bool = False) -> None:
         super().__init__()
+        self._is_pooled = is_pooled
         self._started = False
         self._closed = False
         self._negotiations: deque[Exchange] = deque()
@@ -113,8 +121,12 @@ class PostgresDecoder(Decoder):
         self._prepared: dict[str, _Prepared] = {}
         self._portals: dict[str, _Portal] = {}
         self._preparing: Exchange | None = None
+        self._parsed: _Prepared | None = None  # by the exchange in `_preparing`
         self._last = Exchange("", "", setup=True)
         self._skipping = False
+        self._copies_in = False
+        self._streams = False
+        self._has_answered = False  # the first pending message
         self._rows: list[list[tuple[str, str]]] = []
         self._row_count = 0
         self._results: list[str] = []
@@ -139,8 +151,11 @@ class PostgresDecoder(Decoder):
         if message is None:
             return False
         kind, body = message
-        self._last = self._decode_request(kind, _Fields(body))
-        self.requests.consume(5 + len(body), self._last, aside=kind in "dcf")
+        if kind == "d" and self._streams:
+            exchange = self.add(_describe_streamed(body, "request"))
+        else:
+            exchange = self._last = self._decode_request(kind, _Fields(body))
+        self.requests.consume(5 + len(body), exchange)
         return True
 
     def _read_startup(self) -> bool:
@@ -163,6 +178,7 @@ class PostgresDecoder(Decoder):
             exchange = self._last = self.add(Exchange("connect", f"connect as {options.get(b'user', '')}", setup=True))
             self._pending.append(_Pending("startup", exchange, _Portal()))
             self._started = True
+            self.replicates = options.get(b"replication", "off").lower() not in ("off", "false", "no", "0")
         self.requests.consume(size, exchange)
         return True
 
@@ -174,6 +190,13 @@ class PostgresDecoder(Decoder):
             portal = _Portal(_Prepared(fields.string()))
             self._preparing = None
             return self._expect(kind, _describe_statement(self.add(Exchange("", "")), portal), portal)
+        if kind in "Hd" or (kind == "S" and self._copies_in):
+            return self._last
+        if kind in _COPY_ENDS:
+            if self._pending and not self._copies_in:
+                self._pending.append(_Pending(kind, self._last, _Portal()))
+            self._copies_in = False
+            return self._last
         if kind == "S":
             self._preparing, self._skipping = None, False
             waiting = self._pending and self._pending[-1].type not in _ENDED_BY_READY
@@ -184,14 +207,11 @@ class PostgresDecoder(Decoder):
             return self.add(Exchange("connect", f"password {HIDDEN}", setup=True))
         if kind == "X":
             return self.close() or self.add(Exchange("disconnect", "disconnect", setup=True))
-        if kind in "Hdcf":  # Flush, and the data of COPY
-            return self._last
         raise ValueError(f"unknown request type {kind!r}")
 
     def _decode_extended(self, kind: str, fields: _Fields) -> Exchange:
         if not self._pending and not self._skipping:  # the client has waited for the preparation
             self._preparing = None
-        exchange = self._preparing = self._preparing or self.add(Exchange("prepare", "close a prepared statement", setup=True))
         if kind == "P":
             name = fields.string()
             self._prepared[name] = _Prepared(fields.string(), fields.integers(4))
@@ -204,13 +224,24 @@ class PostgresDecoder(Decoder):
             portal = _Portal(self._prepared.get(fields.string(), _Prepared()))
         else:
             portal = self._portals.get(fields.string(), _Portal())
+        exchange = self._find_preparation(kind, portal.prepared)
         if kind == "E":
             self._preparing = None
             _describe_statement(exchange, portal)
+            portal.was_executed = True
         elif kind != "C":
             sql = portal.format()
             exchange.text, exchange.brief = f"prepare {sql}", f"prepare {shorten_sql(sql)}"
         return self._expect(kind, exchange, portal)
+
+    def _find_preparation(self, kind: str, prepared: _Prepared) -> Exchange:
+        """Return the exchange of a message in the extended protocol.  Messages about different statements never share one."""
+        is_other = kind != "C" and self._parsed is not None and self._parsed is not prepared
+        if self._preparing is None or is_other:
+            self._preparing, self._parsed = self.add(Exchange("prepare", "close a prepared statement", setup=True)), None
+        if kind != "C":
+            self._parsed = prepared
+        return self._preparing
 
     def _expect(self, kind: str, exchange: Exchange, portal: _Portal) -> Exchange:
         if self._skipping:
@@ -236,7 +267,15 @@ class PostgresDecoder(Decoder):
         kind, body = message
         if kind not in _REPLY_TYPES:
             raise ValueError(f"unknown reply type {kind!r}")
-        if kind == "A" or not self._pending:
+        while self._pending and self._pending[0].type in _COPY_ENDS:  # the COPY has failed before it
+            self._pending.popleft()
+        if kind == "d" and self._streams:
+            exchange = self.add(_describe_streamed(body, "push"))
+        elif kind == "Z" and not self._expects_ready():
+            exchange = self.add(Exchange("sync", "", "push", result="ready", setup=True))
+            self._skipping = False
+            self._become_ready(exchange, body)
+        elif kind == "A" or not self._pending:
             exchange = self._decode_push(kind, _Fields(body))
         else:
             exchange = self._pending[0].exchange
@@ -244,6 +283,12 @@ class PostgresDecoder(Decoder):
         preliminary = kind in _PRELIMINARY_REPLIES and exchange.kind == "request" and exchange.name != "prepare"
         self.replies.consume(5 + len(body), exchange, aside=preliminary)
         return True
+
+    def _expects_ready(self) -> bool:
+        """Return True if ReadyForQuery answers the first pending message.  A COPY that fails early does answer the Sync that follows it."""
+        if not self._pending:
+            return False
+        return self._pending[0].type == "S" or (self._pending[0].type in _ENDED_BY_READY and self._has_answered)
 
     def _decode_push(self, kind: str, fields: _Fields) -> Exchange:
         exchange = self.add(Exchange("notice", "", "push", result="notice", setup=True, in_transaction=self._in_transaction))
@@ -261,7 +306,15 @@ class PostgresDecoder(Decoder):
         exchange, prepared = pending.exchange, pending.portal.prepared
         if exchange.result is None:
             exchange.holds_locks = self._in_transaction or self._has_session_locks
-        if kind == "t":
+        self._has_answered = True
+        if kind in "CE":
+            self._copies_in = self._streams = False
+        if kind in "GW":
+            self._begin_copy(exchange, streams=kind == "W")
+        elif kind == "V":
+            value = fields.value()
+            exchange.result = "NULL" if value is None else f"\\x{abbreviate(value.hex(), 64)}"
+        elif kind == "t":
             prepared.types = fields.integers(4)
         elif kind == "T":
             prepared.columns = [_read_column(fields) for _ in range(fields.integer(2))]
@@ -271,14 +324,27 @@ class PostgresDecoder(Decoder):
             self._complete(exchange, fields.string() if kind == "C" else "SELECT")
         elif kind == "E":
             self._record_error(exchange, fields)
-            self._skip_to_sync()
+            if pending.type not in _ENDED_BY_READY:
+                self._skip_to_sync()
         elif kind == "Z":
             self._become_ready(exchange, fields.take(1))
         if kind in _ENDED_BY[pending.type]:
             self._pending.popleft()
+            self._has_answered = False
             self._results.clear()
             if pending.type in ("E", *_ENDED_BY_READY) or exchange.name == "prepare":
                 exchange.result = exchange.result or ""
+
+    def _begin_copy(self, exchange: Exchange, *, streams: bool) -> None:
+        """Forget each Sync that the server will read before the end of the client's data."""
+        self._streams = streams
+        if streams:
+            exchange.result = "streaming"
+        while len(self._pending) > 1 and self._pending[1].type == "S":
+            del self._pending[1]
+        self._copies_in = len(self._pending) == 1
+        if not self._copies_in and self._pending[1].type in _COPY_ENDS:
+            del self._pending[1]
 
     def _add_row(self, fields: _Fields, portal: _Portal) -> None:
         self._row_count += 1
@@ -314,9 +380,9 @@ class PostgresDecoder(Decoder):
             self._in_transaction = False  # ReadyForQuery corrects this after a rollback to a savepoint
             exchange.releases = True
         exchange.in_transaction = self._in_transaction
-        if "advisory_lock" in exchange.text.lower():
+        if "advisory_lock" in exchange.text.lower() and not self._is_pooled:
             self._has_session_locks = True
-        if "advisory_unlock" in exchange.text.lower():
+        if "advisory_unlock" in exchange.text.lower() or tag == "DISCARD ALL":
             exchange.releases = True
         if exchange not in self._transaction[-1:]:
             self._transaction.append(exchange)
@@ -326,7 +392,7 @@ class PostgresDecoder(Decoder):
         while (code := fields.take(1)) != b"\0":
             parts[code] = fields.string()
         exchange.error = parts.get(b"C") or "XX000"
-        severity = parts.get(b"V", "ERROR")
+        severity = parts.get(b"V") or parts.get(b"S", "ERROR")
         # A syntax error quotes a part of the statement.
         message = "" if HIDDEN in exchange.text else hide_passwords(parts.get(b"M", ""))
         exchange.result = abbreviate(f"{severity} {exchange.error} {message}".rstrip())
@@ -336,7 +402,7 @@ class PostgresDecoder(Decoder):
         self._closed = self._closed or severity != "ERROR"
 
     def _skip_to_sync(self) -> None:
-        while self._pending and self._pending[0].type not in _ENDED_BY_READY:
+        while self._pending and self._pending[0].type != "S":
             _mark_skipped(self._pending.popleft().exchange)
         self._skipping = not self._pending
 
@@ -379,9 +445,20 @@ def _describe_statement(exchange: Exchange, portal: _Portal) -> Exchange:
     sql = portal.format()
     exchange.name, exchange.text, exchange.brief = name_query(sql), sql or ";", shorten_sql(sql)
     exchange.sleeps, exchange.keys = sleeps(portal.prepared.sql), find_tables(sql)
+    if portal.was_executed:
+        exchange.text, exchange.brief = f"(more rows of) {exchange.text}", f"(more rows of) {exchange.brief}"
     if not exchange.error:
         exchange.setup, exchange.result = is_setup(sql), None
     return exchange
+
+
+def _describe_streamed(body: bytes, kind: Literal["request", "push"]) -> Exchange:
+    """Describe a message of the replication protocol.  The first field of most is a position in the WAL."""
+    name = text = _STREAMED.get(body[:1], "replication data")
+    if body[:1] in (b"w", b"k", b"r"):
+        high, low = struct.unpack_from("!II", body, 1)
+        text = f"{name} at {high:X}/{low:X}"
+    return Exchange(name, text, kind, result=text if kind == "push" else "", setup=True)
 
 
 def _mark_skipped(exchange: Exchange) -> None:
@@ -397,7 +474,7 @@ def _format_result(tag: str, rows: Sequence[Sequence[tuple[str, str]]], count: i
             return "no rows"
         return tag
     if count == 1:
-        text = ", ".join(value if name == "?column?" else f"{name}={value}" for name, value in rows[0])
+        text = ", ".join(value if name == "?column?" else f"{name}={value}" for name, value in rows[0]) or "1 row"
     else:
         shown = [f"({', '.join(value for _, value in row)})" for row in rows]
         if count > len(rows):

@@ -7,11 +7,13 @@ from typing import NamedTuple
 
 from .text import format_bytes, hide_passwords
 
-__all__ = ["RespValue", "format_reply", "format_word", "parse_value"]
+__all__ = ["RespValue", "format_reply", "format_word", "parse_value", "split_inline"]
 
 _DEEPEST = 32
 _SHOWN_ITEMS, _SHOWN_DEPTH = 8, 4
 _BARE_WORD = re.compile(rb"""[^\s'"]+""")
+
+_INLINE_WORD = re.compile(rb""""((?:[^"\\]|\\.)*+)"|'((?:[^'\\]|\\.)*+)'|(\S+)""")
 
 
 class RespValue(NamedTuple):
@@ -56,6 +58,11 @@ def parse_value(buffer: bytearray, start: int = 0, depth: int = 0) -> tuple[Resp
     if kind == "|":  # attributes precede the value that they describe
         return parse_value(buffer, end, depth + 1)
     return RespValue(kind, items=tuple(items)), end
+
+
+def split_inline(line: bytes) -> list[bytes]:
+    """Return the words of an inline command, without their quotes.  Escapes stay as they are."""
+    return [b"".join(groups) for groups in _INLINE_WORD.findall(line)]
 
 
 def format_word(data: bytes) -> str:

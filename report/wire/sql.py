@@ -26,6 +26,7 @@ _SETUP = re.compile(
     | (?:SHOW|DEALLOCATE|DISCARD|RESET)\ .*
     | (?:CLOSE\ ALL|UNLISTEN\ \*)
     | SET\ (?:SESSION\ )?(?:TIME\ ?ZONE|CHARACTERISTICS|NAMES|client_\w+|datestyle|intervalstyle|application_name|extra_float_digits|jit)\b.*
+    | SET\ standard_conforming_strings\b.*
     | SELECT\ (?:1|(?:pg_catalog\.)?(?:version|current_schema|pg_advisory_unlock_all)\(\))
     | SELECT\ (?:current_setting\('jit'\).*|set_config\('(?:TimeZone|jit)',.*)
     | WITH\ RECURSIVE\ typeinfo_tree\b.*

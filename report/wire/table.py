@@ -2,19 +2,22 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterator, Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from ...sim.record import Record, Strike
+from ...properties.workloads.findings import join_with_and
+from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ..formatting import clean, link_pairs, seconds, short
-from ..statements import Mark, RowKind, StatementReport, StatementRow
-from ..text import action_text, sites_text
+from ..formatting import clean, seconds, short
+from ..statements import RowKind, StatementReport, StatementRow
 from .connections import Connection, read_connections
 from .excerpt import TROUBLE, Entry, choose_rows
 from .exchanges import Exchange
+from .incidents import list_faults, list_role_changes
+from .peers import changes_role
 from .relevance import rate_entries
-from .text import BRIEF_WIDTH
+from .suspensions import describe_suspension, measure_suspensions
+from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH
 from .waits import describe_wait, infer_waits
 
 __all__ = ["USUAL_ROWS", "build_statement_report"]
@@ -22,18 +25,11 @@ __all__ = ["USUAL_ROWS", "build_statement_report"]
 USUAL_ROWS = 30
 """The default limit on the rows of a table."""
 
-_NAME_WIDTH, _TEXT_WIDTH, _RESULT_WIDTH = 32, 100, 80
+_RESULT_WIDTH = 80
 _NOTES = 3
 _DIFFERED = "The statements are not shown, because a second run of the schedule, which recorded them, differed."
-_RECOVERIES = ("restart", "resume", "heal")
-_HOST_EVENTS = {
-    "kill": "is killed",
-    "power-loss": "loses power",
-    "crash": "crashes",
-    "restart": "restarts",
-    "pause": "is paused",
-    "resume": "resumes",
-}
+_LONG_SUSPENSION = 0.05
+"""The seconds from which a suspension is shown even if no other statement ran meanwhile."""
 
 
 def build_statement_report(record: Record, limit: int | None = USUAL_ROWS) -> StatementReport | None:
@@ -41,30 +37,39 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS) -> St
     events = record.trace or ()
     connections = read_connections(events)
     infer_waits(connections, events)
-    entries = [entry for connection in connections for entry in _list_statements(connection, connections)]
-    notes = tuple(_list_undecoded(connections))[:_NOTES]
+    entries = [entry for connection in connections for entry in _list_statements(connection, connections, events[-1].time)]
+    notes = tuple(_list_undecoded(connections))[:_NOTES] + tuple(_list_shared(connections))[:_NOTES]
     if record.trace is None and record.statistics.servers:
         notes = (_DIFFERED,)
     if not entries:
         return StatementReport(notes=notes) if notes else None
-    servers = tuple(dict.fromkeys(entry.row.server for entry in entries))
-    entries += _list_faults(record, connections)
+    entries += [*list_faults(record, connections), *list_role_changes(events, connections)]
     entries.sort(key=lambda entry: entry.position)
+    servers = tuple(dict.fromkeys(entry.row.server for entry in entries if entry.row.server))
     rate_entries(record, entries)
     return StatementReport(servers, tuple(choose_rows(entries, limit)), notes)
 
 
 def _list_undecoded(connections: Sequence[Connection]) -> Iterator[str]:
     for each in connections:
-        if each.failure is not None:
+        if each.failure is not None and not each.is_between_peers:
             where = f"A connection from {each.host} to {each.server} is not shown after {seconds(each.failure.time)}"
             yield clean(f"{where}, because its data is malformed, encrypted or too long.")
 
 
-def _list_statements(connection: Connection, connections: Sequence[Connection]) -> Iterator[Entry]:
-    """Yield an entry for each statement, and a second one for the end of its wait."""
+def _list_shared(connections: Sequence[Connection]) -> Iterator[str]:
+    for each in connections:
+        processes = sorted({exchange.process for exchange in each.exchanges if exchange.process is not None})
+        if len(processes) > 1:
+            yield clean(
+                f"The processes {join_with_and(map(str, processes))} share the connection {each.exchanges[0].client} > {each.server}."
+            )
+
+
+def _list_statements(connection: Connection, connections: Sequence[Connection], end: float) -> Iterator[Entry]:
+    """Yield an entry for each statement, and a second one for the end of its wait.  `end` is the time of the last event."""
     earliest = 0.0
-    for exchange in _merge_transactions(connection.exchanges):
+    for exchange in _merge_transactions([each for each in connection.exchanges if not each.internal]):
         event = exchange.started or exchange.sent
         if exchange.setup or event is None:
             continue
@@ -75,16 +80,25 @@ def _list_statements(connection: Connection, connections: Sequence[Connection]) 
             yield _make_entry(connection, exchange, event, "(from the server)", _describe_result(exchange))
             continue
         elif exchange.result is None:
-            entry = _make_entry(connection, exchange, event, text, _describe_silence(connection, exchange, connections), kind="wait")
-        elif wait is not None:
-            yield _make_entry(connection, exchange, event, text, describe_wait(wait), kind="wait")
-            entry = _make_entry(connection, exchange, wait.ended, f"({exchange.name} ends)", _describe_result(exchange))
-            if wait.releaser is not None and wait.releaser.replies:
+            entry = _make_entry(connection, exchange, event, text, _describe_silence(connection, exchange, connections, end), kind="wait")
+        elif exchange.replies and (delay := _describe_delay(exchange)):
+            yield _make_entry(connection, exchange, event, text, delay, kind="wait")
+            ended = exchange.replies[-1] if wait is None or exchange.suspensions else wait.ended
+            entry = _make_entry(connection, exchange, ended, f"({exchange.name} ends)", _describe_result(exchange))
+            if wait is not None and wait.releaser is not None and wait.releaser.replies:
                 entry.position = max(entry.position, wait.releaser.replies[0].index + 0.5)
         else:
             entry = _make_entry(connection, exchange, event, text, _describe_result(exchange))
         earliest = entry.position = max(entry.position, earliest)
         yield entry
+
+
+def _describe_delay(exchange: Exchange) -> str:
+    """Describe the wait and the suspension of a statement.  Return "" if neither deserves a second row."""
+    parts = [] if exchange.wait is None else [describe_wait(exchange.wait)]
+    if exchange.suspensions and (exchange.overlaps or measure_suspensions(exchange.suspensions) >= _LONG_SUSPENSION):
+        parts.append(describe_suspension(exchange))
+    return "; ".join(parts)
 
 
 def _merge_transactions(exchanges: Sequence[Exchange]) -> list[Exchange]:
@@ -99,21 +113,28 @@ def _merge_transactions(exchanges: Sequence[Exchange]) -> list[Exchange]:
             continue
         commands = merged[start:]
         brief = "; ".join(each.brief for each in commands)
-        if len(brief) <= BRIEF_WIDTH and all(each.started is exchange.started and not (each.error or each.wait) for each in commands):
+        if len(brief) <= BRIEF_WIDTH and all(_is_sent_with(each, exchange) for each in commands):
             keys = tuple(key for each in commands for key in each.keys)
             merged[start:] = [replace(exchange, text="; ".join(each.text for each in commands), brief=brief, keys=keys)]
     return merged
 
 
+def _is_sent_with(command: Exchange, last: Exchange) -> bool:
+    return command.started is last.started and command.process == last.process and not command.error and command.wait is None
+
+
 def _make_entry(
     connection: Connection, exchange: Exchange, event: TraceEvent, text: str, result: str, *, kind: RowKind = "statement"
 ) -> Entry:
-    client, server = short(exchange.client, _NAME_WIDTH), short(connection.server, _NAME_WIDTH)
-    row = StatementRow(kind, event.time, client, server, short(text, _TEXT_WIDTH), short(result, _RESULT_WIDTH))
+    client, server = short(exchange.client, NAME_WIDTH), short(connection.server, NAME_WIDTH)
+    overlaps = tuple(dict.fromkeys(short(other.client, NAME_WIDTH) for other in exchange.overlaps))
+    result = short(result, 2 * _RESULT_WIDTH if kind == "wait" else _RESULT_WIDTH)
+    row = StatementRow(kind, event.time, client, server, short(text, TEXT_WIDTH), result, process=exchange.process, overlaps=overlaps)
     waits_for_lock = exchange.wait is not None and exchange.wait.reason == "lock"
-    if waits_for_lock or exchange.error or exchange.reply_lost or exchange.result is None:
-        return Entry(event.index, connection.host, row, exchange, weight=TROUBLE)
-    return Entry(event.index, connection.host, row, exchange)
+    entry = Entry(event.index, connection.host, row, exchange, is_landmark=changes_role(exchange))
+    if waits_for_lock or overlaps or exchange.error or exchange.reply_lost or exchange.result is None:
+        entry.weight = TROUBLE
+    return entry
 
 
 def _describe_result(exchange: Exchange) -> str:
@@ -123,12 +144,16 @@ def _describe_result(exchange: Exchange) -> str:
     return result
 
 
-def _describe_silence(connection: Connection, exchange: Exchange, connections: Sequence[Connection]) -> str:
+def _describe_silence(connection: Connection, exchange: Exchange, connections: Sequence[Connection], ended: float) -> str:
     """Describe a statement without a reply.  An open transaction may be the cause, but the trace cannot prove that."""
+    if connection.server_death is not None:
+        ended = connection.server_death.time
     if exchange.started is None:
         return "has not arrived when the run ends"
     if exchange.sleeps:
         return "blocks, and gets no reply"
+    if exchange.suspensions and exchange.suspensions[-1].time + measure_suspensions(exchange.suspensions[-1:]) >= ended:
+        return f"{describe_suspension(exchange)}, and gets no reply"
     for other in connections:
         if other is connection or other.server != connection.server or other.server_death is not connection.server_death:
             continue
@@ -136,29 +161,3 @@ def _describe_silence(connection: Connection, exchange: Exchange, connections: S
         if last is not None and last.in_transaction and last.started is not None and last.started.index < exchange.started.index:
             return f"gets no reply; {last.client}'s transaction is open"
     return "gets no reply"
-
-
-def _list_faults(record: Record, connections: Collection[Connection]) -> Iterator[Entry]:
-    """Yield an entry for each fault of a server, of a client, or of the link between them."""
-    links = {(each.host, each.server) for each in connections}
-    hosts = {host for link in links for host in link}
-    strikes: dict[int | None, Strike] = {strike.index: strike for strike in record.strikes if strike.struck}
-    shown_as_events = {event.cause for event in record.trace or () if event.kind in (*_HOST_EVENTS, "cut", "heal")}
-    for event in record.trace or ():
-        host = event.host or ""
-        if event.kind in _HOST_EVENTS and host in hosts:
-            text = _HOST_EVENTS[event.kind]
-            if event.kind != "restart" and event.cause in strikes and host in strikes[event.cause].sites:
-                text += f" {sites_text(strikes[event.cause].sites[host])}"
-        elif event.kind in ("cut", "heal"):
-            pairs = [f"{a} -> {b}" for a, b in link_pairs(event.detail) if (a, b) in links or (b, a) in links]
-            if not pairs:
-                continue
-            text = f"{event.kind} {', '.join(pairs)}"
-        elif event.index in strikes and event.index not in shown_as_events and not hosts.isdisjoint(strikes[event.index].hosts or hosts):
-            text = " ".join(action_text(record.schedule.actions[strikes[event.index].action])).strip()
-        else:
-            continue
-        mark: Mark = "" if event.kind in _RECOVERIES else "fault"
-        row = StatementRow("event", event.time, short(host, _NAME_WIDTH), "", short(text, _TEXT_WIDTH), mark=mark)
-        yield Entry(event.index, host, row)

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 
-__all__ = ["BRIEF_WIDTH", "HIDDEN", "abbreviate", "format_bytes", "hide_passwords"]
+__all__ = ["BRIEF_WIDTH", "HIDDEN", "NAME_WIDTH", "TEXT_WIDTH", "abbreviate", "format_bytes", "hide_passwords"]
 
 HIDDEN = "***"
 """The text that replaces a password."""
 BRIEF_WIDTH = 76
 """The most characters of a statement in a table."""
+NAME_WIDTH, TEXT_WIDTH = 32, 100
+"""The most characters of a host's name and of any other text in a table."""
 
 _LONGEST_TEXT, _LONGEST_VALUE = 2000, 80
 _SHOWN_BYTES = 12

@@ -3,18 +3,21 @@
 A server computes in no virtual time, so a late reply means that the statement waited.  It waited for a lock if it fails with a lock error,
 or if it is answered at the instant at which another connection releases its locks.  Any other wait is reported without a cause: it may be a
 function that sleeps, a timeout, or a reply that TCP held back.
+
+The time for which noise has suspended a statement is not a wait.  A pool has no locks, and answers when its database has answered.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 
 from ...sim.recording.trace import TraceEvent
 from ..formatting import duration
 from .connections import Connection
 from .exchanges import Exchange, Wait, WaitReason
 from .sql import controls_transaction
+from .suspensions import assign_suspensions, find_overlaps, measure_suspensions
 
 __all__ = ["describe_wait", "infer_waits"]
 
@@ -29,13 +32,16 @@ _NOTABLE = 0.05
 _Release = tuple[Connection, Exchange, TraceEvent]
 
 
-def infer_waits(connections: Sequence[Connection], events: Iterable[TraceEvent]) -> None:
-    """Set `wait` for each statement that was answered late."""
+def infer_waits(connections: Sequence[Connection], events: Sequence[TraceEvent]) -> None:
+    """Set `wait` for each statement that was answered late, and find the suspended statements and their overlaps."""
+    confirmed = _find_confirmed_sends(connections, events)
+    connections = [connection for connection in connections if not connection.is_between_peers]
     resumes = {(event.host, event.time) for event in events if event.kind == "resume"}
     releases: defaultdict[tuple[str, int], list[_Release]] = defaultdict(list)
     for connection in connections:
+        assign_suspensions(connection)
         for exchange in connection.exchanges:
-            event = _find_release(exchange)
+            event = None if connection.is_pooled else _find_release(exchange)
             if event is not None:
                 releases[connection.server, round(event.time / _INSTANT)].append((connection, exchange, event))
     for connection in connections:
@@ -45,8 +51,23 @@ def infer_waits(connections: Sequence[Connection], events: Iterable[TraceEvent])
             if (connection.server, exchange.replies[0].time) in resumes:
                 exchange.wait = _make_wait(exchange, "pause", exchange.replies[0])
             else:
-                exchange.wait = _explain_reply(connection, exchange, releases)
+                exchange.wait = _explain_reply(connection, exchange, releases, confirmed)
         _move_pipelined_waits(connection.exchanges)
+    find_overlaps(connections)
+
+
+def _find_confirmed_sends(connections: Iterable[Connection], events: Iterable[TraceEvent]) -> set[int]:
+    """Return the indices of the sends that directly follow the delivery of a standby's message, as that of a synchronous commit does."""
+    standbys = [each for each in connections if each.first.protocol == "postgres" and each.decoder.replicates]
+    feedback = {event.index for connection in standbys for event in connection.deliveries}
+    confirmed = set()
+    latest: dict[str | None, TraceEvent] = {}
+    for event in events if feedback else ():
+        if event.kind == "deliver":
+            latest[event.host] = event
+        elif event.kind == "send" and (delivery := latest.get(event.host)) and delivery.index in feedback and delivery.time == event.time:
+            confirmed.add(event.index)
+    return confirmed
 
 
 def _find_release(exchange: Exchange) -> TraceEvent | None:
@@ -54,23 +75,36 @@ def _find_release(exchange: Exchange) -> TraceEvent | None:
     if not exchange.releases or exchange.started is None or (exchange.setup and controls_transaction(exchange.text)):
         return None
     late = bool(exchange.replies) and exchange.replies[0].time > exchange.started.time
-    if late and (exchange.sleeps or exchange.error):
+    if late and (exchange.sleeps or exchange.error or exchange.suspensions):
         return exchange.replies[0]
     return exchange.started if exchange.holds_locks else None
 
 
-def _explain_reply(connection: Connection, exchange: Exchange, releases: dict[tuple[str, int], list[_Release]]) -> Wait | None:
+def _explain_reply(
+    connection: Connection, exchange: Exchange, releases: dict[tuple[str, int], list[_Release]], confirmed: Collection[int]
+) -> Wait | None:
     first = exchange.replies[0]
     if exchange.error in _LOCK_ERRORS:
         return _make_wait(exchange, "lock", first)
     if exchange.sleeps:
         return _make_wait(exchange, "sleep", first)
-    if exchange.error != _CANCELLED:
-        for reply in exchange.replies:
-            releaser = _find_releaser(connection, reply, releases.get((connection.server, round(reply.time / _INSTANT)), ()))
-            if releaser is not None:
-                return _make_wait(exchange, "lock", reply, releaser)
+    for end in _list_ends_of_waits(exchange) if exchange.error != _CANCELLED else ():
+        if end.index in confirmed:
+            return _make_wait(exchange, "standby", end)
+        releaser = _find_releaser(connection, end, releases.get((connection.server, round(end.time / _INSTANT)), ()))
+        if releaser is not None:
+            return _make_wait(exchange, "lock", end, releaser)
     return _make_wait(exchange, "unknown", first)
+
+
+def _list_ends_of_waits(exchange: Exchange) -> Iterator[TraceEvent]:
+    """Yield each suspension and reply of a statement that comes later than its start and its earlier suspensions explain."""
+    assert exchange.started is not None
+    due = exchange.started.time
+    for event in sorted((*exchange.suspensions, *exchange.replies), key=lambda event: event.index):
+        if event.time - due >= _INSTANT:
+            yield event
+        due = max(due, event.time + (measure_suspensions([event]) if event.kind == "suspend" else 0.0))
 
 
 def _find_releaser(connection: Connection, reply: TraceEvent, releases: Iterable[_Release]) -> Exchange | None:
@@ -85,27 +119,31 @@ def _find_releaser(connection: Connection, reply: TraceEvent, releases: Iterable
 def _make_wait(exchange: Exchange, reason: WaitReason, ended: TraceEvent, releaser: Exchange | None = None) -> Wait | None:
     """Return the wait from the start of a statement until `ended`, or None if it is too short to report."""
     assert exchange.started is not None
-    seconds = ended.time - exchange.started.time
+    suspended = measure_suspensions([event for event in exchange.suspensions if event.index < ended.index])
+    seconds = ended.time - exchange.started.time - suspended
     if seconds < (_INSTANT if reason in ("lock", "pause") else _NOTABLE):
         return None
     return Wait(seconds, reason, ended, releaser)
 
 
 def _move_pipelined_waits(exchanges: Sequence[Exchange]) -> None:
-    """Move the wait of a pipeline from its first statement to the first one that can have caused it.
+    """Move the wait and the suspensions of a pipeline from its first statement to the first one that can have caused them.
 
     The server sends the replies of a pipeline together, so they do not show which statement waited.
     """
     for place, exchange in enumerate(exchanges):
-        wait = exchange.wait
-        if wait is None or wait.reason in ("pause", "sleep"):
+        wait, suspensions = exchange.wait, exchange.suspensions
+        if (wait is None and not suspensions) or (wait is not None and wait.reason in ("pause", "sleep")):
             continue
         pipeline = _find_pipeline(exchanges, place)
         sleepers = [each for each in pipeline if each.sleeps]
         workers = [each for each in pipeline if not each.setup and not controls_transaction(each.text)]
         cause = (sleepers or workers or pipeline)[0]
         for each in pipeline[: pipeline.index(cause) + 1]:
-            each.started, each.wait = exchange.started, None
+            each.started, each.wait, each.suspensions = exchange.started, None, []
+        cause.suspensions = suspensions
+        if wait is None:
+            continue
         cause.wait = Wait(wait.seconds, "sleep", wait.ended) if sleepers else wait
         cause.setup = cause.setup and wait.reason != "lock"
 
@@ -128,5 +166,6 @@ def describe_wait(wait: Wait) -> str:
         "lock": f"waits {length} for a lock",
         "sleep": f"blocks for {length}",
         "pause": f"waits {length}, until the server resumes",
+        "standby": f"waits {length}, until a standby answers",
         "unknown": f"is answered after {length}",
     }[wait.reason]

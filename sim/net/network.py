@@ -39,6 +39,8 @@ __all__ = ["ARRIVAL", "LATENCY", "Network"]
 ARRIVAL = 2
 """The rank of message arrivals among the kinds of event (see `sim/world.py`)."""
 
+_BUS_OFFSET = 10_000
+"""The distance from the port of a node of Redis Cluster to the port of its bus."""
 LATENCY = 0.001
 """Base latency of every link, in seconds."""
 
@@ -359,14 +361,29 @@ class Network:
         source, target = segment.source[1], segment.target[1]
         if segment.secret or segment.kind in (DATAGRAM, UNREACHABLE):
             return _segment_detail(segment)
-        for host, port, to_server in ((message.to, target, True), (message.sender, source, False)):
-            program = self._world.machines[host].program
-            protocol = getattr(program, "wire_protocol", None)
-            if protocol is not None and getattr(program, "port", None) == port:
+        sender, receiver = self._world.machines[message.sender].program, self._world.machines[message.to].program
+        directions = (True, receiver, target, sender, segment.source[0]), (False, sender, source, receiver, segment.target[0])
+        for to_server, server, port, client, address in directions:
+            if protocol := _find_protocol(server, port, client):
                 data = bytes(segment.data)
-                traced = ServerSegment(segment.kind, source, target, segment.sequence, len(data), data, False, protocol, to_server)
+                ends = protocol, to_server, _name_server(server), _name_server(client), address
+                traced = ServerSegment(segment.kind, source, target, segment.sequence, len(data), data, False, *ends)
                 return {"body": repr(traced), "segment": traced}
         return _segment_detail(segment)
+
+
+def _find_protocol(server: object, port: int, client: object) -> str:
+    """Return the protocol that the program `server` speaks on a port, or "" if it is not a database server's port."""
+    protocol: str = getattr(server, "wire_protocol", "")
+    if getattr(server, "port", None) == port:
+        return protocol
+    if _name_server(server) == _name_server(client) == "redis" and getattr(server, "port", None) == port - _BUS_OFFSET:
+        return "redis-bus"
+    return ""
+
+
+def _name_server(program: object) -> str:
+    return type(program).__name__.lower() if hasattr(program, "wire_protocol") else ""
 
 
 def _segment_detail(segment: Segment) -> dict[str, Value]:

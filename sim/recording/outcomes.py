@@ -11,10 +11,14 @@ __all__ = ["CancelledAwait", "HandledError", "Handling", "LogLine", "Strike", "U
 
 
 class UnsyncedLoss(msgspec.Struct, frozen=True):
-    """The effect of a power loss on one disk, which `kept` some of its `unsynced` changes."""
+    """The effect of a power loss on one disk, which `kept` some of its `unsynced` units.
+
+    A `unit` is a `change` on a simulated disk, and a `sector` of 512 bytes in the files of real processes.
+    """
 
     kept: int
     unsynced: int
+    unit: str = "change"
 
     @property
     def note(self) -> str:

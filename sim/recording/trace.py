@@ -47,14 +47,20 @@ class ServerSegment(TracedSegment, frozen=True):
     """A TCP segment to or from a database server.  `data` is complete, so that reports can decode the stream.
 
     Attributes:
-        protocol: The `wire_protocol` of the server's program.
+        protocol: The `wire_protocol` of the server's program, or `redis-bus` between the nodes of Redis Cluster.
+        server_kind: The server's program in lower case, such as `postgres` or `pgbouncer`.
+        client_kind: The same for the host that opened the connection, or "" if that host is not a server.
+        client_address: The IP address of that host.
         name: The type of the content, such as `UPDATE`.  Reports set this and the following attributes.
         text: The statements or results in the data, without passwords.
-        setup: Whether the data only sets up a connection or prepares a statement.
+        setup: Whether the data only sets up a connection, prepares a statement, or is routine traffic between servers.
     """
 
     protocol: str = ""
     to_server: bool = False
+    server_kind: str = ""
+    client_kind: str = ""
+    client_address: str = ""
     name: str = ""
     text: str = ""
     setup: bool = False
@@ -70,7 +76,7 @@ class TraceEvent(msgspec.Struct, frozen=True):
     `kind` and what `detail` holds:
 
     ============  ======================================================================================
-    send          `to`, `body` (the message), `boundary` (which of the host's sends this is)
+    send          `to`, `body` (the message), `boundary` (which of the host's sends this is), `process` if it is a real one
     deliver       `sender`, `body`, `sent` (time of the send); cause: the send
     drop          `sender`, `body`, `why` (lost, cut, dead, paused, duplicate, ...); cause: the send
     disk          `operation` (write, append, fsync, rename, ...), `path`, `size`, `boundary`
@@ -83,9 +89,10 @@ class TraceEvent(msgspec.Struct, frozen=True):
     exit          the host's program returned
     crash         `error`, `where` (file:line), `traceback`, and the last `output` before an exit
     strike        a fault's turn: `action` (its position in the schedule), `fault`, `target`, `effect`, `why` if it did nothing
-    kill          `mode` (process or power), `kept` (what the disk kept), `loss` (its two numbers); cause: the strike
+    kill          `mode` (process or power), `kept` (what the disk kept), `loss` (its two numbers), `unit`; cause: the strike
     restart       `incarnation`
     pause resume
+    suspend       noise has suspended a statement: `client` (an IP address) and `port` of its connection, `seconds`
     cut heal      `links`: pairs (from, to); cause: the strike
     calm          faults ended; from here on progress is demanded
     ============  ======================================================================================

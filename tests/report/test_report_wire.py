@@ -4,107 +4,21 @@ import random
 import socket
 import struct
 import time
-from types import SimpleNamespace
 from typing import ClassVar
 
 import pytest
 from browser import asked, needs_browser
+from wire_traces import COLUMN_N, NONE, ONE, SYNC, Wire, command, done, error, execute, hold_lock, pack
 
 from killpoint import Scenario, faults, operation
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import NoDuplicates
-from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report.statements import statement_report_lines
-from killpoint.report.wire import build_statement_report, label_server_traffic
 from killpoint.report.wire.postgres_values import format_value
 from killpoint.report.wire.sql import format_sql, shorten_sql
 from killpoint.run import Run
-from killpoint.sim.recording.trace import ServerSegment, TraceEvent
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
-
-
-def pack(kind, *fields):
-    body = b"".join(field.encode() + b"\0" if isinstance(field, str) else field for field in fields)
-    return kind.encode() + struct.pack("!i", len(body) + 4) + body
-
-
-def done(tag, status=b"T"):
-    return pack("C", tag) + pack("Z", status)
-
-
-def error(code, message, status=b"E"):
-    return pack("E", "VERROR", f"C{code}", f"M{message}", "") + pack("Z", status)
-
-
-def command(*words):
-    return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%b\r\n" % (len(word), word.encode()) for word in words)
-
-
-STARTUP = struct.pack("!II", 18, 196608) + b"user\0app\0\0"
-SYNC, ONE, NONE = pack("S"), b"\0\1", b"\0\0"
-COLUMN_N = pack("T", ONE, "n", struct.pack("!IHIHiH", 0, 0, 23, 4, -1, 0))
-
-
-class Wire:
-    """A trace that is written by hand.  Each write is cut into segments of `piece` bytes, which arrive at once."""
-
-    def __init__(self, protocol, piece=1 << 20):
-        self.protocol, self.piece, self.now = protocol, piece, 0.0
-        self.events, self.offsets = [], {}
-        self.failure = self.history = None
-
-    def emit(self, kind, host, cause=None, **detail):
-        self.events.append(TraceEvent(len(self.events), self.now, kind, host, cause, detail))
-
-    def send(self, client, segment, *, arrives=True):
-        sender, to = (client, "db") if segment.to_server else ("db", client)
-        self.emit("send", sender, to=to, segment=segment)
-        self.emit("deliver" if arrives else "drop", to, len(self.events) - 1, sender=sender, segment=segment)
-
-    def write(self, client, data, *, to_server=True, arrives=True, kind="data"):
-        for start in range(0, len(data) or 1, self.piece):
-            piece, offset = data[start : start + self.piece], self.offsets.get((client, to_server), 0)
-            self.offsets[client, to_server] = offset + len(piece)
-            segment = ServerSegment(kind, 1, 1, offset, len(piece), piece, protocol=self.protocol, to_server=to_server)
-            self.send(client, segment, arrives=arrives)
-
-    def reply(self, client, data, **options):
-        self.write(client, data, to_server=False, **options)
-
-    def ask(self, client, request, reply=b""):
-        self.write(client, pack("Q", request) if isinstance(request, str) else request)
-        if reply:
-            self.reply(client, reply)
-
-    def connect(self, *clients):
-        for client in clients:
-            self.ask(client, struct.pack("!II", 8, 80877104), b"N")
-            self.ask(client, struct.pack("!II", 8, 80877103), b"N")
-            self.ask(client, STARTUP, pack("R", b"\0\0\0\3"))
-            self.ask(client, pack("p", "hunter2"), pack("R", bytes(4)) + pack("Z", b"I"))
-        return self
-
-    def fail(self, reason, client, result, since):
-        """Blame an operation that began at the event `since`, and ends now."""
-        operation = SimpleNamespace(id=0, process=client, invoked=since, completed=len(self.events), argument=None, result=result)
-        self.failure = Verdict("It", Status.INVALID, reason, Evidence("kind", operations=(0,)))
-        self.history = SimpleNamespace(operations=[operation])
-
-    def report(self, limit=None):
-        return build_statement_report(SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=()), limit)
-
-    def rows(self, limit=None):
-        return [(row.client, row.text, row.result) for row in self.report(limit).rows]
-
-    def labels(self):
-        return [event.detail["body"] for event in label_server_traffic(self.events) if "body" in event.detail]
-
-
-def hold_lock(piece=1 << 20):
-    wire = Wire("postgres", piece).connect("a", "b")
-    wire.ask("a", "BEGIN; UPDATE t SET n = 1", pack("C", "BEGIN") + done("UPDATE 1"))
-    return wire
 
 
 @pytest.mark.parametrize("piece", [1, 7, 1 << 20])
@@ -157,10 +71,6 @@ def test_a_transaction_ends_with_its_server():
     wire.connect("c").ask("c", "DELETE FROM t")
     wire.write("a", b"", kind="rst")
     assert wire.rows()[1:] == [("db", "is killed", ""), ("c", "DELETE FROM t", "gets no reply")]
-
-
-def execute(name, number):
-    return pack("B", "", name, ONE + ONE, ONE, struct.pack("!ii", 4, number), ONE + ONE) + pack("E", "", bytes(4))
 
 
 @pytest.mark.parametrize("piece", [3, 1 << 20])

@@ -2,19 +2,20 @@
 
 import asyncio
 import inspect
+import io
 import time
 from typing import ClassVar
 
 import pytest
 
-from killpoint import Scenario, faults, operation, servers
+from killpoint import Scenario, app, faults, operation, servers
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.finding import shrink_and_save
 from killpoint.explore.shrink.shrinker import Shrinker
 from killpoint.properties import NoDuplicates
 from killpoint.report.stats import Tally
 from killpoint.run import Run
-from killpoint.sim.schedule import Call, Inject, Schedule
+from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, Schedule
 from killpoint.sim.session import run
 
 pytestmark = pytest.mark.slow
@@ -147,3 +148,101 @@ def test_a_server_without_connections_gets_a_warning(duplicate):
     tally = Tally()
     tally.add(duplicate)
     assert [warning.partition(".")[0] for warning in tally.warnings] == ["No host ever connected to the server spare"]
+
+
+class Seats(Tickets):
+    hosts: ClassVar = {"db": servers.postgres("CREATE TABLE taken (seat int); CREATE TABLE log (line text);")}
+
+    @operation()
+    def ticket(self, _client):
+        import pg8000.native
+
+        with pg8000.native.Connection(host="db", user="app", ssl_context=False) as connection:
+            connection.run("COPY log FROM STDIN", stream=io.BytesIO(b"a\nb\n"))
+            return tuple(row[0] for row in connection.run("INSERT INTO taken SELECT 7 WHERE NOT EXISTS (TABLE taken) RETURNING seat"))
+
+
+@pytest.mark.usefixtures("needs_postgres")
+def test_a_race_inside_a_statement_reads_as_an_overlap():
+    pytest.importorskip("pg8000")
+    report = explain_failure(run(TWO_CALLS.replace(overrides=(DiskNoise("db", 1, 0.1),)), Seats), Seats)
+    assert [(row.client, row.result, row.overlaps) for row in report.statement_report.rows] == [
+        ("c1", "COPY 2", ()),
+        ("c1", "is suspended for 0.1 s after its snapshot", ("c2",)),
+        ("c2", "COPY 2", ("c1",)),
+        ("c2", "INSERT 1: seat=7", ("c1",)),
+        ("c1", "INSERT 1: seat=7", ("c2",)),
+    ]
+    timeline = Run(report.record, Seats).timeline()
+    assert "suspend" in str(timeline)
+    for view in "\n".join(report.lines("Schedule")), timeline.html():
+        assert "db suspends a statement for 0.1 s" in view
+
+
+def switch_primary(_host):
+    import redis
+
+    time.sleep(1)
+    redis.Redis(host="r2").replicaof("NO", "ONE")
+    redis.Redis(host="r3").replicaof("r2", "6379")
+    time.sleep(100)
+
+
+class Replicas(Scenario):
+    hosts: ClassVar = {"r1": servers.redis(), "r2": servers.redis(replica_of="r1"), "r3": servers.redis(replica_of="r1")}
+    outsiders: ClassVar = {"admin": switch_primary}
+
+
+@pytest.mark.usefixtures("needs_redis")
+def test_only_a_promoted_replica_changes_its_role():
+    pytest.importorskip("redis")
+    record = run(Schedule("replicas", 1, actions=(), calm_at=2.0), Replicas, trace=True)
+    report = Run(record, Replicas).statement_report
+    assert [f"{row.client} {row.text}" for row in report.rows] == [
+        "admin REPLICAOF NO ONE",
+        "r2 becomes the primary",
+        "admin REPLICAOF r2 6379",
+    ]
+    assert not report.notes
+    assert [event.detail["role"] for event in record.trace if event.kind == "observe" and event.host == "r3"] == ["replica"]
+
+
+FORKING = """
+import os, socket, time
+with open("journal", "ab", buffering=0) as journal:
+    journal.write(b"a" * 512)
+    os.fsync(journal.fileno())
+    journal.write(b"b" * 1000)
+time.sleep(0.1)
+store = socket.create_connection(("db", 6379))
+time.sleep(0.1 if os.fork() else 0.2)
+store.sendall(b"SET owner %d\\r\\n" % os.getpid())
+time.sleep(0.5)
+store.sendall(b"PING\\r\\n")
+time.sleep(100)
+"""
+
+
+@pytest.mark.usefixtures("needs_redis")
+@pytest.mark.parametrize("fault", [faults.Kill("web", duration=5.0)])
+def test_the_report_names_real_processes_and_no_line_or_file_of_the_simulator(tmp_path, fault):
+    (tmp_path / "main.py").write_text(FORKING, encoding="utf-8")
+
+    class Forking(Scenario):
+        hosts: ClassVar = {"web": app(tmp_path / "main.py", process=True)}
+        outsiders: ClassVar = {"db": servers.redis()}
+        tolerates = 1
+
+        @operation()
+        def fail(self, _client):
+            raise AssertionError
+
+    actions = Inject(0.5, fault, Boundary("web", "send", 1)), Call(1.0, "c1", "fail")
+    report = explain_failure(run(Schedule("forking", 1, actions=actions), Forking), Forking)
+    first, second, death = report.statement_report.rows
+    assert [first.text, second.text] == [f"SET owner {first.process}", f"SET owner {second.process}"]
+    assert report.statement_report.notes == (f"The processes {first.process} and {second.process} share the connection web > db.",)
+    assert death.text in ("is killed", "loses power")
+    assert (report.crash_report, report.ext4, report.warnings) == (None, None, ())
+    if isinstance(fault, faults.PowerLoss):
+        assert "kept 1 of 2 unsynced 512-byte sectors" in "\n".join(report.lines("Schedule"))
