@@ -133,7 +133,7 @@ class Machine:
             "name",
             "paused",
         ),
-        *("send_ordinals", "send_time", "sends", "slow", "wake_at", "wake_ticket", "world"),
+        *("send_ordinals", "send_time", "sends", "slices", "slow", "wake_at", "wake_ticket", "world"),
     )
     """Attributes that every message reads are slots, for speed."""
 
@@ -191,6 +191,7 @@ class Machine:
         self.sends = 0
         self.addressee = ""  # the receiver of the last message, tracked only while a fault is armed
         self.deliveries = 0
+        self.slices = 0
         self.disk_begun = 0
         self.disk_operations = 0
         self.batches = 0

@@ -418,6 +418,7 @@ class World:
             clock.update()
         self.running = machine
         self.slices += 1
+        machine.slices += 1
         try:
             deadline = engine.slice()
         except BaseException as error:  # noqa: BLE001  # raised by the event loop, not by the program

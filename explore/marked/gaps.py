@@ -8,6 +8,7 @@ from ...report.formatting import clean, format_count
 from ...sim.base.thread_observer import observe_threads
 from ...sim.record import Record
 from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
+from ...sim.servers import ServerProgram
 from ...sim.session import run
 from .overlap import OverlapWatch
 from .scenario import CONCURRENT, TIMED_OUT, MarkedTest
@@ -27,6 +28,7 @@ class GapFinder:
     def __init__(self, scenario: type[MarkedTest], seed: int) -> None:
         self._scenario, self._seed = scenario, seed
         self._overlap = OverlapWatch()
+        self._overlap.found = _has_active_servers(scenario)
         self._runs = self._watched = self.timed_out = 0
         self._is_concurrent = self._has_forced = self._has_collected = False
         self._unfinished: Counter[str] = Counter()
@@ -83,3 +85,8 @@ class GapFinder:
 
     def _describe_share(self, runs: int) -> str:
         return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"
+
+
+def _has_active_servers(scenario: type[MarkedTest]) -> bool:
+    """Return True if a test has an app or a replica, with which even a single thread can race."""
+    return any(not isinstance(program, ServerProgram) or program.is_replicated for program in scenario.outsiders.values())

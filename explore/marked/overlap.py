@@ -31,7 +31,7 @@ from ...sim.threaded.thread import SimThread
 if TYPE_CHECKING:
     from ...sim.threaded.engine import ThreadEngine
 
-__all__ = ["OverlapWatch", "TrioSteps", "list_awaiting_frames", "select_program_frames"]
+__all__ = ["OverlapWatch", "TrioSteps", "list_awaiting_frames", "runs_loop", "select_program_frames"]
 
 _STARTS_AND_JOINS = frozenset(("start", "join", "submit", "result", "map", "shutdown", "to_thread", "run_in_executor"))
 """The methods of threads, executors and futures."""
@@ -129,7 +129,7 @@ class TrioSteps(trio.abc.Instrument):
 
 def _classify_thread(thread: SimThread, frames: Sequence[FrameType]) -> _State | None:
     """Return None for a thread that is idle, that has no target, or that only runs an event loop."""
-    if any(frame.f_code is _RUN_LOOP for frame in frames):
+    if runs_loop(frames):
         return None
     if own := select_program_frames(frames):
         return _State.JOINING if isinstance(thread.waiting_for, SimThread) else _classify_line(own[-1])
@@ -177,6 +177,11 @@ def _classify_coroutine(coroutine: Any) -> _State | None:
         if frame.f_code.co_name in _JOINS and frame.f_code.co_filename.endswith(_JOINING_FILES):
             return _State.JOINING
     return _State.WORKING
+
+
+def runs_loop(frames: Iterable[FrameType]) -> bool:
+    """Return True for the stack of a thread that runs an asyncio loop."""
+    return any(frame.f_code is _RUN_LOOP for frame in frames)
 
 
 def list_awaiting_frames(coroutine: object) -> list[FrameType]:

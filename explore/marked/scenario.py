@@ -1,9 +1,10 @@
-"""The scenario of a marked test: one host that runs the test once, and schedules without actions."""
+"""The scenario of a marked test: one host that runs the test once, its servers as outsiders, and schedules without actions."""
 
 from __future__ import annotations
 
 import logging
 import os
+import time
 from collections.abc import Iterator, Mapping
 from contextlib import AbstractContextManager, contextmanager, nullcontext
 from functools import partial
@@ -13,7 +14,6 @@ from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
-from ...sim.execution.stuck import CycleWatch, report_busy, report_stuck
 from ...sim.injecting.membership import REMOVED
 from ...sim.interpose.host_files import files_of
 from ...sim.interpose.project_files import ProjectFiles
@@ -27,22 +27,20 @@ from .body import Body, BodyRun, is_async
 from .mocks import suspending_mocks
 from .overlap import OverlapWatch, TrioSteps
 from .schedules import MarkedSchedules
+from .server_plans import HEAD_START
 from .unfinished import describe_unfinished, noting_abandoned_tasks
+from .waiting import wait_for_return
 
 if TYPE_CHECKING:
     from ...sim.machine import SimHost
     from ...sim.world import World
 
-__all__ = ["CONCURRENT", "TIMED_OUT", "MarkedTest", "make_scenario"]
+__all__ = ["CONCURRENT", "HOST", "TIMED_OUT", "MarkedTest", "make_scenario"]
 
 __tracebackhide__ = True  # pytest shows the user's frames only
 
 HOST = "test"
 
-MAX_WAKE_UPS = 50_000
-"""The number of distinct instants at which a test may run.  It bounds a test that polls for ever."""
-
-_CHECK_CYCLES_EVERY = 200
 _CLEAN_UP_EVENTS = 500
 
 CONCURRENT = "the test starts a thread or an event loop"
@@ -72,8 +70,9 @@ class MarkedTest(Scenario):
 
     @classmethod
     def code_digest(cls) -> str:
-        """Return a digest of the test's file."""
-        return sha256(cls.file.read_bytes()).hexdigest()[:16]
+        """Return a digest of the test's file, and of the schemas and apps of its servers."""
+        sources = {path for program in cls.outsiders.values() for path in getattr(program, "source_files", tuple)()}
+        return sha256(b"".join(path.read_bytes() for path in (cls.file, *sorted(sources)))).hexdigest()[:16]
 
     @classmethod
     def _definition(cls) -> tuple[str, str]:
@@ -101,20 +100,10 @@ class MarkedTest(Scenario):
         return cls._schedules[seed]
 
     def _prolong_phase(self, world: World) -> None:
-        machine = world.machines[HOST]
-        cycles = CycleWatch(machine)
-        for count in range(1, MAX_WAKE_UPS + 1):
-            if world.stopped or not machine.alive:
-                break
-            if not world.heap:
-                report_stuck(machine)
-                break
-            if count % _CHECK_CYCLES_EVERY == 0 and cycles.check():
-                break
-            world.run_to(max(world.now, world.heap[0][0]), last=True)
-        else:
-            report_busy(machine, f"it has woken up {MAX_WAKE_UPS:,} times, which is the limit for one run of a test")
-        machine.role = REMOVED  # or the recovery phase would restart the test
+        wait_for_return(world.machines[HOST])
+        for machine in world.machines.values():
+            if machine.name == HOST or not machine.alive:
+                machine.role = REMOVED  # or the recovery phase would restart it
 
     def _clean_up(self, world: World) -> None:
         """Let a failed test tear its fixtures down.  Otherwise they would leave state behind that breaks later runs and tests."""
@@ -135,15 +124,18 @@ class MarkedTest(Scenario):
 
 def _run_briefly(world: World) -> None:
     for _ in range(_CLEAN_UP_EVENTS):
-        if not world.step():
+        if not world.machines[HOST].alive or not world.step():
             return
 
 
 def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str, object]) -> type[MarkedTest]:
     """Return the scenario of a test.  `settings` are attributes of `Scenario`, and must include `loop`."""
     folder = str(Path.cwd())
+    has_servers = bool(settings.get("outsiders"))
 
     async def run_on_trio(host: SimHost) -> None:
+        if has_servers:
+            await trio.sleep(HEAD_START)
         host.sometimes(CONCURRENT)
         observer = host.world.noise.observer
         if isinstance(observer, OverlapWatch):
@@ -153,6 +145,8 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         _end(host)
 
     def run_on_threads(host: SimHost) -> None:
+        if has_servers:
+            time.sleep(HEAD_START)
         run = _begin(body, host, folder)
         with _own_environment(), _mocks_of(host), noting_abandoned_tasks(host.sometimes):
             if is_async(body.function):

@@ -9,6 +9,7 @@
 | later | planned switches, alternating with random noise |
 
 If the test leaves garbage with finalizers, every fourth schedule is a garbage collection instead, and the others move up.
+With servers, only every fourth schedule is one of these.  Of the other three, two delay one message each and one has random delays.
 
 A test without threads gets only noise.  Cost: a warm-up and one observed run, and one to four more for the later schedules.
 """
@@ -27,7 +28,7 @@ from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Noise, Schedule
+from ...sim.schedule import MessageNoise, Noise, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
 from ..nemeses.preemptions import add_preemptions
@@ -35,11 +36,13 @@ from ..nemeses.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed_
 from ..nemeses.thread_survey import Survey, SurveyedThread
 from ..nemeses.timing import add_timing_noise
 from .garbage_plans import CollectionPlanner, plan_collections
+from .server_plans import draw_server_noise, plan_late_messages
 
 __all__ = ["MarkedSchedules"]
 
 _LIKELIEST = 2
 _COLLECT_EVERY = 4
+_SERVER_PERIOD = 4
 _MOCK_SHARE = 0.7
 """The share of noisy schedules in which mocks suspend."""
 _ROUND = 1000
@@ -77,6 +80,10 @@ class MarkedSchedules:
         if number == 0:
             return schedule
         random = Random(keyed_integer(self._seed, "marked", number))
+        if self._scenario.outsiders:
+            if number % _SERVER_PERIOD:
+                return self._disturb_servers(schedule, number, random)
+            number //= _SERVER_PERIOD
         if not self._scenario.preemption:
             return self._add_noise(schedule, random)
         if number >= _COLLECT_EVERY and self._collections:
@@ -98,6 +105,18 @@ class MarkedSchedules:
 
     def _create_quiet(self, number: int) -> Schedule:
         return Schedule(self._reference, seed=keyed_integer(self._seed, "noise", number) >> 1, uptime=UPTIME)
+
+    def _disturb_servers(self, schedule: Schedule, number: int, random: Random) -> Schedule:
+        """Return the schedule with the next late message if its number is odd and one is left, and otherwise with random delays."""
+        index, is_odd = divmod(number, 2)
+        if is_odd and index < len(self._late_messages):
+            return schedule.replace(overrides=(self._late_messages[index],))
+        return schedule.replace(noise=draw_server_noise(random))
+
+    @cached_property
+    def _late_messages(self) -> list[MessageNoise]:
+        self._take_survey()  # fills the caches
+        return plan_late_messages(self._create_quiet(0), self._scenario, Random(keyed_integer(self._seed, "late messages")))
 
     def _add_noise(self, schedule: Schedule, random: Random) -> Schedule:
         schedule = schedule.replace(noise=Noise(tasks=round(log_uniform(random, 0.05, 0.6), 2)))

@@ -5,9 +5,10 @@ from __future__ import annotations
 import inspect
 import logging
 import os
+import re
 import tempfile
 import unittest
-from collections.abc import AsyncIterator, Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from functools import cache, partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -19,10 +20,12 @@ import trio
 from ..errors import UsageError
 from ..explore.marked.body import Body, PerRunFixture, is_async
 from ..explore.marked.loading import PLUGIN_NAME
-from ..explore.marked.scenario import MarkedTest, make_scenario
+from ..explore.marked.scenario import HOST, MarkedTest, make_scenario
 from ..explore.options import ExploreOptions, current, use
 from ..explore.schedule_files import sanitize_name
+from ..sim.apps.entry import App
 from ..sim.base.frames import is_installed
+from ..sim.processes import ProcessProgram
 from ..testing.errors import PropertyFailedError
 from ..testing.marked import MarkedSearch, NotExploredError
 from .django_databases import copy_databases
@@ -115,7 +118,7 @@ class MarkedItem:
     def _read_marker(self) -> dict[str, Any]:
         """Return the arguments of the test's markers.  Those of the function replace those of its class and module."""
         arguments: dict[str, Any] = {}
-        known = ("examples", *_SETTINGS)
+        known = ("examples", "servers", *_SETTINGS)
         for marker in reversed(list(self._item.iter_markers("killpoint"))):
             if marker.args:
                 raise UsageError(f"@pytest.mark.killpoint takes only keyword arguments: write examples={marker.args[0]!r}")
@@ -128,6 +131,7 @@ class MarkedItem:
             raise UsageError(f"@pytest.mark.killpoint: examples is a number of runs, at least 1, and not {examples!r}")
         if arguments.setdefault("loop", self._choose_loop()) not in ("asyncio", "trio"):
             raise UsageError(f'@pytest.mark.killpoint: loop is "asyncio" or "trio", and not {arguments["loop"]!r}')
+        arguments["outsiders"] = _check_servers(arguments.pop("servers", {}))
         return arguments
 
     def _choose_loop(self) -> str:
@@ -183,6 +187,22 @@ class MarkedItem:
     def _list_shared(self) -> dict[str, object]:
         """Return the values that outlive a run, by name: the globals of the test's module, parameters, and the other fixtures."""
         return {name: value for name, value in self._item.funcargs.items() if not isinstance(value, PerRunFixture)}
+
+
+def _check_servers(servers: object) -> dict[str, object]:
+    """Return a copy of the marker's `servers`, or raise `UsageError`."""
+    subject = "@pytest.mark.killpoint: servers"
+    if not isinstance(servers, Mapping):
+        raise UsageError(f'{subject} maps host names to programs, as in {{"db": servers.postgres(SCHEMA)}}, and is not {servers!r}')
+    for name, program in servers.items():
+        if not isinstance(name, str) or not re.fullmatch(r"[A-Za-z][\w.-]*", name):
+            raise UsageError(f'{subject} has the key {name!r}, which is not a host name such as "db"')
+        if name.lower() in (HOST, "localhost"):
+            raise UsageError(f"{subject} has the key {name!r}, which is the test's own host: choose another name, and connect to that")
+        if not isinstance(program, ProcessProgram | App):
+            advice = "call a function of killpoint.servers, as in servers.redis(), or killpoint.app"
+            raise UsageError(f"{subject}[{name!r}] is {program!r}, which is not a server: {advice}")
+    return dict(servers)
 
 
 def _package_of(function: object) -> str:

@@ -22,7 +22,9 @@ MARKED: pytest.StashKey[MarkedItem] = pytest.StashKey()
 PLAIN = pytest.StashKey[bool]()
 """Set for a test that now runs without the simulation, to compare."""
 
-_HELP = "killpoint(examples=200, loop='asyncio'): run the test many times in a simulated host, with different thread and task orders"
+_HELP = (
+    "killpoint(examples=200, loop='asyncio', servers={}): run the test many times in a simulated host, with other thread and task orders"
+)
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:

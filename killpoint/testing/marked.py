@@ -30,6 +30,7 @@ from ..report.text import failing_lines
 from ..sim import codec
 from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
+from ..sim.processes import prepare_process_hosts
 from ..sim.record import Record
 from ..sim.recording.outcomes import Handling
 from ..sim.runtime.debugging import ignoring_breakpoints
@@ -47,6 +48,9 @@ __tracebackhide__ = True  # pytest shows the user's frames only
 
 EXAMPLES, LEAST, SECONDS = 200, 5, 10.0
 """By default a test runs `EXAMPLES` times.  A slow one stops after `SECONDS` of real time, once it has run `LEAST` times."""
+
+SERVER_EXAMPLES, SERVER_LEAST = 50, 20
+"""The same for a test with servers, whose runs are slower."""
 
 _SLOW_RUN = 0.1
 """The real seconds per run from which shrinking is announced."""
@@ -105,6 +109,7 @@ class MarkedSearch:
         self._examples = options.examples or examples
         if self._examples is None and options.profile != "default":
             self._examples = PROFILES[options.profile]
+        self._most, self._least = (SERVER_EXAMPLES, SERVER_LEAST) if scenario.outsiders else (EXAMPLES, LEAST)
         self._tally = Tally(needs_calls=False)
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
@@ -122,6 +127,8 @@ class MarkedSearch:
         """
         self._scenario._check_nemesis(self._options.nemesis if self._explicit else None)
         try:
+            prepare_process_hosts(self._scenario)
+            self._started = time.monotonic()  # loading a schema does not count
             if self._options.replay is not None:
                 return self._replay_requested(self._options.replay)
             with gc_frozen():
@@ -261,13 +268,13 @@ class MarkedSearch:
         is_near_watchdog = time.monotonic() - self._started > watchdog.limit / 2
 
         def is_out_of_time() -> bool:
-            return self._examples is None and self._tally.schedules >= LEAST and time.monotonic() >= due
+            return self._examples is None and self._tally.schedules >= self._least and time.monotonic() >= due
 
         record = search(
             self._scenario,
             seed=self._options.seed,
             first=1,
-            examples=self._examples or EXAMPLES,
+            examples=self._examples or self._most,
             execute=self._gaps.run,
             each=lambda _number, record: self._tally.add(record),
             stop=is_out_of_time,
@@ -287,7 +294,7 @@ class MarkedSearch:
         runs = self._tally.schedules
         self._reporter.tried = format_count(runs, "run")
         self._reporter.again = f"--killpoint-seed={self._options.seed}"
-        if runs > LEAST and self._examples is None:
+        if runs > self._least and self._examples is None:
             self._reporter.again += f" --killpoint-examples={runs}"
 
     def _shrink(self, record: Record) -> PropertyFailedError:
@@ -304,7 +311,7 @@ class MarkedSearch:
     def _write_notes(self) -> None:
         tally, options = self._tally, self._options
         summary = format_count(tally.schedules, "run")
-        if self._examples is None and tally.schedules < EXAMPLES:
+        if self._examples is None and tally.schedules < self._most:
             summary += f" (stopped after {SECONDS:g} s; set examples= for more)"
         if timed_out := self._gaps.timed_out:
             summary += f", of which {timed_out:,} ended in a timeout that was made to expire"

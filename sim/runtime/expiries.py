@@ -62,7 +62,7 @@ class ExpiryLog:
         """Return True if a forced timeout has raised an error, or every error of a group."""
         if isinstance(error, BaseExceptionGroup):
             return all(self.explains(member, time) for member in error.exceptions)
-        if not self._delays or not isinstance(error, _TIMEOUTS):
+        if not self._delays or not _is_timeout(error):
             return False
         raised = [each for each in _list_chain(error) if not _is_raised_by_own_code(each)]
         if not raised:  # the program has looked at a timeout that does not raise, or at the clock
@@ -72,10 +72,19 @@ class ExpiryLog:
         return bool(candidates) and candidates[-1].is_forced
 
 
+def _is_timeout(error: BaseException) -> bool:
+    """Return True for a timeout's error, or for one such as `redis.TimeoutError` with which a package has replaced it."""
+    if isinstance(error, _TIMEOUTS):
+        return True
+    if "Timeout" not in type(error).__name__ or _is_raised_by_own_code(error):
+        return False
+    return isinstance(error.__cause__ or error.__context__, _TIMEOUTS)
+
+
 def _list_chain(error: BaseException | None) -> Iterator[BaseException]:
     """Yield a timeout's error, and the errors of timeouts from which it was raised."""
     seen: list[BaseException] = []
-    while isinstance(error, _TIMEOUTS) and not any(error is each for each in seen):
+    while error is not None and _is_timeout(error) and not any(error is each for each in seen):
         seen.append(error)
         yield error
         error = error.__cause__ or error.__context__
