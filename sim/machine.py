@@ -94,6 +94,7 @@ class MachineWorld(KernelWorld, Protocol):
     seed: int
     uptime: int
     persistence: str
+    may_lose_power: bool
     reloaded: frozenset[str]
     repeatable_ids: tuple[str, ...]
     settings: dict[str, Value]

@@ -42,6 +42,7 @@ from .execution.triggers import TriggerQueue
 from .execution.validation import first_scenario_problem
 from .execution.warm_up import warm_up
 from .fault import ANY, FaultOutcome
+from .faults import PowerLoss
 from .faults.cancellation import Cancellation
 from .fs.models import LEGACY, MODELS
 from .injecting.targeting import ArmedFault
@@ -761,6 +762,13 @@ class _BatchSession(Session):
         pass
 
 
+def _may_cut_power(action: Action) -> bool:
+    """Return True for a power loss, and for a fault of the user's, which can do anything."""
+    if not isinstance(action, Inject):
+        return False
+    return isinstance(action.fault, PowerLoss) or not type(action.fault).__module__.startswith(f"{__package__}.faults.")
+
+
 def run(
     schedule: Schedule,
     scenario: type[Scenario],
@@ -784,6 +792,7 @@ def run(
         The record of the run.
     """
     session = _BatchSession.under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
+    session.world.may_lose_power = any(map(_may_cut_power, schedule.actions))
     if trace_to is not None:
         trace_to.extend(session.world.event_log.trace or ())
         session.world.event_log.trace = trace_to

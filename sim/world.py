@@ -129,6 +129,8 @@ class World:
         self.preemption: PreemptionScope | None = PreemptionScope()
         self.exact_timers: bool = False
         """See `Scenario._exact_timers`."""
+        self.may_lose_power: bool = True
+        """False if the whole schedule is known and has no power loss.  Real servers then keep no copies of what they sync."""
         self.reloaded: frozenset[str] = frozenset()
         """See `Schedule.reload`."""
         self.repeatable_ids: tuple[str, ...] = ()
@@ -527,6 +529,7 @@ class World:
             return ""
         counts = machine.disk.power_loss(self.choose_keep(machine, keep))
         if machine.server is not None:
+            assert self.may_lose_power
             counts = machine.server.lose_power(keep)
         loss = machine.last_loss = UnsyncedLoss(*counts)
         self.event_log.emit("power-loss", machine.name, cause, {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced)})

@@ -47,6 +47,7 @@ class Flag(IntFlag):
 
     IS_APP = 1
     NOTES_READS = 2
+    SKIPS_SYNCS = 4
 
 
 class Report(IntEnum):

@@ -36,6 +36,7 @@ class SetupWorld:
     def __init__(self, programs: Mapping[str, Callable[[Any], object]]) -> None:
         self.world = World(programs, loop="asyncio")
         self.world.preemption = None
+        self.world.may_lose_power = False
         self._failures: list[str] = []
         failures = self._failures
         self.world.errors.on_report = lambda error: failures.append(_describe(error))

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import re
+import select
 from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
@@ -90,8 +91,20 @@ def _name_call(pid: int) -> str:
     return found
 
 
+def _sleep_until_end(pid: int) -> None:
+    """Sleep while a process ends, for a short time.  A kernel without pidfd returns at once."""
+    with suppress(OSError, AttributeError):
+        descriptor = os.pidfd_open(pid)
+        ended = select.poll()
+        ended.register(descriptor, select.POLLIN)
+        ended.poll(PATIENCE * 1000)
+        os.close(descriptor)
+
+
 def await_end(pid: int, thread: int | None, watch: TurnWatch) -> None:
     """Wait until the kernel has ended a thread, or with None all threads of a process.  They are about to end."""
+    if thread is None:
+        _sleep_until_end(pid)
     yields = 0
     while True:
         tasks = _list_tasks(pid) if thread is None else [f"/proc/{pid}/task/{thread}"]

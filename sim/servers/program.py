@@ -18,6 +18,7 @@ from ..processes.instance import Instance
 from ..processes.links import Handshake
 from ..processes.lockstep import Lockstep
 from ..processes.program import describe_status
+from ..processes.protocol import Flag
 from ..processes.relay import SocketOptions
 from .roles import list_replicas, report_role
 
@@ -154,7 +155,7 @@ class ServerProgram(ProcessProgram):
             server = find_fork_server((*command, executable.stat().st_mtime_ns), partial(ForkServer, command, {}))
             if server.early_output is not None:
                 raise ServerError(f"{version} could not be started for {machine.name}.  It printed:\n{server.early_output[-1000:]}")
-            engine.launch(server, instance)
+            engine.launch(server, instance, None if machine.world.may_lose_power else Flag.SKIPS_SYNCS)
         except OSError as error:
             raise ServerError(f"{version} could not be started for {machine.name}: {error}") from error
         instance.last_lines.clear()

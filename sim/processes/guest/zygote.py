@@ -135,12 +135,27 @@ def _compile_sources(sources: Mapping[str, str], installed: Sequence[str]) -> No
     SourceFileLoader.get_code = find_code  # type: ignore[method-assign, assignment, unused-ignore]
 
 
+def _read_entry_points() -> None:
+    """Read the entry points of the installed packages once.  A program with plugins would read all of them several times in each start."""
+    metadata: Any = sys.modules["importlib.metadata"]
+    read = metadata.Distribution.entry_points.fget
+    known = {}
+    for distribution in metadata.distributions():
+        with suppress(Exception):  # a host gets the error again
+            known[str(distribution._path)] = read(distribution)
+
+    def find(distribution: Any) -> object:
+        found = known.get(str(distribution._path))
+        return read(distribution) if found is None else found
+
+    metadata.PathDistribution.entry_points = property(find)
+
+
 def _renew_state() -> None:
     """Give the standard library the state that it would have computed in this process."""
     modules: Mapping[str, Any] = sys.modules
     sys.dont_write_bytecode = True
     os.environ.update(HOSTNAME=os.uname().nodename, PYTHONDONTWRITEBYTECODE="1")
-    importlib.invalidate_caches()
     if "random" in modules:
         modules["random"].seed()
     if "platform" in modules:
@@ -193,6 +208,8 @@ def main() -> None:
     if not is_complete or settings["is_trial"]:
         os.write(1, b"\n" + json.dumps([loaded, list(preloader.left_out), is_complete]).encode())
         os._exit(0)
+    if "importlib.metadata" in sys.modules:
+        _read_entry_points()
     gc.collect()
     gc.freeze()  # a collection in a fork would copy every page
     _library.lockstep_serve()

@@ -8,20 +8,25 @@
 #include <sys/utsname.h>
 
 #define PROCESSORS 2
+#define HASH_SEED_BYTES 16
 #define DEVICE_BYTES 65536 /* what a program can read from /dev/urandom before it must open it again */
 
 /* The generator is SplitMix64. */
 static uint64_t draw(void) {
     uint64_t bits = shared->entropy += 0x9E3779B97F4A7C15;
-    touches++;
     bits = (bits ^ (bits >> 30)) * 0xBF58476D1CE4E5B9;
     bits = (bits ^ (bits >> 27)) * 0x94D049BB133111EB;
     return bits ^ (bits >> 31);
 }
 
-unsigned draw_below(unsigned limit) { return limit ? draw() % limit : 0; }
+unsigned draw_below(unsigned limit) {
+    touches++;
+    return limit ? draw() % limit : 0;
+}
 
-ssize_t getrandom(void *buffer, size_t size, unsigned flags UNUSED) {
+/* A few bytes for which the caller would not wait are the seed of a hash table, which hosts may share. */
+ssize_t getrandom(void *buffer, size_t size, unsigned flags) {
+    touches += !flags || size > HASH_SEED_BYTES;
     for (size_t done = 0; done < size; done += sizeof(uint64_t)) {
         uint64_t bits = draw();
         memcpy((char *)buffer + done, &bits, size - done < sizeof bits ? size - done : sizeof bits);
@@ -30,8 +35,8 @@ ssize_t getrandom(void *buffer, size_t size, unsigned flags UNUSED) {
 }
 
 int getentropy(void *buffer, size_t size) { return getrandom(buffer, size, 0) < 0 ? -1 : 0; }
-void arc4random_buf(void *buffer, size_t size) { ssize_t drawn UNUSED = getrandom(buffer, size, 0); }
-uint32_t arc4random(void) { return draw(); }
+void arc4random_buf(void *buffer, size_t size) { ssize_t drawn UNUSED = getrandom(buffer, size, GRND_NONBLOCK); }
+uint32_t arc4random(void) { return draw_below(UINT32_MAX); }
 uint32_t arc4random_uniform(uint32_t limit) { return draw_below(limit); }
 
 /* These replace OpenSSL's generator, which PostgreSQL uses. */

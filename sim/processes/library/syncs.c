@@ -8,6 +8,7 @@
 
 /* A fault at the sync may have paused the host, which the answer says. */
 static int ask_to_sync(int is_all, int file) {
+    if (shared->flags & SKIPS_SYNCS) return 0;
     struct message message = {.kind = SYNC, .first = is_all};
     pause_for(exchange(&message, 0, &file, !is_all));
     return 0;

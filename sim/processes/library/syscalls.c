@@ -28,7 +28,7 @@ long syscall(long number, ...) {
     for (size_t index = 0; index < COUNT(given); index++) given[index] = va_arg(rest, long);
     va_end(rest);
     switch (number) {
-    case SYS_getrandom: return getrandom((void *)given[0], given[1], 0);
+    case SYS_getrandom: return getrandom((void *)given[0], given[1], given[2]);
     case SYS_clock_gettime: return clock_gettime(given[0], (struct timespec *)given[1]);
     case SYS_getpid: return getpid();
     case SYS_gettid: return gettid();
