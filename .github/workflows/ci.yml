@@ -23,4 +23,5 @@ jobs:
             3.13
             3.12
             3.11
+      - run: sudo apt-get update && sudo apt-get install --no-install-recommends postgresql redis-server pgbouncer
       - run: .ci/run
