@@ -100,7 +100,7 @@ class MarkedTest(Scenario):
         return cls._schedules[seed]
 
     def _prolong_phase(self, world: World) -> None:
-        wait_for_return(world.machines[HOST])
+        wait_for_return(world, world.machines[HOST])
         for machine in world.machines.values():
             if machine.name == HOST or not machine.alive:
                 machine.role = REMOVED  # or the recovery phase would restart it

@@ -15,6 +15,7 @@ from .overlap import runs_loop, select_program_frames
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
+    from ...sim.world import World
 
 __all__ = ["wait_for_return"]
 
@@ -31,9 +32,8 @@ _CHECK_EVERY = 200
 _SILENT = f"No server has answered for {SILENCE:g} virtual seconds.  If one may take longer, give that wait a timeout."
 
 
-def wait_for_return(machine: Machine) -> None:
+def wait_for_return(world: World, machine: Machine) -> None:
     """Process events until the host of a test has ended, or the run has stopped."""
-    world = machine.world
     servers = [other for other in world.machines.values() if other is not machine]
     cycles = CycleWatch(machine)
     wake_ups = 0
