@@ -527,12 +527,15 @@ class World:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
             return ""
-        counts = machine.disk.power_loss(self.choose_keep(machine, keep))
+        loss = UnsyncedLoss(*machine.disk.power_loss(self.choose_keep(machine, keep)))
+        unit = {}
         if machine.server is not None:
             assert self.may_lose_power
-            counts = machine.server.lose_power(keep)
-        loss = machine.last_loss = UnsyncedLoss(*counts)
-        self.event_log.emit("power-loss", machine.name, cause, {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced)})
+            loss = UnsyncedLoss(*machine.server.lose_power(keep), "sector")
+            unit = {"unit": loss.unit}
+        machine.last_loss = loss
+        detail: dict[str, Value] = {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced), **unit}
+        self.event_log.emit("power-loss", machine.name, cause, detail)
         machine.powered, machine.stack = False, None
         self._stop(machine)
         return loss.note

@@ -224,7 +224,7 @@ time.sleep(100)
 
 
 @pytest.mark.usefixtures("needs_redis")
-@pytest.mark.parametrize("fault", [faults.Kill("web", duration=5.0)])
+@pytest.mark.parametrize("fault", [faults.Kill("web", duration=5.0), faults.PowerLoss("web", keep="prefix:1", duration=5.0)])
 def test_the_report_names_real_processes_and_no_line_or_file_of_the_simulator(tmp_path, fault):
     (tmp_path / "main.py").write_text(FORKING, encoding="utf-8")
 
