@@ -6,6 +6,7 @@ counters instead of times.  Its operations are then shown with event indices: `#
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterable, Sequence
 from typing import TypeAlias
 
@@ -37,7 +38,7 @@ def format_time_pairs(*pairs: tuple[float, float]) -> list[tuple[str, str]]:
 
 def mentions_time(text: str, time: float) -> bool:
     """Return True if `text` contains `time` in any of the allowed precisions."""
-    return any(f"{time:.{digits}f} s" in text for digits in FINE)
+    return any(re.search(rf"(?<!\d){re.escape(f'{time:.{digits}f}')} s", text) for digits in FINE)
 
 
 def format_timestamp(time: float) -> str:

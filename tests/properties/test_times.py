@@ -31,3 +31,4 @@ def test_a_time_is_recognised_in_a_line_at_any_precision() -> None:
     assert mentions_time("c read()   0.100 s .. 0.200 s", 0.1)
     assert mentions_time("c read()   0.100400 s .. 0.100900 s", 0.1004)
     assert not mentions_time("c read()   0.100400 s .. 0.100900 s", 0.1005)
+    assert not mentions_time("c read()   14.250 s .. 14.252 s", 4.25)
