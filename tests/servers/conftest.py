@@ -25,3 +25,8 @@ def needs_postgres():
 @pytest.fixture(scope="session")
 def needs_redis():
     require(servers.redis())
+
+
+@pytest.fixture(scope="session")
+def needs_pgbouncer():
+    require(servers.pgbouncer("db"))
