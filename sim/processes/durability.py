@@ -16,6 +16,7 @@ from ..noise import keyed_integer
 __all__ = ["DurableFiles"]
 
 _SECTOR = 512
+_TRUNCATION = -1
 
 
 class DurableFiles:
@@ -44,38 +45,54 @@ class DurableFiles:
         self._content = content
 
     def lose_power(self, changed: Iterable[Path], keep: str) -> tuple[int, int]:
-        """Undo the unsynced changes of files, except those that `keep` selects.  Return the numbers of kept and of all changed sectors."""
-        selects = _parse_keep(keep)
-        kept = count = 0
-        for path in changed:
-            durable = self._content.get(path.stat().st_ino, b"")
-            old = durable.read_bytes() if isinstance(durable, Path) else durable
-            new = path.read_bytes()
-            if old == new:
-                continue
-            result = bytearray(old)
-            if keep.startswith("zeros"):
-                result = result.ljust(len(new), b"\0")
-            for start in range(0, len(new), _SECTOR):
-                sector = new[start : start + _SECTOR]
-                if old[start : start + _SECTOR] == sector:
-                    continue
-                if selects(count):
-                    kept += 1
-                    result.extend(bytes(max(start - len(result), 0)))
-                    result[start : start + len(sector)] = sector
-                count += 1
-            if keep != "all":
-                path.write_bytes(result)
+        """Undo the unsynced changes of files, except those that `keep` selects.  Return the numbers of kept and of all changes.
+
+        A change is a sector, or the truncation of a file.
+        """
+        files = [(path, self._read_durable(path), path.read_bytes()) for path in changed]
+        files = [(path, old, new) for path, old, new in files if old != new]
+        changes = [_list_changes(old, new) for _, old, new in files]
+        count = sum(map(len, changes))
+        selects = _parse_keep(keep, count)
+        kept = first = 0
+        for (path, old, new), starts in zip(files, changes, strict=True):
+            surviving = [start for place, start in enumerate(starts, first) if selects(place)]
+            base = old.ljust(len(new), b"\0") if keep.startswith("zeros") else old
+            path.write_bytes(_apply_changes(base, new, surviving))
             self.sync(path)
+            kept, first = kept + len(surviving), first + len(starts)
         return kept, count
 
+    def _read_durable(self, path: Path) -> bytes:
+        content = self._content.get(path.stat().st_ino, b"")
+        return content.read_bytes() if isinstance(content, Path) else content
 
-def _parse_keep(keep: str) -> Callable[[int], bool]:
-    """Return the function that selects the surviving sectors, by their position among the changed ones.  See `faults.PowerLoss`."""
+
+def _list_changes(old: bytes, new: bytes) -> list[int]:
+    """Return the offset of each sector that differs, after `_TRUNCATION` if the file has shrunk."""
+    starts = [start for start in range(0, len(new), _SECTOR) if not old.startswith(new[start : start + _SECTOR], start)]
+    return [_TRUNCATION, *starts] if len(new) < len(old) else starts
+
+
+def _apply_changes(old: bytes, new: bytes, starts: Iterable[int]) -> bytearray:
+    result = bytearray(old)
+    for start in starts:
+        if start == _TRUNCATION:
+            del result[len(new) :]
+            continue
+        sector = new[start : start + _SECTOR]
+        result.extend(bytes(max(start - len(result), 0)))
+        result[start : start + len(sector)] = sector
+    return result
+
+
+def _parse_keep(keep: str, count: int) -> Callable[[int], bool]:
+    """Return the function that selects the surviving changes by their position among `count`.  See `faults.PowerLoss`."""
     word, _, argument = keep.partition(":")
     if word == "prefix":
         return lambda place: place < int(argument)
+    if word == "zeros" and argument:
+        return lambda place: place < count - int(argument)
     if word == "subset":
         return lambda place: keyed_integer(int(argument), "sector", place) % 2 == 0
     if word == "units":

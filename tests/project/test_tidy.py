@@ -327,7 +327,7 @@ def test_no_clock_and_no_entropy_enters_a_result() -> None:
                 used.add((name, target))
         for node in ast.walk(tree):
             if isinstance(node, ast.Attribute):
-                allowed = name == "sim/interpose/randomness.py"
+                allowed = name in ("sim/interpose/randomness.py", "sim/processes/guest/zygote.py")  # the second runs in a host
                 assert allowed or node.attr not in ("urandom", "getrandom"), f"{name}:{node.lineno} reads the system's entropy"
     assert used == set(ALLOWED), "ALLOWED has an unused entry"
 

@@ -17,9 +17,7 @@ def open_cluster(hosts, **options):
         def work(self, client):
             box["result"] = box["work"]()
 
-    Served.hosts = hosts
-    Served.tolerates = len(hosts)
-    cluster = Cluster(Served, **options)
+    cluster = Cluster(type("Served", (Served,), {"hosts": hosts, "tolerates": len(hosts), "__module__": __name__}), **options)
 
     def call(work):
         box["work"] = work

@@ -22,14 +22,14 @@ def query(host, sql, user="shop", **options):
 
 def list_warnings(cluster):
     tally = Tally()
-    tally.add(cluster.finish().record)
+    tally.add(cluster._finish())
     return " ".join(tally.warnings)
 
 
 def test_a_promoted_standby_lacks_what_a_partition_held_back():
     cluster, call = open_cluster({"db1": servers.postgres(SCHEMA, max_connections=120), "db2": servers.postgres(replica_of="db1")})
     call(lambda: (query("db1", "INSERT INTO item VALUES (1)"), time.sleep(0.1)))
-    assert (cluster.find(role="primary"), cluster.find(role="replica")) == (["db1"], ["db2"])
+    assert (cluster.find(role="primary"), cluster.find(role="replica")) == (("db1",), ("db2",))
     assert call(lambda: query("db2", "SELECT current_user::text", "reader")) == [["reader"]]
     cluster.inject(faults.Partition(target="db1"))
     call(lambda: (query("db1", "INSERT INTO item VALUES (2)"), query("db2", "SELECT pg_promote()")))
@@ -62,12 +62,12 @@ def fail_over():
     cluster.inject(faults.Kill(target="r1", duration=0.1))
     cluster.advance(1)
     roles = cluster.find(role="primary"), cluster.find(role="replica")
-    return roles, call(lambda: redis.Redis("r1", password="a b").get("key")), cluster.finish().record.digest
+    return roles, call(lambda: redis.Redis("r1", password="a b").get("key")), cluster._finish().digest
 
 
 def test_sentinel_promotes_the_replica_and_demotes_the_old_primary_for_good():
     result = fail_over()
-    assert result[:2] == ((["r2"], ["r1"]), b"1")
+    assert result[:2] == ((("r2",), ("r1",)), b"1")
     assert fail_over() == result
 
 
