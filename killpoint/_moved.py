@@ -759,6 +759,11 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "sim.partition_faults": ("sim.faults.partition", {}),
     "sim.payload": ("sim.recording.payload", {"unshared": "copy_values"}),
     "sim.process_faults": ("sim.faults.process", {}),
+    "sim.servers.errors": ("sim.processes.errors", {"ServerStuckError": "StuckError"}),
+    "sim.servers.folders": ("sim.processes.folders", {}),
+    "sim.servers.instance": ("sim.processes.instance", {}),
+    "sim.servers.lockstep": ("sim.processes.lockstep", {}),
+    "sim.servers.relay": ("sim.processes.relay", {}),
     "sim.sqlite.shared_memory": ("sim.sqlite.shared_memory", {"give": "attach_shared_memory"}),
     "sim.striking": (
         "sim.execution.injection",

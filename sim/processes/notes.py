@@ -28,6 +28,8 @@ _Frame = tuple[str, int, str, str]
 _THREAD = re.compile(r"(?m)^(?:Current thread|Thread|Stack) .*$")
 _FRAME = re.compile(r'File "(.*)", line (\d+) in (.*)')
 _SHOWN_FRAMES = 6
+_OPTIONAL = ("/__pycache__", "/dev/tty", "/var/lib/libuuid/")
+"""Parts of paths that libraries try to write, and that most servers refuse too."""
 
 
 class Notes:
@@ -49,6 +51,8 @@ class Notes:
         """Act on one note.  The program can write to the pipe too, so a malformed note is ignored."""
         kind, _, text = note.partition(" ")
         world = self._machine.world
+        if kind == "write" and any(part in text for part in _OPTIONAL):
+            return
         if kind == "write":
             self._refuse(f"writing {text}", f"{self._machine.name}, outside its own folder", text, EACCES)
         elif kind == "socket":

@@ -108,6 +108,14 @@ CASES = {
         """,
         ["0", "1"],
     ),
+    "libraries that look at the machine": (
+        """
+        import ctypes.util, uuid
+        os.symlink("/run/target", "link")
+        show(ctypes.util.find_library("c"), uuid.uuid1() != uuid.uuid1(), os.readlink("link"), os.path.realpath("."))
+        """,
+        ["0.0 libc.so.6 True /run/target /srv/host"],
+    ),
     "a busy poll": (
         """
         while time.monotonic() < began + 0.01:
@@ -126,7 +134,7 @@ def test_a_program_runs_in_virtual_time_and_repeats(script, name):
     body, expected = CASES[name]
     hosts = {"a": script(PRELUDE.format(textwrap.indent(textwrap.dedent(body), "    ")))}
     record = play(hosts)
-    assert printed(record) == expected
+    assert (printed(record), record.errors) == (expected, ())
     assert play(hosts).digest == record.digest
 
 

@@ -5,6 +5,7 @@
 #include <sys/wait.h>
 
 #define STATE_SIZE 96
+#define OUTPUT_BYTES (1 << 20)
 
 static size_t count_entries(char *const *list) {
     size_t count = 0;
@@ -30,6 +31,18 @@ static void set_inheritable(const struct thread *next, int is_inheritable) {
     errno = error;
 }
 
+/* A static executable keeps the turn until it ends, so its output must fit into the pipe.  ctypes runs ldconfig, which is one. */
+static void enlarge_output(int file) {
+    int error = errno;
+    sys(SYS_fcntl, file, F_SETPIPE_SZ, OUTPUT_BYTES);
+    errno = error;
+}
+
+int posix_spawn_file_actions_adddup2(posix_spawn_file_actions_t *actions, int file, int target) {
+    if (target == STDOUT_FILENO) enlarge_output(file);
+    return REAL(posix_spawn_file_actions_adddup2)(actions, file, target);
+}
+
 typedef int executor(const char *, char *const[], char *const[]);
 
 static int execute(executor *real, const char *path, char *const arguments[], char *const given[]) {
@@ -37,6 +50,7 @@ static int execute(executor *real, const char *path, char *const arguments[], ch
     char *variables[count_entries(given) + 3], state[STATE_SIZE], room[PATH_MAX];
     extend(variables, given, state, self, &thread);
     set_inheritable(&thread, 1);
+    enlarge_output(STDOUT_FILENO);
     real(locate(path, room), arguments, variables);
     set_inheritable(&thread, 0);
     return -1;

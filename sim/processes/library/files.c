@@ -70,7 +70,13 @@ ssize_t listxattr(const char *path, char *list, size_t size) { LOCATE(path); ret
 
 ssize_t readlinkat(int folder, const char *path, char *target, size_t size) {
     LOCATE(path);
-    return sys(SYS_readlinkat, folder, path, target, size);
+    char content[PATH_MAX] = "";
+    if (sys(SYS_readlinkat, folder, path, content, sizeof content - 1) < 0) return -1;
+    hide_root(content);
+    const char *shown = content + (starts_with(content, ROOT_PATH "/") ? strlen(ROOT_PATH) : 0);
+    size_t length = strnlen(shown, size);
+    memcpy(target, shown, length);
+    return length;
 }
 ssize_t readlink(const char *path, char *target, size_t size) { return readlinkat(AT_FDCWD, path, target, size); }
 ALIAS(__readlink_chk, readlink);
