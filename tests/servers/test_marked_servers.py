@@ -68,7 +68,7 @@ def run_in_threads(function, *arguments):
 @pytest.mark.usefixtures("needs_postgres")
 def test_the_lost_update_of_the_readme_is_reported_with_its_statements_and_replayed(run_tests):
     pytest.importorskip("psycopg")
-    source = "import psycopg\n" + re.search(r"```py\n(@pytest.mark.killpoint\(servers.*?)```", README.read_text(), re.DOTALL)[1]
+    source = "import psycopg\n" + re.search(r"```py\n(SCHEMA = .*?)```", README.read_text(), re.DOTALL)[1]
     table = ["Statements on db:", "*test#1 *SELECT n FROM counter *-> n=0", "*test#2 *SELECT n FROM counter *-> n=0"]
     result = run_tests(source)
     result.stdout.fnmatch_lines(["E * assert [[]1, 1] == [[]1, 2]", *table])
