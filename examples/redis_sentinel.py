@@ -3,7 +3,7 @@
 A primary that is cut off keeps counting, while Sentinel promotes a replica that has an older count. `ReplicatedInvoices` uses a number only
 after the replica has it. Its numbers can have gaps, but they never repeat.
 
-    killpoint explore examples/redis_sentinel.py:Invoices --examples 20              # fails
+    killpoint explore examples/redis_sentinel.py:Invoices                            # fails
     killpoint explore examples/redis_sentinel.py:ReplicatedInvoices --examples 20    # passes
 """
 
@@ -28,8 +28,8 @@ class Invoices(Scenario):
     hosts = {
         "r1": servers.redis(),
         "r2": servers.redis(replica_of="r1"),
-        # One Sentinel keeps runs cheap, and a short timeout lets a failover fit into one. Production needs three.
-        "s1": servers.sentinel("r1", service="invoices", quorum=1, down_after_milliseconds=500, failover_timeout=1000),
+        # One Sentinel keeps runs cheap, but production needs three. It reconnects once a second, so a shorter timeout repeats failovers.
+        "s1": servers.sentinel("r1", service="invoices", quorum=1, down_after_milliseconds=1200, failover_timeout=2000),
     }
     clients = 2
     run_for = 5.0

@@ -26,7 +26,7 @@ def run_example(file, name, *actions):
 @pytest.mark.parametrize(("name", "failure", "outcome"), [("Invoices", "NoDuplicates(issue)", "ok"), ("ReplicatedInvoices", None, "info")])
 def test_a_number_from_a_primary_that_is_cut_off_repeats_unless_the_client_waits_for_the_replica(name, failure, outcome):
     pytest.importorskip("redis")
-    cut = Inject(0.6, faults.Partition(target="r1", duration=2.5))
+    cut = Inject(0.6, faults.Partition(target="r1", duration=4.0))
     actions = Call(0.5, "c1", "issue"), cut, Call(0.7, "c1", "issue"), Call(25.0, "c2", "issue")
     failed, outcomes = run_example("redis_sentinel.py", name, *actions)
     assert (failed, outcomes[:3]) == (failure, ["ok", outcome, "ok"])
