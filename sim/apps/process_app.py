@@ -114,14 +114,15 @@ class ProcessApp(ProcessProgram):
 
     def _install(self, folder: DataFolder) -> None:
         """Link the project's entries into the working directory, and write the initial files."""
-        own = {path.partition("/")[0] for path in self.command.files}
         for name, entry in self.command.list_visible().items():
             link = folder.path / name
             if link.is_symlink():  # an earlier version has made it
                 link.unlink()
-            if name not in own and not link.exists():
+            if not link.exists():
                 link.symlink_to(entry)
         for path, content in self.command.files.items():
+            if not path.startswith("/"):
+                _unlink_along(folder.path, path)
             if content is None:
                 folder.make_folder(path if path.startswith("/") else f"{HOME}/{path}")
             else:
@@ -148,6 +149,21 @@ class TracedApp(ProcessApp):
 
     def check_output(self, purpose: str) -> None:
         """Raise `ServerError` if the output shows a failure that the exit status does not.  `purpose` is the subject of its message."""
+
+
+def _unlink_along(top: Path, path: str) -> None:
+    """Remove the link at a relative path.  A link to a folder on the way becomes a folder of links, so that no write follows it."""
+    *parents, name = path.split("/")
+    for parent in parents:
+        top /= parent
+        if top.is_symlink():
+            real = top.readlink()
+            top.unlink()
+            top.mkdir()
+            for entry in sorted(real.iterdir()) if real.is_dir() else ():
+                (top / entry.name).symlink_to(entry)
+    if (top / name).is_symlink():
+        (top / name).unlink()
 
 
 def _read_states(preload: Preload) -> list[str]:

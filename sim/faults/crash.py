@@ -95,7 +95,7 @@ class KillChild(Fault, frozen=True):
             if pid is not None:
                 killed[machine.name] = f"process {pid}"
         if not killed:
-            return FaultOutcome("nothing", detail="only a host with real processes has children")
+            return FaultOutcome("nothing", detail="the host has no child process")
         return FaultOutcome("struck", tuple(killed), "; ".join(killed.values()))
 
 

@@ -149,8 +149,6 @@ class LockstepEngine:
         lockstep, relay, world = self.lockstep, self.relay, machine.world
         lockstep.is_halted = False
         lockstep.set_time(round(machine.clock.wall() * 1e6) * 1000, round(machine.clock.monotonic() * 1e6) * 1000)
-        while self._requests and lockstep.processes:
-            self._requests.pop(0)()
         for _ in range(_MAX_BATCHES):
             if 0 not in lockstep.processes:
                 self._end()
@@ -163,6 +161,8 @@ class LockstepEngine:
             elif lockstep.runnable:
                 world.slices += 1  # each turn has its own limit, so the watchdog must not add them up
                 lockstep.run_batch()
+            elif self._requests:  # last, so that a program which starts at this instant has set its signal handlers
+                self._requests.pop(0)()
             else:
                 self.instance.has_started = True
                 self.instance.is_used |= relay.accepted > 0

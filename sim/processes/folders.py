@@ -111,12 +111,15 @@ class DataFolder:
     def make_folder(self, name: str) -> Path:
         """Create a folder at an absolute path of the host, unless it exists.  Return its real path."""
         path = self.root / name.lstrip("/")
-        for parent in reversed(path.relative_to(self.root).parents[:-1]):
-            self._make_skeleton(self.root / parent)
+        self._make_parents(path)
         path.mkdir(exist_ok=True)
         path.chmod(0o700)
         self._give_away(path)
         return path
+
+    def _make_parents(self, path: Path) -> None:
+        for parent in reversed(path.relative_to(self.root).parents[:-1]):
+            self._make_skeleton(self.root / parent)
 
     def _make_skeleton(self, path: Path) -> None:
         if not path.exists():
@@ -128,8 +131,11 @@ class DataFolder:
     def install(self, name: str, content: bytes) -> None:
         """Write a durable file at a path of the host.  A relative path starts at the working directory."""
         path = self.root / name[1:] if name.startswith("/") else self.path / name
-        if not path.parent.exists():
-            self.make_folder(f"/{path.parent.relative_to(self.root)}")
+        parent = Path("/", path.parent.relative_to(self.root))
+        if name.startswith("/") and parent.exists():  # the real folder must stay visible
+            self._make_parents(path)
+        elif not path.parent.exists():
+            self.make_folder(str(parent))
         path.unlink(missing_ok=True)
         self._write(path, content)
 

@@ -159,6 +159,7 @@ class ServerProgram(ProcessProgram):
         except OSError as error:
             raise ServerError(f"{version} could not be started for {machine.name}: {error}") from error
         instance.last_lines.clear()
+        instance.is_used |= self.is_replicated  # a replica serves its purpose without a client
         relay, lockstep = engine.relay, engine.lockstep
         relay.options = self.list_socket_options()
         relay.create_handshake = lambda port: self.create_handshake(lockstep, instance) if port == self.port else Handshake()

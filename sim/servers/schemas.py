@@ -91,7 +91,7 @@ def _run_command(command: Command, database: Database, kind: type[TracedApp] = T
     with closing(kind(command, "asyncio")) as program:
         result = database.run_setup(program)
     program.check_output(f"the schema of {database.host}")
-    if not any(kind == "untraced" for kind, _ in program.notes):
+    if not any(note == "untraced" or "\ufffd" in path for note, path in program.notes):  # the second is a name that is not UTF-8
         changed = {name: content for name, content in result.files.items() if isinstance(content, bytes)}
         data = {"unchanged": [name for name in result.files if name not in changed], "folders": sorted(result.folders)}
         entry = read_cache.Entry(data | {"accounts_changed": result.accounts_changed}, changed)

@@ -31,13 +31,20 @@ def test_the_project_and_the_initial_files_can_be_read(script, tmp_path):
         import os
         open("logs/new", "w").close(), open("/var/lib/shop/new", "w").close()
         print(open("settings.ini").read(), open("/etc/shop.conf").read(), open("local.conf").read(), os.listdir("logs"), os.getcwd())
-        print(os.path.exists("secret.txt"), os.path.exists("old.db"), os.path.exists("/etc/passwd"))
+        print(os.path.exists("secret.txt"), os.path.exists("old.db"), "passwd" in os.listdir("/etc"))
+        print(sorted(os.listdir("package")), open("package/old").read(), open("package/replaced").read())
     """
-    program = script(source, files={"/etc/shop.conf": "b", "local.conf": "c", "logs/": "", "/var/lib/shop/": ""}, hide=["secret*"])
+    program = script(
+        source,
+        files={"/etc/shop.conf": "b", "local.conf": "c", "logs/": "", "package/replaced": "d", "/var/lib/shop/": ""},
+        hide=["secret*"],
+    )
     (tmp_path / "project/logs").mkdir()
-    for name in ("settings.ini", "secret.txt", "old.db"):
+    (tmp_path / "project/package").mkdir()
+    for name in ("settings.ini", "secret.txt", "old.db", "package/old", "package/replaced"):
         (tmp_path / "project" / name).write_text("a")
-    assert printed(play({"a": program})) == ["a b c ['new'] /srv/host", "False False True"]
+    assert printed(play({"a": program})) == ["a b c ['new'] /srv/host", "False False True", "['old', 'replaced'] a d"]
+    assert (tmp_path / "project/package/replaced").read_text() == "a"
     assert not list((tmp_path / "project/logs").iterdir())
 
 

@@ -1,12 +1,13 @@
 """Web servers and workers run with the command lines of production, and survive the loss of a child."""
 
+import runpy
 import time
 from urllib.request import urlopen
 
 import pytest
 from server_clients import open_cluster
 
-from killpoint import app, faults, servers
+from killpoint import faults, servers
 
 redis = pytest.importorskip("redis")
 pytestmark = [pytest.mark.usefixtures("needs_redis"), pytest.mark.slow]
@@ -45,7 +46,10 @@ def command(tmp_path):
     """Return a function that calls `app` from a file in a project with the programs."""
     for name, source in PROGRAMS.items():
         (tmp_path / name).write_text(source)
-    return eval("lambda target, *args: app(target, args=args, process=True)", {"app": app, "__file__": str(tmp_path / "scenario.py")})  # noqa: S307
+    (tmp_path / "scenario.py").write_text(
+        "from killpoint import app\ndef command(target, *args): return app(target, args=args, process=True)"
+    )
+    return runpy.run_path(str(tmp_path / "scenario.py"))["command"]
 
 
 def check(hosts, request, fault):

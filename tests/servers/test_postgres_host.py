@@ -9,7 +9,7 @@ import time
 import pytest
 from server_clients import open_cluster
 
-from killpoint import Call, Noise, Scenario, Schedule, app, faults, operation, servers
+from killpoint import Call, Inject, Noise, Scenario, Schedule, app, faults, operation, servers
 from killpoint.properties import Status
 from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.servers import postgres
@@ -170,6 +170,10 @@ def test_a_restart_runs_the_real_recovery(commit, fault, kept):
         cluster.inject(fault(target="db", duration=0.1))
         cluster.advance(0.5)
         assert call(lambda: query("SELECT n FROM item")) == kept
+
+
+def test_a_graceful_stop_at_the_instant_of_the_start_is_clean():
+    assert run(Schedule("waiters", 0, (Inject(0.0, faults.GracefulStop(target="db")),), budget="unlimited"), Waiters).failure is None
 
 
 def test_the_server_follows_clock_faults_pauses_and_partitions():

@@ -21,6 +21,7 @@ CREATE INDEX CONCURRENTLY ON public.note (body);
 GRANT SELECT ON TABLE public.note TO reporting;
 \\unrestrict abc
 """
+LOCAL = "CREATE SCHEMA a; SET LOCAL search_path = a; CREATE TABLE t AS SELECT 'café; crème' body; CREATE VIEW public.note AS TABLE a.t"
 WINDOWS = DUMP.replace("\n", "\r\n")
 
 
@@ -42,7 +43,7 @@ def read_notes(schema):
         WINDOWS.encode("utf-8-sig"),
         WINDOWS.encode("utf-16"),
         f"SET client_encoding = 'WIN1252';\r\n{WINDOWS}".encode("cp1252"),
-        "CREATE SCHEMA a; SET LOCAL search_path = a; CREATE TABLE t AS SELECT 'café; crème' body; CREATE VIEW public.note AS TABLE a.t".encode(),
+        LOCAL.encode(),
     ],
     ids=["dump", "byte order mark", "UTF-16", "declared encoding", "one transaction"],
 )
