@@ -12,7 +12,7 @@ ENV = {
     "DB_HOST": "db",
     "DB_PASSWORD": "secret",
 }
-web = app("gunicorn", args=["shop.wsgi", "--bind", "0.0.0.0:8000"], env=ENV, process=True)
+web = app("gunicorn", args=["shop.wsgi", "-b", "0.0.0.0:8000"], env=ENV, process=True)
 db = servers.postgres(app("prepare.py", env=ENV, process=True))
 
 

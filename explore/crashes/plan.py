@@ -85,14 +85,23 @@ class CrashChooser:
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
         if machine.server is not None:
-            # The files of real processes are not simulated, so no two kills are known to be equivalent, and their states cannot be listed.
-            return [Crash(point, kind, self._together) for kind in self._wanted if kind == KILL], 0
+            return [Crash(point, keep, self._together) for keep in self._choose_for_real_files()], 0
         disk = self._remains.disk(machine)
         every = [KILL] if KILL in self._wanted else []
         if POWER_LOSS in self._wanted:
             every += self._choose_disk_states(point, disk)
         fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
         return fresh, len(every) - len(fresh)
+
+    def _choose_for_real_files(self) -> list[str]:
+        """Return a kill, and the power loss that keeps nothing.  The states of real files can be neither listed nor compared."""
+        keeps = [KILL] if KILL in self._wanted else []
+        if POWER_LOSS in self._wanted:
+            keeps.append("none")
+            self.coverage.sampled += 1
+            self.coverage.covered += 1
+            self.coverage.possible = COUNTLESS
+        return keeps
 
     def _choose_disk_states(self, point: Point, disk: Contents) -> list[str]:
         """Return the `PowerLoss.keep` value of each disk state to try, and count the states in `coverage`."""

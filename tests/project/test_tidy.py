@@ -276,7 +276,6 @@ ALLOWED = {
         for name in ("carriers", "context", "locks", "thread", "thread_state")
     },
     **{("sim/control/patching.py", module): "replaces its functions inside hosts only" for module in ("random", "threading", "uuid")},
-    ("sim/processes/costs.py", "time"): "measures real time for the summary",
     ("sim/processes/instance.py", "time"): "recognizes the real time stamps of files, which are then replaced",
     ("sim/processes/guest/zygote.py", "time"): "counts the readings of imports",
     **{

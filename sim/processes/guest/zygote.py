@@ -108,7 +108,7 @@ class _Preloader:
             return read(variables, name)
 
         _bootstrap._load_unlocked = lambda spec: self._load(spec, load)
-        environment.__getitem__ = count_and_read  # type: ignore[method-assign, assignment]
+        environment.__getitem__ = count_and_read  # type: ignore[method-assign]
         for name in names:
             with suppress(Exception, _LeftOutError):
                 importlib.import_module(name)
