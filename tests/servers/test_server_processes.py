@@ -72,6 +72,6 @@ def test_nothing_is_left_when_the_test_is_ended_during_a_statement(number):
 def test_a_crash_sweep_kills_the_server(scenario, status, tmp_path):
     pytest.importorskip("redis")
     reference = f"{Path(__file__).with_name('test_redis_host.py')}:{scenario}"
-    command = [sys.executable, "-m", "killpoint", "crashes", reference, "--operations", "4", "--most", "4", "--jobs", "1"]
+    command = [sys.executable, "-m", "killpoint", "crashes", reference, "--operations", "4", "--most", "8", "--jobs", "1"]
     result = subprocess.run(command, capture_output=True, text=True, cwd=tmp_path, check=False)
     assert result.returncode == status, result.stdout + result.stderr
