@@ -27,6 +27,8 @@ GUEST = Path(__file__).resolve().parents[1] / "processes" / "guest"
 _INHERITED = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONHOME")
 _LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis")
 """Entries of the project that come and go, so that a host must not see them."""
+_ABOVE_PROJECT = (".git", ".env", "compose.yaml", "compose.yml", "docker-compose.yml")
+"""The names that mark a repository in which the project is one folder.  Its settings often refer to `..`."""
 
 
 @dataclass(frozen=True, eq=False)
@@ -87,8 +89,11 @@ class Command:
         return env | dict(self.env) | {"PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
 
     def list_visible(self) -> dict[str, Path]:
-        """Return the real entries that the working directory shows, by name."""
+        """Return the real entries that the working directory and its parent show, by relative path."""
         found: dict[str, Path] = {}
+        above = Path(self.folders[-1]).parent
+        if any((above / name).exists() for name in _ABOVE_PROJECT):
+            found = {f"../{entry.name}": entry for entry in sorted(above.iterdir()) if entry.name != Path(HOME).name}
         for folder in self.folders:
             for entry in sorted(Path(folder).iterdir()):
                 is_hidden = any(fnmatch(entry.name, pattern.rstrip("/")) for pattern in self.hide)

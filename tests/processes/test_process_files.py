@@ -48,6 +48,11 @@ def test_the_project_and_the_initial_files_can_be_read(script, tmp_path):
     assert not list((tmp_path / "project/logs").iterdir())
 
 
+def test_a_project_inside_a_repository_can_read_its_parent(script, tmp_path):
+    (tmp_path / ".env").write_text("A=1")
+    assert printed(play({"a": script("print(open('../.env').read())")})) == ["A=1"]
+
+
 WRITER = """
 import os, time
 if os.path.exists("log"):
