@@ -16,6 +16,7 @@ from killpoint.explore.generate import generate
 from killpoint.sim.session import run
 
 HERE = Path(__file__).resolve().parent
+sys.path.append(str(HERE.parent / "explore"))  # a scenario in a folder below it imports the helpers there
 RECORDED = HERE / "fingerprints.json"
 # Schedules depend on the last bits of the C library's logarithms, so each platform has its own values.
 PLATFORM = f"{sys.platform}-{platform.machine()}"
