@@ -42,7 +42,7 @@ def test_the_wheel_holds_the_data_files(distribution: Path) -> None:
     files = [path for folder in ("assets", "templates") for path in (ROOT / "report" / folder).iterdir()]
     assets = {packaged(path.relative_to(ROOT).as_posix()) for path in files}
     with wheel(distribution) as archive:
-        c_files = {"killpoint/sim/servers/lockstep.c", "killpoint/sim/interpose/libpq/trampoline.c"}
+        c_files = {packaged(path.relative_to(ROOT).as_posix()) for path in (ROOT / "sim").rglob("*.[ch]")}
     assert {"killpoint/py.typed", "killpoint/model/statehouse/statehouse.proto", *c_files, *assets} == {
         name for name in archive.namelist() if not name.endswith(".py") and ".dist-info/" not in name
     }

@@ -1,0 +1,1 @@
+"""The modules that run inside the Python processes of an app.  Those import them from this folder, and not as a package."""
