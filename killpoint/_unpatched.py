@@ -74,6 +74,10 @@ class _UnpatchedLoader(Loader):
     def __init__(self, real: Loader) -> None:
         self._real = real
 
+    def __getattr__(self, name: str) -> object:
+        """Pass on the loader's other methods, such as the `get_code` that `python -m` calls."""
+        return getattr(self._real, name)
+
     def exec_module(self, module: ModuleType) -> None:
         assert module.__spec__ is not None
         module.__loader__ = module.__spec__.loader = self._real

@@ -140,5 +140,5 @@ def test_a_batch_of_code_that_was_edited_during_the_campaign_is_not_entered() ->
 
 
 def test_a_missing_module_is_a_difference_unless_it_is_an_installed_package() -> None:
-    assert LocalSources().first_difference({"absent": ModuleSource("site-packages/absent.py", "1")}) is None
+    assert LocalSources().first_difference({"absent": ModuleSource("/lib/site-packages/absent.py", "1")}) is None
     assert LocalSources().first_difference({"absent": ModuleSource("absent.py", "1")}) == "the module absent (absent.py)"
