@@ -1,0 +1,18 @@
+"""The probes of benchmarks/misses.py report their triggers, and do not change a run."""
+
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+COMMAND = Path(__file__).resolve().parents[2] / "benchmarks" / "misses.py"
+
+
+@pytest.mark.slow
+def test_every_probe_passes_its_validation() -> None:
+    done = subprocess.run([sys.executable, COMMAND, "--schedules", "1"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    rows = done.stdout.splitlines()[2:]
+    assert len(rows) == 11
+    assert all(row.endswith("| held out |") for row in rows if row.startswith("| leases "))
