@@ -21,7 +21,7 @@ from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
 from .fault_free import find_fault_free_failure
 
-__all__ = ["search"]
+__all__ = ["pin_failure", "search"]
 
 
 def search(
@@ -60,14 +60,14 @@ def search(
                 record = run(schedule, scenario)
             if record.failure is None and not check_watcher.stopped:
                 record = find_fault_free_failure(scenario, number, record) or record
-            record = msgspec.structs.replace(_pin_failure(record, scenario), nemeses=nemeses)
+            record = msgspec.structs.replace(pin_failure(record, scenario), nemeses=nemeses)
             each(number, record)
             if record.failure is not None:
                 return record
     return None
 
 
-def _pin_failure(record: Record, scenario: type[Scenario]) -> Record:
+def pin_failure(record: Record, scenario: type[Scenario]) -> Record:
     """Return a failing run with ordinary actions in place of triggered faults, so that reports and files list what really struck."""
     if record.failure is None or record.pinned is None:
         return record
