@@ -301,6 +301,10 @@ class Session:
         """The effects of the faults so far, in order."""
         return self._strikes
 
+    def pin(self, schedule: Schedule) -> Schedule | None:
+        """Return the run's schedule with ordinary actions for the triggered faults that have struck, or None if it has no triggers."""
+        return None if self._triggers is None else self._triggers.pin(schedule, LINGER)
+
     def is_idle(self, client: str) -> bool:
         """Return True if the client can begin an operation now."""
         state = self._clients[client]
@@ -750,7 +754,7 @@ class Session:
             else {},
             judged=judged,
             errors=world.errors.summarize(),
-            pinned=None if self._triggers is None else self._triggers.pin(self.schedule, LINGER),
+            pinned=self.pin(self.schedule),
             read_back=tuple(self._read_back_ids),
         )
 

@@ -4,23 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
+from functools import cached_property
 from random import Random
 from typing import Any
 
+from hypothesis import currently_in_test_context
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
 
 from ..explore.generate import calibrate
 from ..explore.nemeses.context import fault_mix
+from ..explore.nemeses.keys import KeyDrawer
 from ..explore.options import current
 from ..properties.history import Value
 from ..report.stats import Tally
 from ..sim import faults
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
-from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, unique
-from ..sim.schedule import BUDGETS, QUORUM_SAFE, Boundary, Noise
+from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, any_key, unique
+from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
 from ..strategies import uniform_integers
 from .cluster import Cluster
+from .cluster_strategies import FaultDrawer, Step, keys, measure
 from .machine import BaseMachine
 
 __all__ = ["ClusterMachine"]
@@ -38,6 +42,15 @@ _RESERVED = ("self", "wait", "target", "targets")
 
 _GENERATED = "killpoint_generated"
 
+_RULES_OF_KIND = {
+    "kill": ("kill", "kill_at", "restart"),
+    "power-loss": ("power_loss", "restart"),
+    "pause": ("pause", "resume"),
+    "partition": ("partition", "heal"),
+    "compromise-key": ("compromise_key", "notice_theft"),
+}
+"""The rules that begin and end each kind of fault.  The rule `inject` serves all other kinds."""
+
 
 class ClusterMachine(BaseMachine):
     """A `RuleBasedStateMachine` over a simulated cluster.  Subclass it, set `scenario`, and add your own rules and invariants::
@@ -54,6 +67,8 @@ class ClusterMachine(BaseMachine):
     The subclass gets a rule `call_NAME` for each operation, `advance`, and those of the methods below whose faults are in the scenario's
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
     not apply does nothing here, so that Hypothesis can delete any step while it shrinks.
+
+    `inject_at` and `inject_chain` leave out the faults and calls of a rule that is overridden or removed.
     """
 
     _opening_rule = "start"
@@ -69,6 +84,13 @@ class ClusterMachine(BaseMachine):
     def __init__(self) -> None:
         super().__init__()
         self._stolen: list[str] = []
+        if currently_in_test_context() and (_is_generated(self.inject_at) or _is_generated(self.inject_chain)):
+            measure(self.scenario)
+
+    @cached_property
+    def _key_drawer(self) -> KeyDrawer:
+        """The source of this run's `any_key` arguments.  The run's seed decides between contended and fresh keys."""
+        return KeyDrawer(self.scenario.mutant(self.mutant).operations(), Random(self.cluster.schedule.seed))
 
     @classmethod
     def expected(cls) -> Tally:
@@ -197,11 +219,47 @@ class ClusterMachine(BaseMachine):
         """
         self.cluster.inject(fault)
 
+    def inject_at(self, step: Step) -> None:
+        """Inject a fault at an injection point.  It ends after its duration.
+
+        Args:
+            step: The fault, and its `Boundary` or None for now.  Hypothesis draws them from the nemeses.
+        """
+        self.cluster.inject(*step)
+
+    def inject_chain(self, chain: Sequence[Action]) -> None:
+        """Queue faults that follow the events of the run, and make the calls that cause such events.
+
+        Faults that are still waiting after the last call strike during the next steps, or else before the recovery phase.
+
+        Args:
+            chain: Actions whose times count from now.  Hypothesis draws them from the nemesis `chains`.  A busy client's call is skipped.
+        """
+        cluster, start = self.cluster, self.cluster.now
+        for action in chain:
+            cluster.advance(max(start + action.at - cluster.now, 0.0))
+            if isinstance(action, Inject):
+                cluster.inject(action.fault, action.boundary)
+            elif cluster._session.is_idle(action.client):
+                cluster._start(action.operation, action.client, dict(action.arguments))
+
+
+def _is_generated(member: object) -> bool:
+    return getattr(member, _GENERATED, False)
+
+
+def _is_standard(cls: type[ClusterMachine], name: str) -> bool:
+    """Return True if the user has neither overridden nor removed a standard rule."""
+    if not hasattr(cls, name):  # a rule `call_NAME` that is not installed yet
+        return True
+    member = getattr(cls, name)
+    return _is_generated(member) or (member is not None and member is vars(ClusterMachine).get(name))
+
 
 def _install_rules(cls: type[ClusterMachine]) -> None:
     """Turn the methods that fit the scenario into rules, leaving alone those that the user has overridden."""
     rules = _standard_rules(cls)
-    inherited = [name for name in dir(cls) if getattr(getattr(cls, name, None), _GENERATED, False)]
+    inherited = [name for name in dir(cls) if _is_generated(getattr(cls, name, None))]
     for name in dict.fromkeys([*inherited, *rules]):
         plain = vars(ClusterMachine).get(name)
         if name in inherited or not hasattr(cls, name) or (plain is not None and getattr(cls, name) is plain):
@@ -239,14 +297,36 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     if "compromise-key" in kinds:
         rules.append(rule(key=st.sampled_from(list(scenario.keys)))(base.compromise_key))
         rules.append(_undo_rule(base.notice_theft, "key", lambda state: state._stolen))
-    with_rules = ["kill", "power-loss", "pause", "compromise-key"]
+    with_rules = [name for name in _RULES_OF_KIND if name != "partition"]
     if len(scenario.hosts) > 1 and not scenario.outsiders:
         with_rules.append("partition")  # otherwise the mix also draws them, because the rule cuts only links within the system
     others = [kind for kind in mix if kind[0] not in with_rules]
     if others:
         choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
         rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
+    rules += _nemesis_rules(cls, mix, with_rules)
     return {each.__name__: each for each in rules}
+
+
+def _nemesis_rules(cls: type[ClusterMachine], mix: FaultMix, with_rules: Sequence[str]) -> list[Callable[..., Any]]:
+    """Return the rules whose faults the nemeses draw.  `with_rules` names the kinds that the rule `inject` does not draw."""
+    kinds = []
+    for kind in mix:
+        names = list(_RULES_OF_KIND.get(kind[0], ()))
+        if kind[0] not in with_rules:
+            names.append("inject")
+        if all(_is_standard(cls, name) for name in names):
+            kinds.append(kind)
+    if not kinds:
+        return []
+    drawer = FaultDrawer(cls.scenario, cls.mutant, kinds)
+    rules = [rule(step=drawer.steps())(ClusterMachine.inject_at)]
+    scenario = cls.scenario.mutant(cls.mutant)
+    if scenario._draws_calls() and scenario._duration() is None:
+        operations = {name: spec for name, spec in scenario.operations().items() if _is_standard(cls, f"call_{name}")}
+        chains = st.runner().flatmap(lambda state: drawer.chains(operations, state._key_drawer))
+        rules.append(rule(chain=chains)(ClusterMachine.inject_chain))
+    return rules
 
 
 def _shapes(mix: FaultMix, cls: type[ClusterMachine]) -> list[str]:
@@ -273,11 +353,14 @@ def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
                 pending.wait()
 
     call.__name__ = call.__qualname__ = f"call_{spec.name}"
-    strategies = {name: _as_strategy(spec.arguments[original]) for name, original in names.items()}
+    strategies = {name: _as_strategy(spec, original) for name, original in names.items()}
     return rule(**strategies, wait=st.sampled_from([True, False]))(call)  # type: ignore[call-overload, no-any-return]
 
 
-def _as_strategy(description: object) -> st.SearchStrategy[Any]:
+def _as_strategy(spec: OperationSpec, name: str) -> st.SearchStrategy[Any]:
+    description = spec.arguments[name]
+    if description is any_key:
+        return st.runner().flatmap(lambda state: keys(state._key_drawer, spec, name))
     if isinstance(description, st.SearchStrategy):
         return description
     if isinstance(description, Sequence) and not isinstance(description, str):

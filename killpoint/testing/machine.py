@@ -158,7 +158,7 @@ class BaseMachine(RuleBasedStateMachine):
             error = raised
             raise
         finally:
-            run = cluster._record or cluster.schedule
+            run = cluster._record or cluster._session.pin(cluster.schedule) or cluster.schedule
             cluster.close()
             self._note_run(run, error)
 

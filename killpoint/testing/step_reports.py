@@ -5,6 +5,7 @@ from __future__ import annotations
 from binascii import crc32
 from pathlib import Path
 
+from ..explore.campaign.loop import pin_failure
 from ..explore.explain.failure import explain_failure
 from ..explore.schedule_files import file_name
 from ..report.text import conditions_text, failing_lines, schedule_lines
@@ -23,6 +24,8 @@ def report_steps(reporter: Reporter, failure: StepsFailure, path: Path | None = 
     A user's own exception keeps its type and traceback.  The schedule and the commands become a note on it.
     """
     error, run, options = failure.error, failure.run, reporter.options
+    if isinstance(run, Record):
+        run = pin_failure(run, reporter.scenario)
     if path is None:
         path = options.folder / file_name(reporter.name, run.digest if isinstance(run, Record) else f"{crc32(failure.steps.encode()):08x}")
         save_script(path, run, reporter.scenario, {STEPS: failure.steps} if failure.steps else {})

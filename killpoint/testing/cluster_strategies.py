@@ -1,0 +1,137 @@
+"""The strategies through which `ClusterMachine` draws faults and keys with the generator's own code."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import partial
+from math import inf
+from random import Random
+from typing import Any, TypeAlias
+
+from hypothesis import strategies as st
+from msgspec.structs import replace
+
+from ..explore.arguments import draw_argument
+from ..explore.generate import calibrate
+from ..explore.nemeses.chains import chains
+from ..explore.nemeses.context import Context
+from ..explore.nemeses.evidence import read_again
+from ..explore.nemeses.keys import KeyDrawer
+from ..explore.nemeses.kinds import Kind
+from ..explore.nemeses.poisson import poisson
+from ..properties.history import Value
+from ..sim.fault import Fault
+from ..sim.scenario import OperationSpec, Scenario, any_key, unique
+from ..sim.schedule import Action, Boundary, Call, Inject
+from .hypothesis_adapter import WeightedStrategy
+
+__all__ = ["FaultDrawer", "Step", "keys", "measure"]
+
+Step: TypeAlias = tuple[Fault, Boundary | None]
+"""A fault and the event that it waits for."""
+
+SEEDS = st.integers(0, 2**16)
+KEPT = 0.9
+"""The probability of keeping each fault of a chain.  The shrinker drops a fault by changing that choice."""
+MOST_CALLS = 40
+"""The most calls during one chain."""
+AFTER_READ_BACK = 0.1
+"""The share of single faults that wait for the read-back, if the scenario has one."""
+
+
+def measure(scenario: type[Scenario]) -> None:
+    """Take the measurements that drawing a fault needs.  They run the scenario, so take them before a cluster starts."""
+    calibration = calibrate(scenario)
+    _ = calibration.points, calibration.failover
+
+
+def keys(drawer: KeyDrawer, spec: OperationSpec, name: str) -> st.SearchStrategy[Value]:
+    """Return a strategy for the `any_key` argument `name` of the next call."""
+    return _Built(lambda draw, _: drawer.draw(spec, name, Random(draw(st.integers(0, 255))), None))
+
+
+class _Built(WeightedStrategy[Any]):
+    """A strategy whose values come from a function with the arguments of `build`."""
+
+    def __init__(self, function: Callable[[Callable[..., Any], Callable[[float], bool]], Any]) -> None:
+        super().__init__()
+        self._function = function
+
+    def build(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Any:
+        return self._function(draw, draw_boolean)
+
+
+class FaultDrawer:
+    """Draws faults of these `kinds` from the nemeses."""
+
+    def __init__(self, scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind]) -> None:
+        self._scenario = scenario
+        self._mutant = mutant
+        self._kinds = list(kinds)
+
+    def steps(self) -> st.SearchStrategy[Step]:
+        """Return a strategy for one fault, which usually waits for an injection point."""
+        return _Built(self._draw_step)
+
+    def chains(self, operations: Mapping[str, OperationSpec], drawer: KeyDrawer) -> st.SearchStrategy[list[Action]]:
+        """Return a strategy for one chain of faults, and the calls of `operations` that cause its events.  Times count from 0."""
+        return _Built(partial(self._draw_chain, operations, drawer))
+
+    def _draw_step(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Step:
+        ctx = self._make_context(draw(SEEDS))
+        ctx.swarm.faults = self._kinds
+        ctx.swarm.span = inf  # so that a fault is sure to come
+        action = next(each for each in poisson(ctx) or () if isinstance(each, Inject))
+        if draw_boolean(AFTER_READ_BACK):
+            *_, last = read_again(ctx, [action]) or [action]
+            assert isinstance(last, Inject)
+            action = last
+        return action.fault, action.boundary
+
+    def _draw_chain(
+        self, operations: Mapping[str, OperationSpec], drawer: KeyDrawer, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]
+    ) -> list[Action]:
+        ctx = self._make_context(draw(SEEDS))
+        actions = list(_take_first_chain(chains(ctx) or ()))
+        injections = [each for each in actions if isinstance(each, Inject) and draw_boolean(KEPT)]
+        calls = [each for each in actions if isinstance(each, Call) and each.operation in operations]
+        # One number for all calls shrinks in a few runs.  Deleting a single call would usually move the events that the faults wait for.
+        count = draw(st.integers(0, MOST_CALLS))
+        return [*injections, *(_continue_workload(call, operations[call.operation], drawer, ctx.random) for call in calls[:count])]
+
+    def _make_context(self, seed: int) -> Context:
+        """Return a context whose header is dropped.  The cluster's own budget decides whether a fault strikes."""
+        ctx = Context(
+            calibrate(self._scenario),
+            Random(seed),
+            seed=seed,
+            mutant=self._mutant,
+            budget=None,
+            where=None,
+            selects=lambda _key, _count: False,
+            arguments=draw_argument,
+        )
+        ctx.kinds = self._kinds
+        return ctx
+
+
+def _take_first_chain(actions: Iterable[Action]) -> Iterator[Action]:
+    """Yield the actions before the second chain, with times from 0.  All faults of one chain are queued at the same time."""
+    start = None
+    for action in actions:
+        start = action.at if start is None else start
+        at = round(action.at - start, 4)
+        if isinstance(action, Inject) and at > 0:
+            return
+        yield replace(action, at=at)
+
+
+def _continue_workload(call: Call, spec: OperationSpec, drawer: KeyDrawer, random: Random) -> Call:
+    """Return the call with keys that follow those of the earlier steps.  The cluster fills in its `unique` arguments."""
+    arguments = {}
+    for name, description in spec.arguments.items():
+        if description is any_key:
+            arguments[name] = drawer.draw(spec, name, random, None)
+        elif description is not unique:
+            arguments[name] = call.arguments[name]
+    return replace(call, arguments=arguments)

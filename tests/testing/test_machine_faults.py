@@ -1,0 +1,188 @@
+"""`ClusterMachine` gets the generator's faults and keys."""
+
+from pathlib import Path
+
+import pytest
+from hypothesis import Phase, settings
+from hypothesis import strategies as st
+from hypothesis.stateful import invariant, rule
+from small_systems import Correct
+
+import killpoint
+from killpoint import (
+    Call,
+    Cluster,
+    ClusterMachine,
+    Inject,
+    PropertyFailedError,
+    Scenario,
+    Trigger,
+    any_key,
+    faults,
+    operation,
+    planted,
+    unique,
+)
+from killpoint.explore.options import ExploreOptions, use
+from killpoint.properties import KeyValue, Linearizable
+from killpoint.sim import codec
+from killpoint.sim.execution.read_back import follows_read_back
+from killpoint.testing.progress import Progress
+
+
+async def store(host, compact):
+    """Serve a log of puts, and compact it at every start."""
+    log = await host.disk.read("log") if await host.disk.exists("log") else b""
+    await compact(host.disk, log)
+    entries = [line.split() for line in log.decode().splitlines()]
+    while True:
+        message = await host.receive()
+        match message.body:
+            case ("put", key, value):
+                if [key, str(value)] not in entries:
+                    entries.append([key, str(value)])
+                    await host.disk.append("log", f"{key} {value}\n".encode())
+                message.reply("done")
+            case ("get", key):
+                value = dict(entries).get(key)
+                message.reply(value and int(value))
+
+
+async def compact_by_renaming(disk, log):
+    await disk.write("next", log)
+    await disk.rename("next", "log")
+
+
+async def compact_in_place(disk, log):
+    await disk.append("log", b"")
+    await disk.truncate("log", 0)
+    await disk.append("log", log)
+
+
+class Store(Scenario):
+    hosts = {"db": lambda host: store(host, compact_by_renaming)}  # noqa: RUF012
+    tolerates = 1
+    calm = 0.5
+    faults = faults.FaultMix([("crash", draw) for _, draw in faults.kills()])  # under its own name, so there is no rule `kill_at`
+    properties = (Linearizable(KeyValue()),)
+    mutants = planted(__name__, "InPlace")
+
+    @operation(key=any_key, value=unique)
+    async def put(self, client, key, value):
+        await client.request("db", ("put", key, value), timeout=0.2)
+
+    @operation(key=any_key)
+    async def get(self, client, key):
+        return await client.request("db", ("get", key), timeout=0.2)
+
+
+class InPlace(Store):
+    """A second kill, between two disk operations of the recovery, loses the log."""
+
+    hosts = {"db": lambda host: store(host, compact_in_place)}  # noqa: RUF012
+
+
+class Steps(ClusterMachine):
+    scenario = Store
+
+
+def explore(kind, examples, *, steps=20, shrinks=False):
+    phases = [Phase.generate, Phase.shrink] if shrinks else [Phase.generate]
+    kind.TestCase.settings = settings(settings.get_profile("default"), database=None, stateful_step_count=steps, phases=phases)
+    with use(ExploreOptions(seed=1, examples=examples)):
+        kind.TestCase("runTest").runTest()
+
+
+@pytest.fixture
+def records(monkeypatch):
+    found, add = [], Progress.add
+    monkeypatch.setattr(Progress, "add", lambda self, record: (found.append(record), add(self, record)))
+    return found
+
+
+def list_faults(*schedules):
+    return [action for schedule in schedules for action in schedule.actions if isinstance(action, Inject)]
+
+
+@pytest.mark.slow
+def test_a_chain_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions():
+    class Planted(Steps):
+        mutant = "in-place"
+        inject_at = None
+
+    with pytest.raises(PropertyFailedError, match="Linearizable") as caught:
+        explore(Planted, 500, steps=3, shrinks=True)
+    steps = [line for line in str(caught.value).splitlines() if line.startswith("state.")]
+    assert len(steps) <= 4
+    replayed = killpoint.load(caught.value.path)
+    assert replayed.identical
+    injected = list_faults(replayed.schedule)
+    assert 2 <= len(injected) <= 3
+    assert not any(isinstance(action.boundary, Trigger) for action in injected)
+
+
+@pytest.mark.slow
+def test_faults_between_steps_miss_the_crash_during_recovery():
+    class Planted(Steps):
+        mutant = "in-place"
+        inject_at = inject_chain = None
+
+    explore(Planted, 30)
+
+
+@pytest.mark.slow
+def test_the_correct_store_passes_with_chains_and_both_kinds_of_keys_and_its_runs_replay(records):
+    explore(Steps, 30)
+    injected = list_faults(*(record.schedule for record in records))
+    assert {action.fault.kind() for action in injected} == {"kill"}
+    assert any(isinstance(action.boundary, Trigger) for action in injected)
+    assert any(map(follows_read_back, injected))
+    written = [[call.arguments["key"] for call in record.schedule.actions if getattr(call, "operation", "") == "put"] for record in records]
+    assert any(len(set(keys)) == len(keys) > 3 for keys in written)
+    assert any(len(set(keys)) < len(keys) for keys in written)
+    assert any(record.read_back for record in records)
+    for record in records:
+        assert Cluster.from_schedule(Store, record.schedule)._finish().digest == record.digest
+
+
+def test_chains_obey_the_budget(records):
+    class Safe(Steps):
+        scenario = type("Fragile", (Store,), {"tolerates": 0})
+        budget = "quorum-safe"
+
+    explore(Safe, 9)
+    effects = {strike.effect for record in records for strike in record.strikes}
+    assert "over-budget" in effects
+    assert "struck" not in effects
+
+
+def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
+    class Gentle(ClusterMachine):
+        scenario = Correct
+        call_write = None
+
+        @rule(host=st.just("n3"))
+        def pause(self, host):
+            super().pause(host)
+
+    explore(Gentle, 18)
+    injected = list_faults(*(record.schedule for record in records))
+    assert {action.fault.target for action in injected if action.fault.kind() == "pause"} == {"n3"}
+    assert {action.fault.kind() for action in injected if isinstance(action.boundary, Trigger)} == {"partition"}
+    assert {call.operation for record in records for call in record.schedule.actions if isinstance(call, Call)} == {"read"}
+
+
+def test_a_failed_invariant_saves_the_faults_that_struck():
+    class Watched(Steps):
+        inject_at = None
+
+        @invariant()
+        def no_chain_has_struck(self):
+            assert not (self.cluster.down and all(action.boundary for action in list_faults(self.cluster.schedule)))
+
+    with pytest.raises(AssertionError):
+        explore(Watched, 50)
+    (path,) = Path(".killpoint").glob("*.json")
+    injected = list_faults(codec.read(path, Store).schedule)
+    assert injected
+    assert not any(isinstance(action.boundary, Trigger) for action in injected)
