@@ -265,15 +265,19 @@ class DoubleVote(LostWrite):
         self._votes: dict[tuple[str, int], str] = {}
         self._leaders: dict[int, str] = {}
 
-    def after_become(self, node: Node, _result: None, role: str) -> None:
-        """Compare the candidates and the leaders of a term."""
+    def after_save(self, node: Node, _result: None, *_entries: Any) -> None:
+        """Note a candidate's vote for itself.  It binds only once it is durable."""
         name = node.host.name
-        if role == "candidate":
-            self._votes[name, node.term] = name
-            self._candidates[node.term].add(name)
-            if len(self._candidates[node.term]) > 1:
-                self.steps.add("1. a term has two candidates")
-        if role == "leader" and self._leaders.setdefault(node.term, name) != name:
+        if node.vote != name:
+            return
+        self._votes[name, node.term] = name
+        self._candidates[node.term].add(name)
+        if len(self._candidates[node.term]) > 1:
+            self.steps.add("1. a term has two candidates")
+
+    def after_become(self, node: Node, _result: None, role: str) -> None:
+        """Compare the leaders of a term."""
+        if role == "leader" and self._leaders.setdefault(node.term, node.host.name) != node.host.name:
             self.steps.add("3. a term has two leaders")
 
     def after_on_vote(self, node: Node, reply: tuple[int, bool], term: int, candidate: str, *_log: int) -> None:
