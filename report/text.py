@@ -269,7 +269,8 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
 
 def _describe_boundary(boundary: Boundary) -> str:
     if isinstance(boundary, Trigger):
-        return _describe_trigger(boundary)
+        calls = [f"then {call.operation}" for call in boundary.calls]
+        return ", ".join([_describe_trigger(boundary), *calls])
     host = "any host" if boundary.host == "any" else boundary.host
     where = f"when {host} reaches {boundary.event} the {_ordinal(boundary.ordinal)} time"
     return f"{where} in phase {boundary.phase}" if boundary.phase else where

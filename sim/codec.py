@@ -376,11 +376,7 @@ class _Decoder:
         if not isinstance(item, dict):
             raise ValueError("an action is an object")  # noqa: TRY004  # the caller catches ValueError
         if "fault" not in item:
-            call = msgspec.convert(item, Call, strict=True)
-            spec = self._operations.get(call.operation)
-            types = spec.types if spec is not None else {}
-            arguments = {name: _convert_argument(value, types.get(name)) for name, value in call.arguments.items()}
-            return msgspec.structs.replace(call, arguments=arguments)
+            return self._convert_arguments(msgspec.convert(item, Call, strict=True))
         fields = dict(item)
         name = fields.pop("fault")
         kind = find_kind(name) if isinstance(name, str) else None
@@ -395,7 +391,18 @@ class _Decoder:
         fault = msgspec.convert({**kind.if_not_stored, **fields}, kind)
         if not 0 <= fault.duration < 1e9:
             raise ValueError(f"a duration of {fault.duration} s is invalid: it must be at least 0 and below 1e9")
-        return Inject(at, fault, None if boundary is None else msgspec.convert(boundary, boundary_type))
+        if boundary is None:
+            return Inject(at, fault)
+        place = msgspec.convert(boundary, boundary_type)
+        if isinstance(place, Trigger):
+            place = msgspec.structs.replace(place, calls=tuple(map(self._convert_arguments, place.calls)))
+        return Inject(at, fault, place)
+
+    def _convert_arguments(self, call: Call) -> Call:
+        spec = self._operations.get(call.operation)
+        types = spec.types if spec is not None else {}
+        arguments = {name: _convert_argument(value, types.get(name)) for name, value in call.arguments.items()}
+        return msgspec.structs.replace(call, arguments=arguments)
 
     def _overrides(self, document: dict[str, object]) -> tuple[Override, ...]:
         overrides: list[Override] = []

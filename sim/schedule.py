@@ -63,6 +63,9 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
         effects: If positive, a delay ends early, just before the host's n-th further send or disk change.
         aim: The meaning of the target `any`: the `host` of the latest event, its `peer` on the link, or an `other` host.
         replaces: Whether the earlier triggered faults end when this one strikes.
+        calls: The calls that follow the fault.  Their times count from it, and an idle client replaces a busy one.
+        recent: If positive, these calls use the key of the n-th latest write.
+        interrupted: Whether `recent` counts only the writes that were in progress at a triggered fault.
     """
 
     quiet: float = 0.0
@@ -76,6 +79,9 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
     effects: int = 0
     aim: str = "host"
     replaces: bool = False
+    calls: tuple[Call, ...] = ()
+    recent: int = 0
+    interrupted: bool = False
 
     def __post_init__(self) -> None:
         if self.event not in ("send", "deliver", "sync", "role", "restart", "time"):
@@ -84,7 +90,8 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
             raise ValueError(f"a trigger cannot aim at {self.aim!r}; use host, peer or other")
         if self.phase or self.ordinal < 1:
             raise ValueError("a trigger has no phase, and its ordinal is at least 1")
-        if not all(0 <= number < 1e9 for number in (self.quiet, self.after, self.served, self.within, self.delay, self.effects)):
+        times = self.quiet, self.after, self.within, self.delay, *(call.at for call in self.calls)
+        if not all(0 <= number < 1e9 for number in (*times, self.served, self.effects, self.recent)):
             raise ValueError("the times and counts of a trigger must be at least 0 and below 1e9")
 
 

@@ -29,6 +29,7 @@ from .devices.clock import UPTIME
 from .execution.call_targets import find_call_targets
 from .execution.cancelling import Canceller
 from .execution.duration import check_returns, find_returned, is_standalone, list_clients
+from .execution.following_calls import FollowingCalls
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
@@ -310,6 +311,9 @@ class Session:
         state = self._clients[client]
         return state.waiter is not None and not state.machine.paused
 
+    def _list_idle(self) -> list[str]:
+        return [name for name in self._clients if self.is_idle(name)]
+
     def end_faults_at(self, calm_at: float) -> None:
         """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
         self._header = self._header.replace(calm_at=calm_at)
@@ -345,10 +349,17 @@ class Session:
         elif action.boundary is None:
             self._strike(number, action)
         elif isinstance(action.boundary, Trigger):
-            self._triggers = self._triggers or TriggerQueue(world, self._strike)
+            self._triggers = self._triggers or self._create_trigger_queue()
             self._triggers.add(number, action, action.boundary)
         else:
             self._arm(number, action)
+
+    def _create_trigger_queue(self) -> TriggerQueue:
+        def list_open() -> list[Invoke]:
+            return [client.open for client in self._clients.values() if client.open is not None]
+
+        calls = FollowingCalls(self.world, self.operations, self._list_idle, list_open, self._call)
+        return TriggerQueue(self.world, self._strike, calls)
 
     def _call(self, action: Call) -> bool:
         """Start an operation on a client.  Return False if the client is busy, paused or down."""
@@ -661,12 +672,9 @@ class Session:
                 machine.engine.check_deadlocks()
 
     def _read_back(self, *, is_last: bool = True) -> None:
-        def list_idle() -> list[str]:
-            return [name for name in self._clients if self.is_idle(name)]
-
         if not self.stopped:
             first = self._operations + 1
-            read_keys_back(self.world, self.operations, list_idle, self._call, self.scenario.calm if is_last else 0.0)
+            read_keys_back(self.world, self.operations, self._list_idle, self._call, self.scenario.calm if is_last else 0.0)
             self._read_back_ids += range(first, self._operations + 1)
 
     def _final(self, client: _ClientState, spec: OperationSpec) -> None:

@@ -2,7 +2,7 @@
 
 Deep bugs need several faults in a row, each in a window of a few milliseconds.  Faults at random times hardly ever hit such a window.  But
 the windows open at events that can be recognized without knowledge of the protocol, so these faults wait for those (see `Trigger`).
-Clients call at a steady rate meanwhile.
+Clients call at a steady rate meanwhile, and also just after most faults.
 
 All durations are multiples of one **unit**: the failover time, or a drawn time if the system has no leader.
 """
@@ -20,6 +20,7 @@ from ...sim.schedule import Action, Call, Inject, Noise, Trigger
 from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context
+from .following_calls import add_following_calls
 from .kinds import Kind, cut_from_peers
 from .plans import Intent
 from .swarm import SLOW_NETWORK
@@ -46,7 +47,8 @@ def chains(ctx: Context) -> list[Action] | None:
     start = 1.5 * unit
     faults, end = style.draw_chains(start, random.choice([12, 24, 36]) * unit)
     ctx.swarm.start, ctx.swarm.span = 0.0, end
-    return sorted([*faults, *style.draw_calls(start, end)], key=lambda action: action.at)
+    calls = list(style.draw_calls(start, end))
+    return sorted([*add_following_calls(ctx, faults), *calls], key=lambda action: action.at)
 
 
 @built_in("a chain with partitions", REWRITE)
@@ -106,7 +108,7 @@ class _Style:
         """The seconds that a host needs for one message."""
         self._writes = random.choice([None, 0.6, 0.85] if ctx.failover else [None, 0.25, 0.6])
         """The share of calls that are meant to be writes.  With None they follow the schedule's weights."""
-        self._calls = random.choice([1.0, 2.0, 3.0])
+        self._calls = random.choice([0.6, 1.2, 1.8])
         self._rest = random.choice([1.0, 1.0, 4.0] if ctx.failover else [1.0, 1.0, 1.0, 4.0])
         """The most units between two chains.  A long rest lets a host that is cut off time out several times."""
 

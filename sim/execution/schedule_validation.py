@@ -83,6 +83,9 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
             takes = ", ".join(spec.arguments) or "no arguments"
             yield f"operation {spec.name} takes {takes}, not {', '.join(sorted(action.arguments)) or 'none'}"
         return
+    if isinstance(action.boundary, Trigger):
+        for call in action.boundary.calls:
+            yield from _check_action(call, scenario, hosts, operations)
     targets = dict.fromkeys((*hosts, *scenario.roles, *([ANY] if action.boundary is not None else [])))
     aims = [getattr(action.fault, "target", None), action.boundary.host if action.boundary is not None else None]
     if aims[0] in SEVERAL or str(aims[0]).isdecimal():

@@ -21,7 +21,8 @@ from msgspec.structs import replace
 from ..injecting.message_kinds import classify_message
 from ..injecting.targeting import ANY
 from ..noise import keyed_integer
-from ..schedule import Action, Boundary, Inject, Schedule, Trigger
+from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger
+from .following_calls import FollowingCalls
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -74,8 +75,9 @@ class _Watch:
 class TriggerQueue:
     """The triggered faults of one run.  `strike` injects an action, given its position in the schedule."""
 
-    def __init__(self, world: World, strike: Callable[[int, Inject], None]) -> None:
+    def __init__(self, world: World, strike: Callable[[int, Inject], None], calls: FollowingCalls) -> None:
         self._world = world
+        self._calls = calls
         self._strike = strike
         self._queue: deque[_Waiting] = deque()
         self._head: _Waiting | None = None
@@ -129,6 +131,7 @@ class TriggerQueue:
         """Return the schedule with ordinary actions in place of the triggered ones.  Its faults end at the same time."""
         actions: list[Action] = [each for each in schedule.actions if not isinstance(getattr(each, "boundary", None), Trigger)]
         actions += self._pinned.values()
+        actions += self._calls.started
         actions.sort(key=lambda action: action.at)
         calm_at = schedule.calm_at
         if not actions or actions[-1].at < self._drained:
@@ -245,10 +248,17 @@ class TriggerQueue:
         target = world.resolve(getattr(fault, "target", ""))
         self._target = "" if target is None else target.name
         pinned = Inject(world.now, fault, boundary)
+        self._calls.note_fault()
+        for call in trigger.calls:
+            self._call_later(call.at, partial(self._start_call, call, trigger))
         self._strike(number, pinned)
         if number in world.injected:
             self._pinned[number] = pinned
         self._advance()
+
+    def _start_call(self, call: Call, trigger: Trigger) -> None:
+        if self._world.targeting.watcher is not None:  # the recovery phase makes its own calls
+            self._calls.start(call, trigger)
 
     def _choose_target(self, number: int, trigger: Trigger) -> str:
         system = self._world.membership.members

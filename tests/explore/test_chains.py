@@ -5,7 +5,7 @@
 import pytest
 import trio
 
-from killpoint import Inject, Scenario, Schedule, Trigger, faults, operation
+from killpoint import Call, Inject, Scenario, Schedule, Trigger, any_key, faults, operation, unique
 from killpoint.explore.generate import generate
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Pause
@@ -80,6 +80,49 @@ def test_a_trigger_survives_saving():
     record = run_with(kill_at("deliver", quiet=0.5, delay=0.001))
     saved = codec.decode(codec.encode(record.schedule).encode(), "saved", Pair).schedule
     assert saved.actions == record.schedule.actions
+
+
+class Keyed(Pair):
+    @operation(key=any_key, value=unique)
+    async def put(self, client, key, value):
+        await trio.sleep(0.2)
+
+    @operation(key=any_key)
+    async def get(self, client, key):
+        return None
+
+
+class Pooled(Keyed):
+    @operation(key=["k1", "k2", "k3"], value=unique)
+    async def put(self, client, key, value):
+        await trio.sleep(0.2)
+
+    @operation(key=["k1", "k2", "k3"])
+    async def get(self, client, key):
+        return None
+
+
+def follow_a_kill(scenario, recent, *, interrupted=False):
+    """Run a kill that interrupts the write of k2 by c1, and that a read by c1 follows."""
+    kill = kill_at("sync", calls=(Call(0.003, "c1", "get", {"key": "k3"}),), recent=recent, interrupted=interrupted)
+    writes = Call(0.1, "c1", "put", {"key": "k1", "value": 1}), Call(0.9, "c1", "put", {"key": "k2", "value": 2})
+    return run(Schedule("pair", seed=0, actions=(kill, *writes, Call(2.0, "c1", "ping")), budget="unlimited"), scenario)
+
+
+@pytest.mark.parametrize("scenario", [Keyed, Pooled])
+@pytest.mark.parametrize(("recent", "interrupted", "key"), [(0, True, "k3"), (1, False, "k2"), (2, False, "k1"), (2, True, "k2")])
+def test_an_idle_client_makes_the_call_after_a_fault_with_the_key_of_a_recent_write(scenario, recent, interrupted, key):
+    *_, kill, read, _ = follow_a_kill(scenario, recent, interrupted=interrupted).pinned.actions
+    assert (read.client, read.operation, read.arguments) == ("c2", "get", {"key": key})
+    assert read.at == pytest.approx(kill.at + 0.003)
+
+
+def test_calls_after_a_fault_survive_saving_and_are_checked_against_the_scenario():
+    schedule = follow_a_kill(Keyed, 1).schedule
+    text = codec.encode(schedule)
+    assert codec.decode(text.encode(), "saved", Keyed).schedule.actions == schedule.actions
+    with pytest.raises(codec.ScheduleError, match="no operation 'got'"):
+        codec.decode(text.replace('"get"', '"got"').encode(), "saved", Keyed)
 
 
 def test_an_unknown_event_is_refused():
