@@ -15,6 +15,8 @@ from pathlib import Path
 from types import TracebackType
 from typing import Any, Self
 
+from msgspec.structs import replace
+
 from ..explore.catalog import reference_to
 from ..explore.explain.failure import FailureReport, command_lines, explain_failure
 from ..explore.options import current
@@ -31,7 +33,7 @@ from ..sim.record import Record, Strike
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.runtime.host_errors import NO_REFUSAL
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
-from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule
+from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .script_gaps import warn_about_gaps
@@ -212,9 +214,27 @@ class Cluster:
     def _reserve_unique(self, *actions: Action) -> None:
         """Keep the `unique` values of these actions from being filled in again."""
         for action in actions:
+            if isinstance(action, Inject) and isinstance(action.boundary, Trigger):
+                self._reserve_unique(*action.boundary.calls)
             if isinstance(action, Call) and (spec := self._session.operations.get(action.operation)) is not None:
                 used = [value for name, value in action.arguments.items() if spec.arguments.get(name) is unique and isinstance(value, int)]
                 self._unique = max([self._unique, *used])
+
+    def _fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
+        """Return the arguments in the order of `@operation`, with unused values for the missing `unique` ones."""
+        operations = self._session.operations
+        declared = operations[operation].arguments if operation in operations else {}
+        missing = [name for name, description in declared.items() if description is unique and name not in given]
+        filled = {**given, **{name: self._unique + number for number, name in enumerate(missing, 1)}}
+        return {name: filled[name] for name in (*declared, *filled) if name in filled}
+
+    def _fill_trigger(self, trigger: Trigger) -> Trigger:
+        """Return the trigger with the `unique` arguments of its calls filled in and reserved."""
+        calls = []
+        for call in trigger.calls:
+            calls.append(replace(call, arguments=self._fill_unique(call.operation, call.arguments)))
+            self._reserve_unique(calls[-1])
+        return replace(trigger, calls=tuple(calls))
 
     # -- operations -------------------------------------------------------------------------------
 
@@ -258,10 +278,7 @@ class Cluster:
         session = self._session
         if not session.operations:
             raise ScenarioError(f"{self._kind.label()} has no operations, so {operation} cannot be called")
-        declared = session.operations[operation].arguments if operation in session.operations else {}
-        missing = [name for name, description in declared.items() if description is unique and name not in given]
-        given |= {name: self._unique + number for number, name in enumerate(missing, 1)}
-        given = {name: given[name] for name in (*declared, *given) if name in given}
+        given = self._fill_unique(operation, given)
         clients = self.clients if client is None else (client,)
         self._validate(Call(self.now, clients[0], operation, given))
         longest = max(each.timeout for each in session.operations.values())
@@ -395,6 +412,8 @@ class Cluster:
         Returns:
             The effect of the fault, or None while it waits for its boundary or if the run is over.
         """
+        if isinstance(boundary, Trigger):
+            boundary = self._fill_trigger(boundary)
         action = Inject(self.now, fault, boundary)
         self._validate(action)
         number = self._session.applied

@@ -22,7 +22,7 @@ from ..explore.nemeses.poisson import poisson
 from ..properties.history import Value
 from ..sim.fault import Fault
 from ..sim.scenario import OperationSpec, Scenario, any_key, unique
-from ..sim.schedule import Action, Boundary, Call, Inject
+from ..sim.schedule import Action, Boundary, Call, Inject, Trigger
 from .hypothesis_adapter import WeightedStrategy
 
 __all__ = ["FaultDrawer", "Step", "keys", "measure"]
@@ -94,10 +94,22 @@ class FaultDrawer:
         ctx = self._make_context(draw(SEEDS))
         actions = list(_take_first_chain(chains(ctx) or ()))
         injections = [each for each in actions if isinstance(each, Inject) and draw_boolean(KEPT)]
-        calls = [each for each in actions if isinstance(each, Call) and each.operation in operations]
+        calls = [each for each in actions if isinstance(each, Call)]
         # One number for all calls shrinks in a few runs.  Deleting a single call would usually move the events that the faults wait for.
         count = draw(st.integers(0, MOST_CALLS))
-        return [*injections, *(_continue_workload(call, operations[call.operation], drawer, ctx.random) for call in calls[:count])]
+
+        def adopt(drawn: Iterable[Call]) -> tuple[Call, ...]:
+            allowed = [call for call in drawn if call.operation in operations]
+            return tuple(_continue_workload(call, operations[call.operation], drawer, ctx.random) for call in allowed)
+
+        steady = adopt(calls[:count])
+        chain: list[Action] = []
+        for action in injections:
+            trigger = action.boundary
+            assert isinstance(trigger, Trigger)
+            following = trigger.calls if trigger.calls and draw_boolean(KEPT) else ()
+            chain.append(replace(action, boundary=replace(trigger, calls=adopt(following))))
+        return [*chain, *steady]
 
     def _make_context(self, seed: int) -> Context:
         """Return a context whose header is dropped.  The cluster's own budget decides whether a fault strikes."""

@@ -10,7 +10,6 @@ from small_systems import Correct
 
 import killpoint
 from killpoint import (
-    Call,
     Cluster,
     ClusterMachine,
     Inject,
@@ -105,7 +104,7 @@ def list_faults(*schedules):
 
 
 @pytest.mark.slow
-def test_a_chain_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions():
+def test_a_chain_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions(records):
     class Planted(Steps):
         mutant = "in-place"
         inject_at = None
@@ -117,7 +116,8 @@ def test_a_chain_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordina
     replayed = killpoint.load(caught.value.path)
     assert replayed.identical
     injected = list_faults(replayed.schedule)
-    assert 2 <= len(injected) <= 3
+    assert len(injected) >= 2
+    assert len(replayed.schedule.actions) < len(records[-1].pinned.actions)
     assert not any(isinstance(action.boundary, Trigger) for action in injected)
 
 
@@ -142,6 +142,8 @@ def test_the_correct_store_passes_with_chains_and_both_kinds_of_keys_and_its_run
     assert any(len(set(keys)) < len(keys) for keys in written)
     assert any(record.read_back for record in records)
     for record in records:
+        values = [each.argument[1] for each in record.history.operations if each.function == "put"]
+        assert len(set(values)) == len(values)
         assert Cluster.from_schedule(Store, record.schedule)._finish().digest == record.digest
 
 
@@ -169,7 +171,7 @@ def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
     injected = list_faults(*(record.schedule for record in records))
     assert {action.fault.target for action in injected if action.fault.kind() == "pause"} == {"n3"}
     assert {action.fault.kind() for action in injected if isinstance(action.boundary, Trigger)} == {"partition"}
-    assert {call.operation for record in records for call in record.schedule.actions if isinstance(call, Call)} == {"read"}
+    assert {each.function for record in records for each in record.history.operations} == {"read"}
 
 
 def test_a_failed_invariant_saves_the_faults_that_struck():
