@@ -42,7 +42,7 @@ class ProcessApp(ProcessProgram):
     """An app with real processes."""
 
     is_app = True
-    patience = 3.0  # a process that starts by exec imports everything in one turn
+    patience = 3.0  # a new interpreter imports everything in one turn
 
     def __init__(self, command: Command) -> None:
         self.command = command

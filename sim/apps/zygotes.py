@@ -28,6 +28,7 @@ class Preload(msgspec.Struct, frozen=True):
         variables: The environment variables that differ in a host.
         sources: The real file of each module of the user's, by the path that a host imports.  They are only compiled.
         installed: The files of the other modules that the app imports.  Those that are not in `modules` are only compiled.
+        executes_python: Whether the app starts Python by exec.  A fork of the zygote then takes such a process over.
     """
 
     modules: tuple[str, ...] = ()
@@ -35,21 +36,25 @@ class Preload(msgspec.Struct, frozen=True):
     variables: tuple[str, ...] = ()
     sources: Mapping[str, str] = {}
     installed: Mapping[str, str] = {}
+    executes_python: bool = False
 
 
 def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], None]) -> Preload:
     """Return the preload for the notes of a run that has learnt the app's imports.  Cost: a few imports of those modules."""
     installed, sources = {}, {}
+    excluded = {*command.reload, "uvloop"}
     for name, _, origin in (text.partition(" ") for kind, text in notes if kind == "import"):
         if origin.startswith("/") and is_user_path(origin):
+            excluded.add(name.partition(".")[0])  # another program of the app may import an installed package of that name
             real = next(filter(lambda path: Path(path).is_file(), command.list_real_paths(origin)), None)
             if real is not None and origin.endswith(".py"):
                 sources[origin] = real
         elif not name.endswith("__main__"):
             installed[name] = origin
-    origins = {name: origin for name, origin in installed.items() if name.partition(".")[0] not in {*command.reload, "uvloop"}}
-    variables = ("HOSTNAME", *(text for kind, text in notes if kind == "variable"))
-    preload = Preload(tuple(origins), origins, variables, sources, installed)
+    late = {text.partition(" ")[0] for kind, text in notes if kind == "late-import"}
+    origins = {name: origin for name, origin in installed.items() if name.partition(".")[0] not in excluded and name not in late}
+    executes_python = any(kind == "inherited" for kind, _ in notes)
+    preload = Preload(tuple(origins), origins, _list_variables(command, notes), sources, installed, executes_python)
     while True:
         output = _start(command, loop, preload, learns=False, is_trial=True).early_output or ""
         try:
@@ -62,6 +67,16 @@ def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], No
             return Preload(sources=sources, installed=installed)
         origins = {name: origin for name, origin in preload.origins.items() if name not in left_out}
         preload = msgspec.structs.replace(preload, modules=tuple(loaded), origins=origins)
+
+
+def _list_variables(command: Command, notes: Mapping[tuple[str, str], None]) -> tuple[str, ...]:
+    """Return the environment variables that the app sets, in Python or before it executes Python."""
+    usual = {f"{name}={value}" for name, value in command.build_environment().items()}
+    names = ["HOSTNAME"]
+    for kind, text in notes:
+        if kind == "variable" or (kind == "inherited" and text not in usual):
+            names.append(text.partition("=")[0])
+    return tuple(dict.fromkeys(names))
 
 
 def start_zygote(command: Command, loop: str, preload: Preload, *, learns: bool = False) -> ForkServer:

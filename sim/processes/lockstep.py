@@ -32,12 +32,16 @@ _CHUNK = 1 << 16
 
 @dataclass(eq=False, slots=True)
 class Process:
-    """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first."""
+    """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first.
+
+    `stubs` are the real ids that it had before each takeover (see `library/takeover.c`), the latest first.
+    """
 
     number: int
     pid: int
     parent: Process | None
     threads: list[_Thread] = field(default_factory=list)
+    stubs: list[int] = field(default_factory=list)
 
 
 @dataclass(eq=False, slots=True)
@@ -224,6 +228,10 @@ class Lockstep:
                 threads = self.processes[message.first].threads
                 self._wake(threads if message.second else threads[:1])
             return b""
+        if kind == _EXECUTED and message.first:
+            thread.process.stubs.insert(0, thread.process.pid)
+            thread.process.pid = message.first
+            return b""
         if kind == _EXECUTED:
             self.starts += 1
             for other in [other for other in thread.process.threads if other is not thread]:
@@ -281,7 +289,8 @@ class Lockstep:
 
     def _remove_process(self, process: Process) -> None:
         """Wait until a process is a zombie.  Only then are its descriptors closed, and its parent's SIGCHLD pending."""
-        await_end(process.pid, None, self._watch)
+        for pid in (process.pid, *process.stubs):
+            await_end(pid, None, self._watch)
         del self.processes[process.number]
         for thread in process.threads[:]:
             self._remove_thread(thread)

@@ -18,6 +18,8 @@ from typing import Any
 _NOTES, _DUMP_SIGNAL = 514, 60
 """These must match `library/lockstep.h`."""
 _HERE = os.path.dirname(__file__)  # noqa: PTH120  # pathlib takes long to import
+LEARNS = "KILLPOINT_LEARNS"
+"""The environment variable that makes each new interpreter report its imports."""
 _ERROR = 40
 _LONGEST = 2000
 """The most characters of a message."""
@@ -73,8 +75,8 @@ def learn_imports() -> None:
 
     def note_and_load(spec: ModuleSpec) -> object:
         # A module that is imported after these have patched the standard library must not be imported before.
-        if not any(name in sys.modules or spec.name == name for name in ("gevent", "eventlet")):
-            note("import", f"{spec.name} {spec.origin or ''}")
+        is_late = any(name in sys.modules or spec.name == name for name in ("gevent", "eventlet"))
+        note("late-import" if is_late else "import", f"{spec.name} {spec.origin or ''}")
         return load(spec)
 
     def note_variable(event: str, arguments: tuple[Any, ...]) -> None:
@@ -96,3 +98,7 @@ if __name__ == "sitecustomize":
     _watch_logging()
     sys.meta_path.insert(0, _UvloopFinder)  # type: ignore[arg-type, unused-ignore]
     faulthandler.register(_DUMP_SIGNAL, file=_NOTES, all_threads=True)
+    if LEARNS in os.environ:
+        for variable in os.environ.items():
+            note("inherited", "=".join(variable))
+        learn_imports()

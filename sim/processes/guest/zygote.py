@@ -155,7 +155,6 @@ def _renew_state() -> None:
     """Give the standard library the state that it would have computed in this process."""
     modules: Mapping[str, Any] = sys.modules
     sys.dont_write_bytecode = True
-    os.environ.update(HOSTNAME=os.uname().nodename, PYTHONDONTWRITEBYTECODE="1")
     if "random" in modules:
         modules["random"].seed()
     if "platform" in modules:
@@ -210,12 +209,23 @@ def main() -> None:
         os._exit(0)
     if "importlib.metadata" in sys.modules:
         _read_entry_points()
+    commands: Any = importlib.import_module("python_command") if settings["executes_python"] else None
+    sys.modules.pop("python_command", None)
+    modules = frozenset(loaded)
+    os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     gc.collect()
     gc.freeze()  # a collection in a fork would copy every page
-    _library.lockstep_serve()
+    is_successor = _library.lockstep_serve(commands is not None)
 
+    if is_successor:
+        command = commands.take_over(_library, settings["variables"], modules)
+        _renew_state()
+        commands.run(command)
+        return
     _renew_state()
+    os.environ["HOSTNAME"] = os.uname().nodename
     if settings["learns"]:
+        os.environ[_hooks.LEARNS] = "1"
         _hooks.learn_imports()
     sys.path.insert(0, settings["path"])
     first = os.getpid()

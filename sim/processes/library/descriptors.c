@@ -5,7 +5,6 @@
 #include <sys/file.h>
 
 #define MAX_RESERVED 65536
-#define CLOSE_RANGE 436
 #define LONGEST_RETRY (50 * MILLISECOND)
 
 static char reserved[MAX_RESERVED];
@@ -25,6 +24,23 @@ int reserve(int descriptor) {
     if (moved < 0 || moved >= MAX_RESERVED) return fail(EMFILE);
     mark_reserved(moved);
     return moved;
+}
+
+void move_descriptor(int descriptor, int target) {
+    if (descriptor == target) return;
+    if (sys(SYS_dup3, descriptor, target, 0) < 0) {
+        perror("cannot move a descriptor; raise the limit on open files");
+        _exit(1);
+    }
+    sys(SYS_close, descriptor);
+}
+
+/* Reserve the channel and the poller that this thread has brought from another program. */
+void keep_thread_descriptors(void) {
+    mark_reserved(thread.channel);
+    mark_reserved(thread.poller);
+    sys(SYS_fcntl, thread.channel, F_SETFD, FD_CLOEXEC);
+    sys(SYS_fcntl, thread.poller, F_SETFD, FD_CLOEXEC);
 }
 
 void release(int descriptor) {

@@ -46,8 +46,10 @@
 #define sys(...) sys_padded(__VA_ARGS__, 0, 0, 0, 0, 0, 0, 0)
 #define sys_padded(number, a, b, c, d, e, f, ...) call_kernel(number, (long)(a), (long)(b), (long)(c), (long)(d), (long)(e), (long)(f))
 
+enum { PIDFD_SEND_SIGNAL = 424, PIDFD_OPEN = 434, CLOSE_RANGE = 436 }; /* older headers lack these system calls */
+
 /* The values from here to `struct message` must match protocol.py. */
-enum { MEMORY_FD = 512, ROOT_FD, NOTES_FD, LIFELINE_FD, LIBRARY_FD, FIRST_THREAD_FD };
+enum { MEMORY_FD = 512, ROOT_FD, NOTES_FD, LIFELINE_FD, LIBRARY_FD, SPARE_FD, TAKEOVER_FD, FIRST_THREAD_FD };
 #define ROOT_PATH "/proc/self/fd/513"
 #define LIBRARY_PATH "/proc/self/fd/516"
 #define HOME_PATH "/srv/host"
@@ -66,8 +68,9 @@ enum report {
 };
 struct message { int64_t kind, first, second, third; char payload[MAX_PAYLOAD]; };
 
-/* A process has the number of its first thread.  `real` is 0 once it is reaped.  `mask` has the signals that its main thread blocks. */
-struct process { pid_t real; int parent, group; uint64_t mask; int64_t alarm, interval; };
+/* A process has the number of its first thread.  `real` is 0 once it is reaped.  `mask` has the signals that its main thread blocks.
+ * `stub` is the real process that its parent waits for after a takeover, and else 0. */
+struct process { pid_t real, stub; int parent, group; uint64_t mask; int64_t alarm, interval; };
 struct waiter { int thread, process; uint64_t key; };
 
 /* The state that the processes of a host share.  It needs no lock, because only one thread runs. */
@@ -75,6 +78,8 @@ struct host {
     int64_t wall, monotonic, ticks;
     int64_t real_start; /* the real Unix time from which the host's files have their real time stamps */
     uint64_t entropy, tickets;
+    uint64_t interpreter_device, interpreter_inode; /* of the spare, or 0 */
+    long user, group;
     int flags, first_pid, count, waiter_count;
     char name[MAX_PAYLOAD], root[PATH_MAX];
     struct waiter waiters[MAX_WAITERS];
@@ -130,6 +135,8 @@ void check_alarm(void);
 
 /* descriptors.c */
 int reserve(int descriptor);
+void move_descriptor(int descriptor, int target);
+void keep_thread_descriptors(void);
 void mark_reserved(int descriptor);
 void release(int descriptor);
 void release_other_threads(void);
@@ -148,9 +155,15 @@ long call_futex(uint32_t *word, int operation, uint32_t value, const struct time
 
 /* processes.c */
 int find_process(pid_t pid);
+pid_t find_waited(int process);
 int create_thread(struct thread *created, int *scheduler_end);
 void announce(const struct thread *created, int scheduler_end, int process, pid_t real);
 void adopt_child(void);
+
+/* takeover.c */
+int start_spare(void);
+void offer_takeover(int count, char **arguments);
+int is_alive(int process);
 
 /* paths.c */
 const char *locate(const char *path, char *buffer);

@@ -12,6 +12,9 @@ int find_process(pid_t pid) {
     return process >= 0 && process < shared->count && shared->processes[process].real ? process : -1;
 }
 
+/* Return the real process that the parent of a process waits for. */
+pid_t find_waited(int process) { return shared->processes[process].stub ?: shared->processes[process].real; }
+
 /* Number a thread, and open its channel and its poller.  Return -1 on failure. */
 int create_thread(struct thread *created, int *scheduler_end) {
     int ends[2];
@@ -79,7 +82,9 @@ pid_t getpid(void) {
 
 pid_t getppid(void) {
     int parent = is_attached() ? shared->processes[self].parent : -1;
-    return parent >= 0 && shared->processes[parent].real == sys(SYS_getppid) ? shared->first_pid + parent : 1;
+    if (parent < 0) return 1;
+    int has_parent = shared->processes[self].stub ? is_alive(parent) : shared->processes[parent].real == sys(SYS_getppid);
+    return has_parent ? shared->first_pid + parent : 1;
 }
 
 pid_t getpgid(pid_t pid) {
@@ -104,10 +109,10 @@ pid_t setsid(void) { return setpgid(0, 0) ? -1 : getpid(); }
 /* Return the logical id of a child that has ended. */
 static pid_t identify(pid_t real, int is_reaped) {
     for (int process = shared->count - 1; process >= 0; process--) {
-        if (shared->processes[process].real != real) continue;
+        if (find_waited(process) != real) continue;
         if (is_reaped) {
             forget_waiters(process);
-            shared->processes[process].real = 0;
+            shared->processes[process].real = shared->processes[process].stub = 0;
         }
         return shared->first_pid + process;
     }
@@ -119,7 +124,7 @@ pid_t wait4(pid_t pid, int *status, int options, struct rusage *usage) {
     if (!is_scheduled()) return sys(SYS_wait4, pid, status, options, usage);
     if (pid > 0 && find_process(pid) < 0) return fail(ECHILD);
     if (usage) memset(usage, 0, sizeof *usage);
-    pid_t wanted = pid > 0 ? shared->processes[find_process(pid)].real : -1;
+    pid_t wanted = pid > 0 ? find_waited(find_process(pid)) : -1;
     struct wait wait = {.deadline = options & WNOHANG ? 0 : NEVER, .restarts = 1};
     for (;;) {
         pid_t real = sys(SYS_wait4, wanted, status, options | WNOHANG, NULL);
@@ -136,7 +141,7 @@ pid_t wait(int *status) { return wait4(-1, status, 0, NULL); }
 int waitid(idtype_t kind, id_t id, siginfo_t *details, int options) {
     if (!is_scheduled()) return sys(SYS_waitid, kind, id, details, options, NULL);
     if (kind == P_PID && find_process(id) < 0) return fail(ECHILD);
-    if (kind == P_PID) id = shared->processes[find_process(id)].real;
+    if (kind == P_PID) id = find_waited(find_process(id));
     struct wait wait = {.deadline = options & WNOHANG ? 0 : NEVER, .restarts = 1};
     for (;;) {
         details->si_pid = 0;

@@ -44,21 +44,15 @@ static void map_host(void) {
     for (int descriptor = MEMORY_FD; descriptor < FIRST_THREAD_FD; descriptor++) mark_reserved(descriptor);
 }
 
-static void move(int descriptor, int target) {
-    if (descriptor == target) return;
-    if (sys(SYS_dup3, descriptor, target, 0) < 0) abort_start("cannot move a descriptor; raise the limit on open files");
-    sys(SYS_close, descriptor);
-}
-
-/* Make this child of the fork server the first process of a host. */
-static void attach(const struct request *request, const int *passed) {
+/* Make this child of the fork server the first process of a host.  Return 1 in a successor of takeover.c, and else 0. */
+static int attach(const struct request *request, const int *passed, int keeps_spare) {
     sys(SYS_close, control);
-    move(passed[OUTPUT], STDOUT_FILENO);
-    move(passed[ERRORS], STDERR_FILENO);
-    move(passed[ROOT], ROOT_FD);
-    move(passed[NOTES], NOTES_FD);
-    move(passed[LIFELINE], LIFELINE_FD);
-    move(sys(SYS_memfd_create, "lockstep", 0), MEMORY_FD);
+    move_descriptor(passed[OUTPUT], STDOUT_FILENO);
+    move_descriptor(passed[ERRORS], STDERR_FILENO);
+    move_descriptor(passed[ROOT], ROOT_FD);
+    move_descriptor(passed[NOTES], NOTES_FD);
+    move_descriptor(passed[LIFELINE], LIFELINE_FD);
+    move_descriptor(sys(SYS_memfd_create, "lockstep", 0), MEMORY_FD);
     if (sys(SYS_ftruncate, MEMORY_FD, sizeof *shared)) abort_start("cannot create the shared memory");
     map_host();
     shared->entropy = request->value;
@@ -70,10 +64,12 @@ static void attach(const struct request *request, const int *passed) {
     if (sys(SYS_readlinkat, AT_FDCWD, ROOT_PATH, shared->root, sizeof shared->root - 1) < 0) abort_start("cannot read /proc");
     if (sys(SYS_chdir, ROOT_PATH HOME_PATH)) abort_start("cannot enter the host's folder");
     confine_files();
+    if (keeps_spare && start_spare()) return 1;
     thread = (struct thread){.channel = reserve(passed[CHANNEL]), .poller = reserve(passed[POLLER]), .is_main = 1};
     block_signals();
     await_turn(0);
     set_mask(0);
+    return 0;
 }
 
 /* Wait for all processes of a group that was killed, and return the status of its first. */
@@ -85,9 +81,9 @@ static int reap(pid_t group) {
     return first;
 }
 
-/* Answer requests until the simulator ends.  Return only in a new host.
+/* Answer requests until the simulator ends.  Return only in a new host, with the result of `attach`.
  * This loop is C, so that every host of a Python program starts from the same heap. */
-void lockstep_serve(void) {
+int lockstep_serve(int keeps_spare) {
     prctl(PR_SET_CHILD_SUBREAPER, 1);
     for (int64_t answer = 0;;) {
         struct request request = {0};
@@ -100,10 +96,7 @@ void lockstep_serve(void) {
         }
         answer = REAL(fork)();
         if (answer >= 0) sys(SYS_setpgid, answer, 0);
-        if (answer == 0) {
-            attach(&request, passed);
-            return;
-        }
+        if (answer == 0) return attach(&request, passed, keeps_spare);
         if (answer < 0) answer = -errno;
         for (int index = 0; index < PASSED; index++) sys(SYS_close, passed[index]);
     }
@@ -117,10 +110,7 @@ static void continue_thread(const char *state) {
     map_host();
     sscanf(state, "%d %d %d %d %d", &self, &thread.number, &thread.channel, &thread.poller, &is_spawned);
     thread.is_main = 1;
-    mark_reserved(thread.channel);
-    mark_reserved(thread.poller);
-    sys(SYS_fcntl, thread.channel, F_SETFD, FD_CLOEXEC);
-    sys(SYS_fcntl, thread.poller, F_SETFD, FD_CLOEXEC);
+    keep_thread_descriptors();
     if (is_spawned) {
         uint64_t mask = block_signals();
         await_turn(0);
@@ -143,12 +133,13 @@ static long read_number(const char *name) {
     return text ? strtol(text, NULL, 10) : 0;
 }
 
-__attribute__((constructor)) static void start(int count UNUSED, char **arguments) {
+__attribute__((constructor)) static void start(int count, char **arguments) {
     pthread_atfork(NULL, NULL, adopt_child);
     const char *state = take_variable("LOCKSTEP_THREAD=");
     if (state) {
         take_variable("LD_PRELOAD=");
         continue_thread(state);
+        offer_takeover(count, arguments);
         return;
     }
     detached.first_pid = DETACHED_PID;
@@ -159,12 +150,12 @@ __attribute__((constructor)) static void start(int count UNUSED, char **argument
     if (user && geteuid() == 0 && (setgroups(0, NULL) || setgid(user) || setuid(user))) abort_start("cannot become the user nobody");
     if (!control) return; /* a tool such as initdb, whose children need the variables too */
 
-    move(read_number("LOCKSTEP_LIBRARY"), LIBRARY_FD);
-    move(read_number("LOCKSTEP_LIFELINE"), LIFELINE_FD);
+    move_descriptor(read_number("LOCKSTEP_LIBRARY"), LIBRARY_FD);
+    move_descriptor(read_number("LOCKSTEP_LIFELINE"), LIFELINE_FD);
     detached.flags = read_number("LOCKSTEP_FLAGS");
     while (take_variable("LOCKSTEP_") || take_variable("LD_PRELOAD=")) {}
     forbid_calls();
     if (is_app()) return; /* zygote.py calls lockstep_serve after its imports */
     hook_postgres();
-    lockstep_serve();
+    lockstep_serve(0);
 }

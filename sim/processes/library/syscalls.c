@@ -3,7 +3,6 @@
 
 #include <sys/random.h>
 
-enum { PIDFD_SEND_SIGNAL = 424, PIDFD_OPEN = 434, CLOSE_RANGE = 436 };
 
 long call_kernel(long number, long a, long b, long c, long d, long e, long f) {
 #if defined(__x86_64__)
@@ -38,7 +37,7 @@ long syscall(long number, ...) {
     case SYS_accept4: return accept4(given[0], (struct sockaddr *)given[1], (socklen_t *)given[2], given[3]);
     case CLOSE_RANGE: return close_unreserved(given[0], given[1], given[2]);
     case PIDFD_SEND_SIGNAL: return fail(ENOSYS);
-    case PIDFD_OPEN: return find_process(given[0]) < 0 ? fail(ESRCH) : sys(number, shared->processes[find_process(given[0])].real, given[1]);
+    case PIDFD_OPEN: return find_process(given[0]) < 0 ? fail(ESRCH) : sys(number, find_waited(find_process(given[0])), given[1]);
     case SYS_futex:
         if (is_scheduled()) return call_futex((uint32_t *)given[0], given[1], given[2], (const struct timespec *)given[3]);
     }
