@@ -327,7 +327,7 @@ class Tally(msgspec.Struct):
     def warnings(self) -> list[str]:
         """One sentence for each thing that the campaign did not exercise."""
         if not self.schedules:
-            return ["No schedule was run."]
+            return ["No schedule was run to its end."]
         found = []
         # A violation ends the search.  If that happened early, low coverage is expected and needs no warning.
         cut_short = self.schedules <= SOON and self.has_failed

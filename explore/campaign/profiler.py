@@ -71,11 +71,15 @@ def _locate_sample(frame: FrameType | None) -> str:
     """Return the location to charge for a sample: the innermost function of the user's code, or a part of Killpoint."""
     if work := find_work(frame):
         return work
-    library = ""
+    library, in_call = "", False
     while frame is not None:
         code = frame.f_code
         part = _part(code.co_filename)
-        if part is not None or is_program(code.co_filename):
+        if part == SIMULATION and not library and _is_simulated_call(code.co_filename):
+            in_call = True
+        elif in_call and part is None and is_program(code.co_filename):
+            return f"the system calls of {code.co_qualname} ({Path(code.co_filename).name})"
+        elif part is not None or is_program(code.co_filename):
             function = f"{code.co_qualname.partition('.<locals>.<')[0]} ({Path(code.co_filename).name})"
             if part == SIMULATION and library:  # a system that is installed as a package
                 return library
@@ -83,7 +87,11 @@ def _locate_sample(frame: FrameType | None) -> str:
                 return part or function
             library = function
         frame = frame.f_back
-    return library or "Python itself"
+    return SIMULATION if in_call else library or "Python itself"
+
+
+def _is_simulated_call(filename: str) -> bool:
+    return any(folder in filename for folder in ("/sim/interpose/", "/sim/kernel/"))
 
 
 @cache

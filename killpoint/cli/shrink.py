@@ -97,5 +97,5 @@ def shrinker_with_progress(
 def left(schedule: Schedule) -> str:
     """Summarize the remaining schedule: `3 actions left: c1 put x 1, kill n1, c2 get x`."""
     actions = schedule.actions
-    told = f": {', '.join(action_text(action)[0] for action in actions)}" if len(actions) <= FEW else ""
+    told = f": {', '.join(action_text(action)[0] for action in actions)}" if 0 < len(actions) <= FEW else ""
     return f"{format_count(len(actions), 'action')} left{told}{' and noise' if schedule.noise or schedule.overrides else ''}"

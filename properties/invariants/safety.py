@@ -97,6 +97,8 @@ class _CrashMonitor:
         lines += [f"    at {where}"] if where else []
         frames = FRAME.findall("\n".join(map(str, _texts(event.detail.get("traceback")))))
         lines += [f"    called at {file}:{line} in {name}" for file, line, name in reversed(frames[:-1][-CALLERS:])]
+        if len(frames) - 1 > CALLERS:
+            lines.append(f"    (the innermost {CALLERS + 1} of {len(frames)} frames)")
         if output := _texts(event.detail.get("output")):
             lines += ["    its last output:", *(f"        {line}" for line in output)]
         hosts = (event.host,) if event.host else ()

@@ -29,6 +29,8 @@ _ROUNDING = 1e-9
 _YIELD = 1e-5
 """The seconds that `time.sleep(0)` takes.  Without it, a loop that waits for the clock would never end."""
 _SPINS, _SPIN_SECONDS = 1000, 0.001
+_PATIENT_ROUNDS, _LATE_SPINS = 20, 50
+"""After this many rounds of busy waiting, a round has fewer polls.  A wait of one second would otherwise cost a million of them."""
 """This many polls in a row that find nothing take this long, for the same reason."""
 _MAX_UNWINDS = 200
 """How often a thread may wait again during teardown before it is abandoned."""
@@ -56,7 +58,7 @@ class SimThread:
 
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
-        *("entering", "lines", "masked", "number", "preempted", "public", "spins", "ticket", "unwinds", "waiting_for"),
+        *("entering", "lines", "masked", "number", "preempted", "public", "spin_rounds", "spins", "ticket", "unwinds", "waiting_for"),
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -72,7 +74,7 @@ class SimThread:
         self.waiting_for: object = None
         self.joiners: list[SimThread] = []
         self.interrupts: list[Callable[[], None]] = []
-        self.spins = self.unwinds = self.masked = self.preempted = 0
+        self.spins = self.spin_rounds = self.unwinds = self.masked = self.preempted = 0
         self.lines: LineEvents | None = None
 
     @property
@@ -157,7 +159,8 @@ class SimThread:
             engine = self.engine
             engine.timer_count += 1
             heappush(engine.timers, (deadline, engine.timer_count, self, self.ticket))
-        self.parked, self.deadline, self.spins, self.preempted = True, deadline, 0, 0
+        self.parked, self.deadline = True, deadline
+        self.spins = self.spin_rounds = self.preempted = 0
         self.leave()
         if self.interrupts:
             self.handle_signals()
@@ -214,5 +217,7 @@ class SimThread:
     def spin(self) -> None:
         """Count a poll that found nothing, and let time pass after many."""
         self.spins += 1
-        if self.spins >= _SPINS or self.unwinds:
+        rounds = self.spin_rounds
+        if self.spins >= (_SPINS if rounds < _PATIENT_ROUNDS else _LATE_SPINS) or self.unwinds:
             self.sleep(_SPIN_SECONDS)
+            self.spin_rounds = rounds + 1

@@ -124,9 +124,9 @@ def test_in_short_counts_injected_faults_and_successful_operations() -> None:
 
 
 def test_a_tally_of_nothing_is_vacuous() -> None:
-    assert Tally().warnings == ["No schedule was run."]
+    assert Tally().warnings == ["No schedule was run to its end."]
     assert Tally(schedules=3).warnings == ["No operation was called."]
-    assert "No schedule was run." in drawn(Tally(), 80)
+    assert "No schedule was run to its end." in drawn(Tally(), 80)
 
 
 @pytest.mark.parametrize(

@@ -1,6 +1,7 @@
 """Threads, locks and queues of a plain `def` program work in virtual time."""
 
 import os
+import select
 import signal
 import sys
 import threading
@@ -203,6 +204,21 @@ def test_a_plain_function_that_returns_a_coroutine_is_a_trio_program(simulate):
         host.observe(at=round(host.world.now))
 
     assert simulate(lambda host: serve(host, threading.Lock())).machines["n1"].observed == {"at": 2}
+
+
+def test_a_long_busy_wait_takes_fewer_polls_and_a_real_wait_restores_their_speed(simulate):
+    def count_polls(seconds):
+        polls, end = 0, time.monotonic() + seconds
+        while time.monotonic() < end:
+            select.select([], [], [], 0)
+            polls += 1
+        time.sleep(0.01)
+        return polls
+
+    def program(host):
+        host.observe(polls=(count_polls(0.0995), count_polls(0.0015)))
+
+    assert simulate(program).machines["n1"].observed == {"polls": (20 * 1000 + 80 * 50, 2000)}
 
 
 def test_the_watchdog_stops_a_thread_that_never_waits(simulate, monkeypatch):
