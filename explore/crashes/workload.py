@@ -12,8 +12,9 @@ from typing import TYPE_CHECKING
 
 from ...properties.history import Complete, Event, Invoke, Value
 from ...sim.devices.clock import UPTIME
+from ...sim.execution.keys import list_chosen_keys
 from ...sim.noise import keyed_integer
-from ...sim.scenario import CLIENTS, OperationSpec, Scenario, unique
+from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key, unique
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument
@@ -35,6 +36,9 @@ NOISE = Noise(latency=1.0, duplicate=0.1, reorder=0.05, tasks=0.1, disk=0.5)
 
 SPARE = 2
 """The number of extra clients.  A crash blocks some clients, and others must be free to read the surviving data."""
+
+KEYS = any_key[:2]
+"""The keys of `any_key`.  A sweep has one short workload, which must overwrite and reread its keys."""
 
 STEP = 0.001
 """Virtual seconds between two polls for an idle client."""
@@ -159,7 +163,11 @@ def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[Operat
         for name, description in spec.arguments.items():
             if description is unique:
                 drawn += 1
-            arguments[name] = drawn if description is unique else draw_argument(random, description)
+                arguments[name] = drawn
+            elif description is any_key and len(list_chosen_keys(spec)) == 1:
+                arguments[name] = draw_argument(random, KEYS)
+            else:
+                arguments[name] = draw_argument(random, description)
         call = Call(time, random.choice(idle), spec.name, arguments)
         session.apply(call)
         calls.append(call)

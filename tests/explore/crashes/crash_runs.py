@@ -29,8 +29,7 @@ def _edit(text: str, old: str, new: str) -> str:
     return text.replace(old, new)
 
 
-# A sweep runs one workload.  These tests need it to overwrite and reread a few keys, whichever keys the seed would choose.
-WRONG = _edit(_block("# store.py"), "key=any_key", 'key=("x", "y")')
+WRONG = _block("# store.py")
 STORE = _edit(WRONG, "nursery.start_soon(log.sync)  # the bug: not awaited", "await log.sync()")
 """The guide's second example, corrected."""
 
