@@ -25,6 +25,7 @@ __all__ = ["PostgresDecoder"]
 
 _ENCRYPTION_REQUESTS = {80877103: "SSL", 80877104: "GSS"}
 _CANCEL_REQUEST = 80877102
+_DUPLICATE_STATEMENT = "42P05"
 _LONGEST_STARTUP = 10_000
 _LONGEST_SQL = 100_000
 _SHOWN_ROWS, _SHOWN_COLUMNS, _SHOWN_RESULTS = 3, 12, 8
@@ -81,6 +82,9 @@ class _Prepared:
     sql: str = "(an unknown prepared statement)"
     types: Sequence[int] = ()
     columns: Sequence[_Column] = ()
+    name: str = ""
+    replaced: _Prepared | None = None
+    """The earlier statement of this name, until the server has accepted this one."""
 
 
 @dataclass
@@ -214,7 +218,7 @@ class PostgresDecoder(Decoder):
             self._preparing = None
         if kind == "P":
             name = fields.string()
-            self._prepared[name] = _Prepared(fields.string(), fields.integers(4))
+            self._prepared[name] = _Prepared(fields.string(), fields.integers(4), name=name, replaced=self._prepared.get(name))
             portal = _Portal(self._prepared[name])
         elif kind == "B":
             name, prepared = fields.string(), self._prepared.get(fields.string(), _Prepared())
@@ -316,6 +320,8 @@ class PostgresDecoder(Decoder):
             exchange.result = "NULL" if value is None else f"\\x{abbreviate(value.hex(), 64)}"
         elif kind == "t":
             prepared.types = fields.integers(4)
+        elif kind == "1":
+            prepared.replaced = None
         elif kind == "T":
             prepared.columns = [_read_column(fields) for _ in range(fields.integer(2))]
         elif kind == "D":
@@ -324,6 +330,8 @@ class PostgresDecoder(Decoder):
             self._complete(exchange, fields.string() if kind == "C" else "SELECT")
         elif kind == "E":
             self._record_error(exchange, fields)
+            if pending.type == "P" and exchange.error == _DUPLICATE_STATEMENT and prepared.replaced is not None:
+                self._prepared[prepared.name] = prepared.replaced
             if pending.type not in _ENDED_BY_READY:
                 self._skip_to_sync()
         elif kind == "Z":

@@ -41,6 +41,8 @@ def parse_value(buffer: bytearray, start: int = 0, depth: int = 0) -> tuple[Resp
     line, end = bytes(buffer[start + 1 : end]), end + 2
     if kind in "+-:_,#(":
         return RespValue(kind, line), end
+    if line == b"?" and kind in "$*~%":
+        return _parse_streamed(kind, buffer, end, depth)
     size = int(line)
     if size < 0:
         return RespValue("_"), end
@@ -58,6 +60,35 @@ def parse_value(buffer: bytearray, start: int = 0, depth: int = 0) -> tuple[Resp
     if kind == "|":  # attributes precede the value that they describe
         return parse_value(buffer, end, depth + 1)
     return RespValue(kind, items=tuple(items)), end
+
+
+def _parse_streamed(kind: str, buffer: bytearray, start: int, depth: int) -> tuple[RespValue, int] | None:
+    """Parse a value whose length was not announced.  A string ends with an empty chunk, and an aggregate with a dot."""
+    if kind == "$":
+        return _parse_chunks(buffer, start)
+    items = []
+    while not buffer.startswith(b".", start):
+        parsed = parse_value(buffer, start, depth + 1)
+        if parsed is None:
+            return None
+        item, start = parsed
+        items.append(item)
+    if kind == "%" and len(items) % 2:
+        raise ValueError("a map has a key without a value")
+    return None if len(buffer) < start + 3 else (RespValue(kind, items=tuple(items)), start + 3)
+
+
+def _parse_chunks(buffer: bytearray, start: int) -> tuple[RespValue, int] | None:
+    data = b""
+    while (end := buffer.find(b"\r\n", start)) >= 0:
+        size = int(buffer[start + 1 : end])
+        if not buffer.startswith(b";", start) or size < 0:
+            raise ValueError("not a chunk of a string")
+        if size == 0:
+            return RespValue("$", data), end + 2
+        data += buffer[end + 2 : end + 2 + size]
+        start = end + size + 4
+    return None
 
 
 def split_inline(line: bytes) -> list[bytes]:

@@ -37,6 +37,14 @@ POSTGRES = {
         [(f"{COPY}; {COPY}", COPY_IN), (DATA + END, pack("C", "COPY 1") + COPY_IN), (SYNC + END, done("COPY 0"))],
         [(f"{COPY}; {COPY}", "COPY 1; COPY 0")],
     ),
+    "a name that is in use keeps its statement": (
+        [
+            (pack("P", "s", "DELETE FROM t", NONE) + SYNC, pack("1") + READY),
+            (pack("P", "s", "DELETE FROM u", NONE) + SYNC, pack("E", "VERROR", "C42P05", "Mexists", "") + READY),
+            (pack("B", "", "s", NONE, NONE, NONE) + pack("E", "", bytes(4)) + SYNC, pack("2") + done("DELETE 1", b"I")),
+        ],
+        [("prepare DELETE FROM u", "ERROR 42P05 exists"), ("DELETE FROM t", "DELETE 1")],
+    ),
     "copy out": (
         [(extended("COPY t TO STDOUT") + SYNC, PREPARED + COPY_OUT + DATA + END + done("COPY 1"))],
         [("COPY t TO STDOUT", "COPY 1")],
@@ -130,6 +138,8 @@ REDIS = {
         [("MULTI; SUBSCRIBE x; EXEC", "[[subscribe, x, 1]]"), ("RESET", "RESET"), (PUSH, "message on x: '1'")],
     ),
     "subscription in RESP3": (b"SUBSCRIBE x\n", confirm(b"subscribe", b"x", 1, b">"), [("SUBSCRIBE x", "OK")]),
+    "streamed string": (b"GET k\n", b"$?\r\n;2\r\nab\r\n;1\r\nc\r\n;0\r\n", [("GET k", "'abc'")]),
+    "streamed aggregates": (b"HGETALL k\n", b"%?\r\n+a\r\n*?\r\n:1\r\n:2\r\n.\r\n.\r\n", [("HGETALL k", "{a: [1, 2]}")]),
     "acknowledgement": (b"REPLCONF ACK 1\n", b"", [("REPLCONF ACK 1", "")]),
 }
 
@@ -137,7 +147,7 @@ REDIS = {
 @pytest.mark.parametrize("name", REDIS)
 def test_redis_commands_keep_their_results(name):
     requests, replies, expected = REDIS[name]
-    wire = Wire("redis")
+    wire = Wire("redis", 1 if name.startswith("streamed") else 1 << 20)
     wire.ask("a", requests, replies)
     wire.ask("a", command("LRANGE", "k", "0", "2"), command("message", "x", "y"))
     assert wire.results() == [*expected, ("LRANGE k 0 2", "['message', 'x', 'y']")]
