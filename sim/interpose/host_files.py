@@ -4,10 +4,11 @@ from __future__ import annotations
 
 import errno
 import os
-from functools import cached_property
+from collections.abc import Callable
+from functools import cached_property, partial
 from operator import index
 from stat import S_ISGID
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from ..fs.nodes import Directory, Inode, Node, Symlink
 from ..fs.paths import Location, decode, fail, locate
@@ -32,6 +33,13 @@ FIRST_DESCRIPTOR = 2_000_000
 
 _DIRECTORY, _NOFOLLOW = getattr(os, "O_DIRECTORY", 0), getattr(os, "O_NOFOLLOW", 0)
 _UNNAMED = getattr(os, "O_TMPFILE", 0) & ~_DIRECTORY
+
+
+_Result = TypeVar("_Result")
+
+
+class _StaleLookupError(Exception):
+    """The disk has changed since a system call looked its names up."""
 
 
 class HostFiles:
@@ -67,6 +75,7 @@ class HostFiles:
         self._lowest = FIRST_DESCRIPTOR + 1
         """No lower descriptor is free."""
         self._ranks: dict[str, int] = {}
+        self._has_crossed = False
 
     @property
     def alive(self) -> bool:
@@ -77,7 +86,31 @@ class HostFiles:
 
     def at_once(self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None) -> int:
         """Cross the boundary of a disk operation; see `SimDisk.at_once`."""
+        self._has_crossed = False
         return self.disk.at_once(operation, path, data, offset, file)
+
+    def change_names(self, call: Callable[[], _Result]) -> _Result:
+        """Return the result of a system call that looks names up, calls `before_change`, and then changes a directory.
+
+        At the boundary, a fault can remove a file, or pause the thread so that another one comes first.  The call then starts again.
+        """
+        try:
+            return call()
+        except _StaleLookupError:
+            self._has_crossed = True
+        try:
+            return call()
+        finally:
+            self._has_crossed = False
+
+    def before_change(self, operation: str, path: str) -> None:
+        """Cross the boundary of a call inside `change_names`, unless its first attempt has done so."""
+        if self._has_crossed:
+            return
+        version = self.image.version
+        self.at_once(operation, path)
+        if self.image.version != version:
+            raise _StaleLookupError
 
     def wait_for_disk(self) -> None:
         """Block the calling thread, or the whole host if called from the event loop, for the duration of a sync.
@@ -164,6 +197,9 @@ class HostFiles:
 
     def open_path(self, path: Any, flags: int, mode: int = 0o777, dir_fd: int | None = None) -> int:
         """Open a file or a directory as open(2) does, and return its descriptor."""
+        return self.change_names(partial(self._open_path, path, flags, mode, dir_fd))
+
+    def _open_path(self, path: Any, flags: int, mode: int, dir_fd: int | None) -> int:
         if index(flags) & _UNNAMED:
             fail(errno.EOPNOTSUPP, path)  # as on a file system without O_TMPFILE; `tempfile` then creates a file and removes it
         self.check_room()
@@ -183,7 +219,7 @@ class HostFiles:
         if node is None:
             if not found.parent.accepts_entries:
                 fail(errno.ENOENT, path)
-            self.at_once("create", name)
+            self.before_change("create", name)
             node = self.image.create_file(found.parent, found.name, mode & 0o7777 & ~self.umask)
             self.set_owner(found)
         elif isinstance(node, Directory):

@@ -10,6 +10,7 @@ import os
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
+from functools import partial, wraps
 from operator import index
 from typing import TYPE_CHECKING, Any
 
@@ -57,15 +58,27 @@ def _keep_directory(directory: Directory) -> None:
     directory.explicit = True
 
 
+def _changes_names(function: Callable[..., None]) -> Callable[..., None]:
+    """Run a system call through `HostFiles.change_names`."""
+
+    @wraps(function)
+    def call(machine: Machine, *arguments: Any, **options: Any) -> None:
+        files_of(machine).change_names(partial(function, machine, *arguments, **options))
+
+    return call
+
+
+@_changes_names
 def _mkdir(machine: Machine, real: Real, path: Any, mode: int = 0o777, *, dir_fd: int | None = None) -> None:
     files = files_of(machine)
     found = _new_entry(files, path, dir_fd, directory=True)
     mode = mode & 0o1777 & ~files.umask
-    files.at_once("mkdir", found.path)
+    files.before_change("mkdir", found.path)
     files.image.create_directory(found.parent, found.name, mode)
     files.set_owner(found)
 
 
+@_changes_names
 def _rmdir(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None) -> None:
     files = files_of(machine)
     found = files.locate(path, dir_fd)
@@ -77,12 +90,13 @@ def _rmdir(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None
         fail(errno.ENOTEMPTY, path)
     if _is_built_in(found.node):
         fail(errno.EBUSY, path)
-    files.at_once("rmdir", found.path)
+    files.before_change("rmdir", found.path)
     if not files.image.legacy:
         _keep_directory(found.parent)
     files.image.remove_directory(found.parent, found.name)
 
 
+@_changes_names
 def remove(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None) -> None:
     """Do what `os.remove` does."""
     files = files_of(machine)
@@ -91,7 +105,7 @@ def remove(machine: Machine, real: Real, path: Any, *, dir_fd: int | None = None
         fail(errno.ENOENT if found.node is None else errno.EISDIR, path)
     if found.slash or _is_built_in(found.node):
         fail(errno.ENOTDIR if found.slash else errno.EBUSY, path)
-    files.at_once("remove", found.path)
+    files.before_change("remove", found.path)
     note_changed(machine, found.node)
     _keep_directory(found.parent)
     files.image.unlink(found.parent, found.name)
@@ -118,6 +132,7 @@ def _check_rename(source: Location, target: Location) -> None:
         fail(errno.EBUSY)
 
 
+@_changes_names
 def _rename(machine: Machine, real: Real, src: Any, dst: Any, *, src_dir_fd: int | None = None, dst_dir_fd: int | None = None) -> None:
     files = files_of(machine)
     with _about(src, dst):
@@ -127,12 +142,13 @@ def _rename(machine: Machine, real: Real, src: Any, dst: Any, *, src_dir_fd: int
         raise OSError(errno.EOPNOTSUPP, f"a simulated disk cannot rename directories, only files: {os.fsdecode(src)}", src)
     if source.node is target.node and not (files.image.legacy and source.path == target.path):
         return
-    files.at_once("rename", f"{source.path} -> {target.path}")
+    files.before_change("rename", f"{source.path} -> {target.path}")
     note_changed(machine, target.node)
     _keep_directory(source.parent)
     files.image.move(source.parent, source.name, target.parent, target.name)
 
 
+@_changes_names
 def _link(
     machine: Machine,
     real: Real,
@@ -151,17 +167,18 @@ def _link(
         target = _new_entry(files, dst, dst_dir_fd)
         if isinstance(node, Directory | Device) or node.generated:
             fail(errno.EPERM if isinstance(node, Directory) else errno.EXDEV)
-    files.at_once("link", f"{source.path} -> {target.path}")
+    files.before_change("link", f"{source.path} -> {target.path}")
     files.image.link(node, target.parent, target.name)
 
 
+@_changes_names
 def _symlink(machine: Machine, real: Real, src: Any, dst: Any, target_is_directory: bool = False, *, dir_fd: int | None = None) -> None:
     files, text = files_of(machine), decode(src)
     with _about(src, dst):
         if not text or len(os.fsencode(text)) >= PATH_MAX:
             fail(errno.ENAMETOOLONG if text else errno.ENOENT)
         found = _new_entry(files, dst, dir_fd)
-    files.at_once("symlink", f"{found.path} -> {text}")
+    files.before_change("symlink", f"{found.path} -> {text}")
     files.image.create_symlink(found.parent, found.name, text)
     files.set_owner(found)
 

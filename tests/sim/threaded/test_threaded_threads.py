@@ -14,6 +14,7 @@ from threading import get_ident
 import pytest
 import trio
 
+from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.threaded import carriers, thread_state
 from killpoint.sim.world import World
@@ -256,3 +257,37 @@ def test_stepping_greenlets_from_a_second_thread_is_refused(monkeypatch):
     world.advance(1)
     with ThreadPoolExecutor(1) as pool, pytest.raises(RuntimeError, match="KILLPOINT_THREADS=real"):
         pool.submit(world.advance, 2).result()
+
+
+NAME_CHANGES = {
+    "create": (lambda: os.close(os.open("new", os.O_CREAT | os.O_EXCL)), FileExistsError),
+    "mkdir": (lambda: Path("new").mkdir(), FileExistsError),
+    "remove": (lambda: Path("old").unlink(), FileNotFoundError),
+    "rename": (lambda: Path("old").rename("new"), FileNotFoundError),
+}
+
+
+@pytest.mark.parametrize("operation", NAME_CHANGES)
+def test_a_call_sees_the_names_that_changed_at_its_injection_point(operation):
+    change, error = NAME_CHANGES[operation]
+    seen = []
+
+    def program(_host):
+        Path("old").touch()
+        time.sleep(1.0)
+        with pytest.raises(error):
+            change()
+        seen.append(operation)
+
+    def swap_files():
+        machine.disk.remove("old")
+        machine.disk.write("new", 0, b"")
+
+    world = World({"n1": program})
+    world.boot()
+    world.advance(0.5)
+    machine = world.machines["n1"]
+    machine.arm(ArmedFault(0, f"disk:{operation}", None, "", 1, swap_files))
+    world.advance(1.0)
+    world.tear_down()
+    assert seen == [operation]
