@@ -192,7 +192,12 @@ def messages(workers: Iterable[Worker], stop: Callable[[], bool] = lambda: False
     running = list(workers)
     while running and not stop():
         for worker in wait_for_any(running, POLL):
-            message = worker.receive()
+            try:
+                message = worker.receive()
+            except WorkerDiedError:
+                if stop():  # `timeout` and CI runners send SIGTERM to the whole process group
+                    return
+                raise
             if isinstance(message, _Finished):
                 running.remove(worker)
             else:

@@ -210,7 +210,15 @@ def check_determinism(
     struck = Counter(kind for answer in answers[0].values() for kind in answer.struck)
     crossed = Counter(name for answer in answers[0].values() for name in answer.crossed)
     number = min(differing, key=differing.index, default=None)
-    divergence = None if number is None else _diagnose(parameters, answers[0][number], answers[1][number])
+    divergence = None
+    if number is not None:
+        left, right = answers[0][number], answers[1][number]
+        try:
+            divergence = _diagnose(parameters, left, right)
+        except DeterminismWorkerError:
+            if not stop():
+                raise
+            divergence = Divergence(number, (left.digest, right.digest), "a cause that was not found before the interruption")
     covered = dict(sorted(struck.items())), dict(sorted(crossed.items()))
     never = tuple(name for name in make_empty_tally(kind).struck if name not in struck)
     never += tuple(name for name in kind.killpoints if name not in crossed)

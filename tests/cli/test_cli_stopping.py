@@ -129,3 +129,16 @@ def test_fail_fast_stops_a_sweep_at_its_first_failure_and_can_resume(killpoint: 
     rest = killpoint("crashes", "torn.py", "--kinds", "kill", "--resume", "--json")
     assert rest.document["next"] == rest.document["total"]
     assert rest.document["crashes"] > first.document["crashes"]
+
+
+@pytest.mark.slow
+@pytest.mark.real_processes
+def test_sigterm_to_the_process_group_interrupts_a_determinism_check() -> None:
+    ends_group = "import ctypes, signal\n    ctypes.CDLL(None).killpg(0, signal.SIGTERM)"
+    in_worker = f"def spinning(host):\n    if not IN_WORKER:\n        return\n    {ends_group}\n"
+    header = "import os\nIN_WORKER = os.getpid() != os.getpgid(0)\n"
+    Path("slow.py").write_text(header + SLOW.replace("def spinning(host):\n", in_worker))
+    command = [sys.executable, "-m", "killpoint", "determinism", "slow.py:Spinning", "--seeds", "2"]
+    ended = subprocess.run(command, capture_output=True, text=True, timeout=60, start_new_session=True, check=False)
+    assert ended.returncode == 130, ended.stderr
+    assert "cannot run" not in ended.stderr
