@@ -21,6 +21,7 @@ __all__ = [
     "event_text",
     "format_action_time",
     "format_count",
+    "format_speed",
     "idle_text",
     "instant",
     "kept_text",
@@ -69,6 +70,13 @@ def duration(time: float) -> str:
 def format_count(number: int, noun: str) -> str:
     """Format a number with its noun: `1 run`, `2,000 runs`."""
     return f"{number:,} {noun}{'' if number == 1 else 's'}"
+
+
+def format_speed(schedules: int, seconds: float) -> str:
+    """Format the speed of a search: `12.5 schedules/s`, or `4.0 s per schedule` if it is slow."""
+    if 0 < schedules < seconds:
+        return f"{seconds / schedules:,.1f} s per schedule"
+    return f"{schedules / max(seconds, 1e-9):.1f} schedules/s"
 
 
 def clean(text: str, limit: int = 400) -> str:

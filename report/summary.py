@@ -82,7 +82,9 @@ def _explain_columns(counts: Iterable[Mapping[str, int]]) -> list[RenderableType
 def _headline(tally: Tally) -> Text:
     wall = ""
     if tally.wall_seconds > 0:
-        wall = f" in {tally.wall_seconds:,.1f} s ({tally.virtual_seconds / tally.wall_seconds:,.0f} times real time)"
+        wall = f" in {tally.wall_seconds:,.1f} s"
+    if 0 < 2 * tally.wall_seconds <= tally.virtual_seconds:
+        wall += f" ({tally.virtual_seconds / tally.wall_seconds:,.0f} times real time)"
     return Text.assemble(
         (clean(tally.scenario, 60), "bold"),
         f"  {format_count(tally.schedules, 'schedule')}, {tally.virtual_seconds:,.0f} virtual seconds",

@@ -33,7 +33,7 @@ from ..explore.regressions import SavedFailure, saved_failures
 from ..explore.sources import edited_since
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
-from ..report.formatting import clean, format_count
+from ..report.formatting import clean, format_count, format_speed
 from ..report.stats import Tally, as_json
 from ..report.summary import short_summary, summary_table
 from ..sim.base.user_errors import AuthorError
@@ -208,8 +208,8 @@ class _Campaign:
             self.options.heartbeat.begin(f"schedule {self.next}")
         self._struck += struck
         passed = max(time.monotonic() - self._started, 1e-9)
-        speed = self.tally.schedules / passed
-        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed:.1f} schedules/s, {format_count(self._struck, 'fault')} injected"
+        speed = format_speed(self.tally.schedules, passed)
+        told = f"{self.tally.virtual_seconds:,.0f} virtual s, {speed}, {format_count(self._struck, 'fault')} injected"
         if self._timed:
             told = f"{format_count(self.tally.schedules, 'schedule')}, {told}"
             self._progress.update(self._task, completed=min(passed, MINUTE), told=told)

@@ -18,7 +18,7 @@ from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results
 from ..explore.generate import generate
 from ..properties.verdict import Status
-from ..report.formatting import format_count
+from ..report.formatting import format_count, format_speed
 from ..report.stats import Tally
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
@@ -80,8 +80,8 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
                 found.update(batch.found)
                 schedules += len(batch.tallies)
                 failures += len(batch.failures)
-                speed = schedules / max(time.monotonic() - began, 1e-9)
-                told = f"{speed:.1f} schedules/s, {format_count(failures, 'failure')}"
+                speed = format_speed(schedules, time.monotonic() - began)
+                told = f"{speed}, {format_count(failures, 'failure')}"
                 progress.update(task, advance=len(batch.tallies), told=told)
                 pulse.tell("exploring", before + schedules, total or before + schedules, told)
         report = results.report()

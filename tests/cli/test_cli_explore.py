@@ -162,7 +162,7 @@ def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: 
     monkeypatch.setattr("killpoint.cli.explore.ProgressLog", partial(ProgressLog, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
     lines = without_heartbeats(ended.err)
-    assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ schedules/s, \d+ faults injected", lines[0])
+    assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ (schedules/s|s per schedule), \d+ faults injected", lines[0])
     assert re.fullmatch(r"shrinking \d+/\d+ s: \d+ runs, \d+ actions left.*", lines[-1])
     assert killpoint("explore", REGISTER, "--seed", 3, "--json").err == ""
 

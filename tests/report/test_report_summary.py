@@ -10,6 +10,7 @@ from rich.console import Console
 
 from killpoint.properties.history import History, Incident
 from killpoint.properties.verdict import Status, Verdict
+from killpoint.report.formatting import format_speed
 from killpoint.report.stats import Tally, as_json
 from killpoint.report.summary import short_summary, summary_table
 from killpoint.sim.faults import Kill
@@ -276,6 +277,13 @@ def test_the_table_fits_the_terminal_and_says_everything(width: int) -> None:
     assert "verdict invalid 1 of 2 properties failed: " in flat
     assert "no order of the operations explains it" in flat
     assert "times real time" in flat
+    tally.wall_seconds = 3 * tally.virtual_seconds
+    assert "times real time" not in " ".join(drawn(tally, width).split())
+
+
+@pytest.mark.parametrize(("schedules", "seconds", "text"), [(25, 2.0, "12.5 schedules/s"), (2, 50.0, "25.0 s per schedule")])
+def test_a_slow_speed_is_shown_as_seconds_per_schedule(schedules, seconds, text):
+    assert format_speed(schedules, seconds) == text
 
 
 def test_a_wide_terminal_puts_operations_and_properties_side_by_side() -> None:
