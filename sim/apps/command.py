@@ -5,6 +5,7 @@ from __future__ import annotations
 import hashlib
 import os
 import re
+import shutil
 import site
 import sys
 import sysconfig
@@ -59,7 +60,7 @@ class Command:
 
     @cached_property
     def entry_point(self) -> str:
-        """The target, with a console script replaced by its function.  A module that can be run comes first."""
+        """The target, with a console script replaced by its function and an executable by its path.  A module that can be run comes first."""
         target = str(self.target)
         if not re.fullmatch(r"[\w-]+", target):
             return target
@@ -68,7 +69,9 @@ class Command:
         if spec is not None and (places is None or PathFinder.find_spec("__main__", list(places))):
             return target
         scripts = metadata.entry_points(group="console_scripts", name=target)
-        return next((f"{script.module}:{script.attr}" for script in scripts), target)
+        for script in scripts:
+            return f"{script.module}:{script.attr}"
+        return shutil.which(target, path=self.build_environment()["PATH"]) or target
 
     @cached_property
     def module_path(self) -> tuple[str, ...]:
@@ -82,7 +85,7 @@ class Command:
 
     def build_environment(self) -> dict[str, str]:
         """Return the environment variables of all hosts.  Each also gets its own `HOSTNAME`."""
-        env = {"HOME": HOME, "LANG": "C.UTF-8", "PATH": f"{Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin"}
+        env = {"HOME": HOME, "LANG": "C.UTF-8", "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin"}
         env |= {"TMPDIR": "/var/tmp", "PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}  # noqa: S108  # the host's own
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
         env |= {name: os.environ[name] for name in _INHERITED if name in os.environ}

@@ -58,7 +58,7 @@ def app(
     Args:
         target: `"package.module:function"` to call a function without arguments, `"package.module"` to run a module like `python -m`, or
             the path of a `.py` script.  An `async def` function runs on the scenario's `loop`.  A relative path starts at the folder of the
-            calling file, or else at the working directory.  With `process`, it may also be the name of a console script or a `.sh` script.
+            calling file, or else at the working directory.  With `process`, it may also be a `.sh` script, or the name of a command on `PATH`.
         args: The command-line arguments, `sys.argv[1:]`.
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  The real environment is not inherited.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with

@@ -78,7 +78,7 @@ class ProcessApp(ProcessProgram):
         self._zygotes[name]()
 
     def _find_preload(self, key: tuple[object, ...], name: str, servers: Mapping[str, Any], loop: str) -> Preload:
-        stored_as = "imports", key, self.command.module_path
+        stored_as = "imports/2", key, self.command.module_path
         entry = read_cache.load(stored_as)
         if entry is not None:
             with suppress(msgspec.ValidationError):

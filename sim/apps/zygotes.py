@@ -25,7 +25,9 @@ class Preload(msgspec.Struct, frozen=True):
     Attributes:
         modules: The modules to import, in order.
         origins: The file of each module that those may import, by name.
-        variables: The environment variables that differ in a host.
+        variables: The environment variables that differ when a Python process of a host begins.
+        changed: By module, the environment variables that the app has changed before or during its import.
+        libraries: The results of `ctypes.util.find_library`.
         sources: The real file of each module of the user's, by the path that a host imports.  They are only compiled.
         installed: The files of the other modules that the app imports.  Those that are not in `modules` are only compiled.
         executes_python: Whether the app starts Python by exec.  A fork of the zygote then takes such a process over.
@@ -34,6 +36,8 @@ class Preload(msgspec.Struct, frozen=True):
     modules: tuple[str, ...] = ()
     origins: Mapping[str, str] = {}
     variables: tuple[str, ...] = ()
+    changed: Mapping[str, tuple[str, ...]] = {}
+    libraries: Mapping[str, str | None] = {}
     sources: Mapping[str, str] = {}
     installed: Mapping[str, str] = {}
     executes_python: bool = False
@@ -54,7 +58,12 @@ def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], No
     late = {text.partition(" ")[0] for kind, text in notes if kind == "late-import"}
     origins = {name: origin for name, origin in installed.items() if name.partition(".")[0] not in excluded and name not in late}
     executes_python = any(kind == "inherited" for kind, _ in notes)
-    preload = Preload(tuple(origins), origins, _list_variables(command, notes), sources, installed, executes_python)
+    changed: dict[str, tuple[str, ...]] = {}
+    for name, _, variable in (text.partition(" ") for kind, text in notes if kind == "variable"):
+        changed[name] = (*changed.get(name, ()), variable)
+    searches = (text.rpartition(" ") for kind, text in notes if kind == "library")
+    libraries = {name: found or None for name, _, found in searches}
+    preload = Preload(tuple(origins), origins, _list_variables(command, notes), changed, libraries, sources, installed, executes_python)
     while True:
         output = _start(command, loop, preload, learns=False, is_trial=True).early_output or ""
         try:
@@ -70,11 +79,11 @@ def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], No
 
 
 def _list_variables(command: Command, notes: Mapping[tuple[str, str], None]) -> tuple[str, ...]:
-    """Return the environment variables that the app sets, in Python or before it executes Python."""
+    """Return the environment variables that the app sets before it executes Python."""
     usual = {f"{name}={value}" for name, value in command.build_environment().items()}
     names = ["HOSTNAME"]
     for kind, text in notes:
-        if kind == "variable" or (kind == "inherited" and text not in usual):
+        if kind == "inherited" and text not in usual:
             names.append(text.partition("=")[0])
     return tuple(dict.fromkeys(names))
 

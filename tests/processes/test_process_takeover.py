@@ -1,6 +1,8 @@
 """Python that an app starts by exec: a fork of the zygote takes it over, and behaves as a new interpreter does."""
 
+import sys
 import textwrap
+from pathlib import Path
 
 import pytest
 from process_runs import play, printed
@@ -111,3 +113,9 @@ def test_a_command_that_a_fork_cannot_reproduce_gets_a_new_interpreter(family):
     record = play(family(parent, "print(is_preloaded, __debug__, configured.MODE, pure.OWNER)"), seconds=12.0)
     usual, optimized = "True True None installed", "False False None installed"
     assert printed(record) == [usual, optimized, optimized, "False True late installed", "False True None local"]
+
+
+def test_another_path_to_the_same_interpreter_is_taken_over(family, monkeypatch):
+    python = Path(sys.executable)
+    monkeypatch.setattr(sys, "executable", f"{python.parent}/../{python.parent.name}/{python.name}")
+    assert printed(play(family("python child.py", "print(is_preloaded)", "start.sh"))) == ["True"]

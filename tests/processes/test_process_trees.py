@@ -167,6 +167,10 @@ def test_an_edited_module_is_used_by_the_next_run(script, tmp_path):
         assert printed(play(hosts)) == [text]
 
 
+def test_an_executable_on_the_path_can_be_the_target():
+    assert printed(play({"a": app("date", args=["+%Y %Z"], process=True)})) == ["2026 UTC"]
+
+
 def test_a_shell_script_and_a_console_script_can_be_the_target(script):
     assert printed(play({"a": script('sleep 1; exec python -c "print(1, $1)"', "start.sh", args=["2"])})) == ["1 2"]
     pytest.importorskip("django")

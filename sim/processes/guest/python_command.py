@@ -74,7 +74,8 @@ def _find_executable(name: str, environment: dict[str, str]) -> str:
 
 
 def _is_acceptable(command: Command, variables: Collection[str], modules: Collection[str]) -> bool:
-    if os.path.dirname(command.executable) != os.path.dirname(sys.executable):  # another folder means other packages
+    folders = {os.path.realpath(os.path.dirname(executable)) for executable in (command.executable, sys.executable)}
+    if len(folders) > 1:  # another folder means other packages
         return False
     for name in {*os.environ, *command.environment}:
         is_equal = os.environ.get(name) == command.environment.get(name)

@@ -69,22 +69,54 @@ class _UvloopFinder:
 
 
 def learn_imports() -> None:
-    """Report each module that is loaded, and each environment variable that is set."""
+    """Report each module that is loaded, the environment variables that have been changed meanwhile, and each search for a C library."""
     bootstrap: Any = sys.modules["_frozen_importlib"]
     load = bootstrap._load_unlocked
+    initial = dict(os.environb)
+    changed: dict[str, None] = {}
+    importing: list[str] = []
 
     def note_and_load(spec: ModuleSpec) -> object:
         # A module that is imported after these have patched the standard library must not be imported before.
         is_late = any(name in sys.modules or spec.name == name for name in ("gevent", "eventlet"))
         note("late-import" if is_late else "import", f"{spec.name} {spec.origin or ''}")
-        return load(spec)
+        for variable in list(changed):
+            note("variable", f"{spec.name} {variable}")
+        importing.append(spec.name)
+        try:
+            module = load(spec)
+        finally:
+            importing.remove(spec.name)
+        if spec.name == "ctypes.util":
+            _learn_libraries(module)
+        return module
 
     def note_variable(event: str, arguments: tuple[Any, ...]) -> None:
-        if event in ("os.putenv", "os.unsetenv"):
-            note("variable", os.fsdecode(arguments[0]))
+        if event not in ("os.putenv", "os.unsetenv"):
+            return
+        variable = os.fsdecode(arguments[0])
+        value = arguments[1] if event == "os.putenv" else None
+        if value == initial.get(arguments[0]):
+            changed.pop(variable, None)
+            return
+        changed[variable] = None
+        for module in importing:
+            note("variable", f"{module} {variable}")
 
     bootstrap._load_unlocked = note_and_load
     sys.addaudithook(note_variable)
+
+
+def _learn_libraries(util: Any) -> None:
+    search = util.find_library
+
+    def search_and_note(name: str) -> str | None:
+        found: str | None = search(name)
+        note("library", f"{name} {found or ''}")
+        note("path", "/etc/ld.so.cache")  # a static executable has read it
+        return found
+
+    util.find_library = search_and_note
 
 
 def _run_next_sitecustomize() -> None:

@@ -3,8 +3,9 @@
 The argument is the path of a JSON file that `apps/zygotes.py` has written.
 
 A module is imported before the fork only if its import touches nothing that differs between starts: the clock, entropy, the process id, the
-host's name and files, sockets, threads, or an environment variable that the app sets.  The preloaded library counts those.  If a module does,
-or fails, or needs one that is left out, this process prints the names of the others and ends.  The caller then tries again with them.
+host's name and files, sockets, threads, or an environment variable that the app has changed by then.  The preloaded library counts most of
+those.  If a module does, or fails, or needs one that is left out, this process prints the names of the others and ends.  The caller then
+tries again with them.
 """
 
 from __future__ import annotations
@@ -14,14 +15,15 @@ import gc
 import importlib
 import json
 import os
+import random
 import runpy
 import sys
 import time
-from collections.abc import Awaitable, Collection, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Awaitable, Collection, Iterable, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from functools import partial, reduce
 from importlib.machinery import ModuleSpec, SourceFileLoader
-from types import CodeType
+from types import CodeType, FrameType
 from typing import Any
 
 _library = ctypes.PyDLL(None)
@@ -29,10 +31,13 @@ _hooks: Any = sys.modules.get("sitecustomize")
 _bootstrap: Any = sys.modules["_frozen_importlib"]
 
 _HARMLESS = {
+    "babel.localtime": "looks for a file that is named like the time zone",
     "billiard.process": "draws a key that `_renew_state` replaces",
     "dateutil.parser._parser": "reads the current year",
     "opentelemetry.": "draws keys that never leave the process",
-    "pydantic_core.": "seeds its hash tables",
+    "pydantic_core": "seeds its hash tables",
+    "rich.style": "draws the first id for links in a terminal",
+    "urllib3.util.connection": "tests for IPv6, which `_renew_state` repeats",
 }
 """The prefixes of modules whose touches cannot matter.  Popular packages import them, and would otherwise be left out with them."""
 
@@ -41,53 +46,100 @@ class _LeftOutError(BaseException):
     """Ends the import of a module that each start must import itself.  Handlers for optional imports do not catch it."""
 
 
-class _Preloader:
-    """Imports modules.  `origins` has the file of each allowed one by name, and `variables` are those that differ in a host."""
+def _is_standard(module: str) -> bool:
+    return module.partition(".")[0] in sys.stdlib_module_names
 
-    def __init__(self, origins: Mapping[str, str], variables: Collection[str]) -> None:
+
+class _Preloader:
+    """Imports modules.  The arguments are the fields of `Preload` in `apps/zygotes.py`.
+
+    Attributes:
+        generators: The generators that were seeded with entropy, and the state of each after its latest known use.
+    """
+
+    def __init__(
+        self,
+        origins: Mapping[str, str],
+        variables: Collection[str],
+        changed: Mapping[str, Collection[str]],
+        libraries: Mapping[str, str | None],
+    ) -> None:
         self.is_clean = True
+        self.left_out: dict[str, None] = {}
+        self.generators: list[tuple[random.Random, object]] = [(random._inst, random.getstate())]
         self._origins = origins
         self._variables = variables
-        self.left_out: dict[str, None] = {}
-        self._reads = 0
+        self._changed = changed
+        self._libraries = libraries
+        self._urandom = os.urandom
+        self._importing: list[str] = []
+        self._misled: set[str] = set()
+        """The modules that have read an environment variable whose value differs in a host."""
+        self._correction = 0
+        """The touches that the library cannot see, minus the harmless ones that it has counted."""
         self._by_children = 0
         """The touches of the modules that the current one has imported."""
 
     def _count_touches(self) -> int:
+        for index, (generator, state) in enumerate(self.generators):
+            if random.Random.getstate(generator) != state:
+                self.generators[index] = generator, random.Random.getstate(generator)
+                self._correction += 1
         descriptors = len(os.listdir("/proc/self/fd"))  # noqa: PTH208
-        return int(_library.lockstep_count_touches()) + self._reads + descriptors
+        return int(_library.lockstep_count_touches()) + self._correction + descriptors
+
+    def _draw_entropy(self, size: int) -> bytes:
+        """Stand in for `os.urandom`.  A harmless module stays harmless when another one calls it during an import."""
+        frame: FrameType | None = sys._getframe(1) if self._importing else None
+        while frame is not None and _is_standard(frame.f_globals.get("__name__", "")):
+            frame = frame.f_back
+        if frame is not None and frame.f_globals.get("__name__", "").startswith(tuple(_HARMLESS)):
+            self._correction -= 1
+        return self._urandom(size)
 
     def watch_clocks(self) -> None:
         """Count the readings of the monotonic clock too.  Modules keep the wrappers, so this is only for a process that never forks."""
 
         def count_and_call(function: Any, *arguments: object) -> object:
-            self._reads += 1
+            self._correction += 1
             return function(*arguments)
 
         for name in ("monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "clock_gettime", "clock_gettime_ns"):
             setattr(time, name, partial(count_and_call, getattr(time, name)))
 
     def _load(self, spec: ModuleSpec, load: Any) -> object:
-        is_standard = spec.name.partition(".")[0] in sys.stdlib_module_names
+        is_standard = _is_standard(spec.name)
         is_known = self._origins.get(spec.name) == (spec.origin or "")
         if spec.name in self.left_out or not (is_known or is_standard):
             self.is_clean = False
             raise _LeftOutError
         before, outer, self._by_children = self._count_touches(), self._by_children, 0
+        self._importing.append(spec.name)
         try:
             module = load(spec)
+            self._prepare(spec.name, module)
         except ImportError:
             raise  # the importer may expect it
         except BaseException:  # noqa: BLE001  # each start imports it, and gets the error there
             self._leave_out(spec.name)
             raise _LeftOutError from None
         finally:
+            self._importing.pop()
             total = self._count_touches() - before
             own, self._by_children = total - self._by_children, outer + total
-        if own and not is_standard and not spec.name.startswith(tuple(_HARMLESS)):  # `_renew_state` repairs the standard library
+        has_touched = own != 0 and not spec.name.startswith(tuple(_HARMLESS))
+        if not is_standard and (has_touched or spec.name in self._misled):  # `_renew_state` repairs the standard library
             self._leave_out(spec.name)
             raise _LeftOutError
         return module
+
+    def _prepare(self, name: str, module: Any) -> None:
+        """Keep a module that has just been loaded from touching anything when its importers call it."""
+        if name == "pydantic_core":
+            module.SchemaValidator({"type": "str"})  # the first one draws the seed
+        elif name == "ctypes.util":
+            search, known = module.find_library, self._libraries
+            module.find_library = lambda name: known[name] if name in known else search(name)  # a search starts a process
 
     def _leave_out(self, name: str) -> None:
         self.is_clean = False
@@ -100,20 +152,34 @@ class _Preloader:
 
     def run(self, names: Sequence[str]) -> list[str]:
         """Import the modules, and return the names of those that are loaded."""
-        load, environment = _bootstrap._load_unlocked, type(os.environ)
-        read = environment.__getitem__
+        load, read, seed = _bootstrap._load_unlocked, type(os.environ).__getitem__, random.Random.seed
 
-        def count_and_read(variables: Any, name: Any) -> Any:
-            self._reads += name in self._variables
+        def note_and_read(variables: Any, name: Any) -> Any:
+            for module in self._importing[-1:]:
+                if name in self._variables or name in self._changed.get(module, ()):
+                    self._misled.add(module)
             return read(variables, name)
 
-        _bootstrap._load_unlocked = lambda spec: self._load(spec, load)
-        environment.__getitem__ = count_and_read  # type: ignore[method-assign]
-        for name in names:
-            with suppress(Exception, _LeftOutError):
-                importlib.import_module(name)
-        _bootstrap._load_unlocked = load
-        environment.__getitem__ = read  # type: ignore[method-assign]
+        def seed_later(generator: random.Random, a: Any = None, version: int = 2) -> None:
+            """Leave the entropy to `_renew_state`.  Only a number that is drawn before then is a touch."""
+            is_deferred = a is None and bool(self._importing)
+            seed(generator, len(self.generators) if is_deferred else a, version)
+            if is_deferred:
+                self.generators.append((generator, random.Random.getstate(generator)))
+
+        hooks = [
+            (_bootstrap, "_load_unlocked", lambda spec: self._load(spec, load)),
+            (type(os.environ), "__getitem__", note_and_read),
+            (random.Random, "seed", seed_later),
+            (os, "urandom", self._draw_entropy),
+        ]
+        with ExitStack() as restore:
+            for owner, attribute, hook in hooks:
+                restore.callback(setattr, owner, attribute, getattr(owner, attribute))
+                setattr(owner, attribute, hook)
+            for name in names:
+                with suppress(Exception, _LeftOutError):
+                    importlib.import_module(name)
         return [name for name in names if self._is_loaded(name)]
 
 
@@ -151,12 +217,15 @@ def _read_entry_points() -> None:
     metadata.PathDistribution.entry_points = property(find)
 
 
-def _renew_state() -> None:
-    """Give the standard library the state that it would have computed in this process."""
+def _renew_state(generators: Iterable[random.Random]) -> None:
+    """Give the modules the state that they would have computed in this process."""
     modules: Mapping[str, Any] = sys.modules
     sys.dont_write_bytecode = True
-    if "random" in modules:
-        modules["random"].seed()
+    for generator in generators:
+        random.Random.seed(generator)
+    with suppress(KeyError, AttributeError):
+        connection = modules["urllib3.util.connection"]
+        connection.HAS_IPV6 = connection._has_ipv6("::1")
     if "platform" in modules:
         modules["platform"]._uname_cache = None
     for name in ("multiprocessing.process", "billiard.process"):
@@ -170,7 +239,7 @@ def _run_target(target: str, loop: str) -> object:
         runpy.run_path(target, run_name="__main__")
         return None
     if target.startswith("/"):
-        command = sys.argv if os.access(target, os.X_OK) else ["/bin/sh", *sys.argv]
+        command = [target, *sys.argv[1:]] if os.access(target, os.X_OK) else ["/bin/sh", *sys.argv]
         os.execv(command[0], command)  # noqa: S606
     module, _, function = target.partition(":")
     if not function:
@@ -197,7 +266,7 @@ def main() -> None:
         settings = json.load(file)
     sys.argv = settings["argv"]
     del sys.path[0]
-    preloader = _Preloader(settings["origins"], settings["variables"])
+    preloader = _Preloader(settings["origins"], settings["variables"], settings["changed"], settings["libraries"])
     if settings["is_trial"]:
         preloader.watch_clocks()
     loaded = preloader.run(settings["modules"])
@@ -212,6 +281,7 @@ def main() -> None:
     commands: Any = importlib.import_module("python_command") if settings["executes_python"] else None
     sys.modules.pop("python_command", None)
     modules = frozenset(loaded)
+    generators = [generator for generator, _ in preloader.generators]
     os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     gc.collect()
     gc.freeze()  # a collection in a fork would copy every page
@@ -219,10 +289,10 @@ def main() -> None:
 
     if is_successor:
         command = commands.take_over(_library, settings["variables"], modules)
-        _renew_state()
+        _renew_state(generators)
         commands.run(command)
         return
-    _renew_state()
+    _renew_state(generators)
     os.environ["HOSTNAME"] = os.uname().nodename
     if settings["learns"]:
         os.environ[_hooks.LEARNS] = "1"

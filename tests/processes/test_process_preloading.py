@@ -1,0 +1,88 @@
+"""The modules that a zygote imports early, and the state that each start still gets for itself."""
+
+import textwrap
+
+import pytest
+from process_runs import play, printed
+
+pytestmark = pytest.mark.slow
+
+
+@pytest.fixture
+def install(tmp_path, monkeypatch):
+    """Return a function that installs modules, given their sources by name."""
+    packages = tmp_path / "site-packages"
+    packages.mkdir()
+    monkeypatch.syspath_prepend(packages)
+
+    def write(**sources):
+        for name, source in sources.items():
+            (packages / f"{name}.py").write_text(textwrap.dedent(source))
+
+    return write
+
+
+def test_a_variable_matters_only_to_the_modules_that_are_imported_while_it_is_changed(script, install):
+    install(**dict.fromkeys(("before", "during", "after"), "import os\nMODE = os.environ.get('MODE')"))
+    source = """
+        import os, sys
+        print([name for name in ("before", "during", "after") if name in sys.modules])
+        import before
+        os.environ["MODE"] = "set"
+        import during
+        del os.environ["MODE"]
+        import after
+        print(before.MODE, during.MODE, after.MODE)
+    """
+    assert printed(play({"a": script(source)})) == ["['before', 'after']", "None set None"]
+
+
+def test_a_module_that_sets_a_variable_keeps_the_value_of_the_app(script, install):
+    install(defaults="import os\nMODE = os.environ.setdefault('MODE', 'default')")
+    source = "import os\nos.environ['MODE'] = 'set'\nimport defaults\nprint(defaults.MODE)"
+    assert printed(play({"a": script(source)})) == ["set"]
+
+
+def test_a_generator_is_seeded_in_each_start_and_no_number_is_drawn_early(script, install):
+    install(
+        keeps="import random\nOWN, FIXED = random.Random(), random.Random(1)",
+        draws="import random\nNUMBER = random.random()",
+        draws_own="import random\nNUMBER = random.Random().random()",
+    )
+    source = """
+        import sys
+        early = [name for name in ("keeps", "draws", "draws_own") if name in sys.modules]
+        import keeps, draws, draws_own
+        print(keeps.OWN.random(), draws.NUMBER, draws_own.NUMBER, keeps.FIXED.random(), *early)
+    """
+    program = script(source)
+    one, other = (line.split() for line in printed(play({"a": program, "b": program})))
+    assert len({*one[:3], *other[:3]}) == 6
+    assert one[3:] == other[3:] == ["0.13436424411240122", "keeps"]
+
+
+def test_a_module_that_searches_for_a_c_library_is_imported_early(script, install):
+    install(binding="from ctypes.util import find_library\nNAME = find_library('c')")
+    source = "import sys\nearly = 'binding' in sys.modules\nimport binding\nprint(early, binding.NAME)"
+    assert printed(play({"a": script(source)})) == ["True libc.so.6"]
+
+
+def test_urllib3_is_imported_early_and_finds_ipv6(script):
+    pytest.importorskip("urllib3")
+    source = "import sys\nearly = 'urllib3' in sys.modules\nimport urllib3\nprint(early, urllib3.util.connection.HAS_IPV6)"
+    assert printed(play({"a": script(source)})) == ["True True"]
+
+
+@pytest.mark.parametrize(
+    ("package", "source"),
+    [
+        ("pydantic", "import pydantic\nclass Order(pydantic.BaseModel):\n    number: int"),
+        ("opentelemetry.context", "from opentelemetry.context import create_key\nKEY = create_key('order')"),
+        ("trio", "import trio"),
+        ("rich", "import rich.console"),
+    ],
+)
+def test_a_module_that_builds_on_a_popular_package_is_imported_early(script, install, package, source):
+    pytest.importorskip(package)
+    install(library=source)
+    assert printed(play({"a": script("import sys\nprint('library' in sys.modules)\nimport library")})) == ["True"]
