@@ -166,7 +166,9 @@ def _make_context(
     calibration: Calibration, seed: int, number: int, mutant: str | None, budget: str | None, where: Sequence[InjectionPoint] | None
 ) -> Context:
     def selects(key: str, count: int) -> bool:
-        return where is None and (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
+        if where is not None or not count:
+            return False
+        return (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
 
     return Context(
         calibration,

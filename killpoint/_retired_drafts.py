@@ -42,7 +42,7 @@ class Traits(NamedTuple):
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
         """Return the traits of a numbered schedule."""
-        return cls(*(keyed_integer(seed, key, number) % ONE_IN[key] == 0 for key in _TRAIT_KEYS))
+        return cls(*(bool(ONE_IN[key]) and keyed_integer(seed, key, number) % ONE_IN[key] == 0 for key in _TRAIT_KEYS))
 
 
 _TRAIT_KEYS = ("sleep", "limp", "straggle", "relapse rounds", "once", "partial", "rivals", "bridge")
@@ -62,7 +62,7 @@ class Draft:
         where: Sequence[InjectionPoint] | None = None,
         traits: Traits = Traits(),  # noqa: B008  # immutable
     ) -> None:
-        selected = dict(zip(_TRAIT_KEYS, traits, strict=True))
+        selected = dict(zip(_TRAIT_KEYS, traits, strict=True)) | {"contention": traits.partial}
 
         def selects(key: str, _count: int) -> bool:
             return selected.get(key, False)

@@ -25,9 +25,11 @@ from .stale_leader import stale_leader
 
 __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
 
-ONE_IN = {"sleep": 8, "limp": 2, "straggle": 6, "relapse rounds": 16, "once": 3, "partial": 6, "rivals": 5, "bridge": 10}
-ONE_IN |= {"relapse": 12, "burst": 8, "chains": 2, "other chains": 8, "held": 2, "stop writing": 4, "read again": 3}
-"""For each key, the N such that the key selects one schedule in N."""
+ONE_IN = {"limp": 2, "straggle": 6, "relapse rounds": 16, "partial": 6, "bridge": 10, "burst": 8}
+ONE_IN |= {"chains": 2, "other chains": 8, "held": 2, "stop writing": 4, "read again": 3}
+# No search of `benchmarks/ablation.py` was slower without these.  They run when they are named, or when a `Context` selects their key.
+ONE_IN |= dict.fromkeys(("sleep", "once", "rivals", "contention", "relapse"), 0)
+"""For each key, the N such that the key selects one schedule in N.  With 0 it selects none."""
 
 
 def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
@@ -42,7 +44,7 @@ def _is_chained(ctx: Context) -> bool:
 
 
 _TIMED = first_of(
-    _if_selected("partial", when(lambda ctx: ctx.adds_faults and can_contend(ctx), chance(0.7, quorum_contention))),
+    _if_selected("contention", when(lambda ctx: ctx.adds_faults and can_contend(ctx), chance(0.7, quorum_contention))),
     _if_selected("bridge", bridge_restart),
     _if_selected("rivals", stale_leader),
     _if_selected("relapse rounds", double_crash),

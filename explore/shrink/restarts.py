@@ -63,10 +63,10 @@ def generate_contention(scenario: type[Scenario], seed: int, *, mutant: str | No
     random = Random(keyed_integer(seed, "contended"))
     mix = fault_mix(scenario, mutant)
     bridged = bridged and "partition" in mix.names() and bool(with_tag(mix, scenario.cast(), "crash")) and has_quorum_contention(scenario)
-    chosen = "bridge" if bridged else "partial"
+    chosen = ("bridge",) if bridged else ("partial", "contention")
 
     def selects(key: str, _count: int) -> bool:
-        return key == chosen
+        return key in chosen
 
     ctx = Context(calibrate(scenario), random, seed=seed, mutant=mutant, budget=None, where=None, selects=selects, arguments=draw_argument)
     return apply_nemesis(ctx, DEFAULT_WITHOUT_REWRITES)
