@@ -336,9 +336,13 @@ class LockstepEngine:
 
 
 def find_work(frame: FrameType | None) -> str:
-    """Return `describe_work` if the innermost frame of a stack waits for a host's processes, and otherwise ""."""
+    """Return what real processes do if the innermost frame of a stack waits for them, and otherwise ""."""
     if frame is None or not frame.f_code.co_filename.endswith(("/protocol.py", "/stuck.py", "/fork_server.py")):
         return ""
-    while frame is not None and frame.f_code is not LockstepEngine.slice.__code__:
+    while frame is not None:
+        if frame.f_code is ForkServer.__init__.__code__:
+            return "imports before the first start"
+        if frame.f_code is LockstepEngine.slice.__code__:
+            return str(frame.f_locals["self"].describe_work())
         frame = frame.f_back
-    return "" if frame is None else str(frame.f_locals["self"].describe_work())
+    return ""

@@ -1,9 +1,13 @@
 """The modules that a zygote imports early, and the state that each start still gets for itself."""
 
+import sys
 import textwrap
 
 import pytest
 from process_runs import play, printed
+
+from killpoint.sim.processes import find_work
+from killpoint.sim.processes.fork_server import ForkServer
 
 pytestmark = pytest.mark.slow
 
@@ -86,3 +90,16 @@ def test_a_module_that_builds_on_a_popular_package_is_imported_early(script, ins
     pytest.importorskip(package)
     install(library=source)
     assert printed(play({"a": script("import sys\nprint('library' in sys.modules)\nimport library")})) == ["True"]
+
+
+def test_the_profile_of_a_slow_search_names_the_early_imports(script, monkeypatch):
+    await_answer, found = ForkServer._await_answer, []
+
+    def sample_and_wait(server):
+        found.append(find_work(sys._getframe(1)))
+        return await_answer(server)
+
+    monkeypatch.setattr(ForkServer, "_await_answer", sample_and_wait)
+    play({"a": script("pass")})
+    assert found[0] == "imports before the first start"
+    assert "starts of processes" in found
