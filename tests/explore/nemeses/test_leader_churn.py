@@ -78,7 +78,7 @@ def test_many_schedules_replace_leaders_again_and_again() -> None:
 
 @pytest.mark.usefixtures("without_chains")
 def test_some_schedules_disturb_the_leader_once_and_then_only_call(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(ONE_IN, "rivals", 10**9)
+    monkeypatch.setitem(ONE_IN, "once", 3)
     single = 0
     for number in range(200):
         actions = generate(CivicTrust, 3, number, nemesis=DEFAULT).actions

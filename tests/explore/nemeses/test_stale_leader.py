@@ -9,7 +9,7 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, faults, operation, unique
 from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
-from killpoint.explore.generate import Draft, Traits, calibrate, draw_schedule, generate
+from killpoint.explore.generate import Draft, Traits, generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.stale_leader import StaleLeader
@@ -122,13 +122,13 @@ class LongestLogWins(Replicated):
 
 
 def rivalries(scenario, examples):
-    return (draw_schedule(calibrate(scenario), 0, number).schedule for number in range(examples) if Traits.of(0, number).rivals)
+    return (generate(scenario, 0, number, nemesis="stale-leader") for number in range(examples))
 
 
 @pytest.mark.usefixtures("without_chains")
 def test_planned_calls_mostly_share_a_key_and_the_network_is_not_slow():
     keys = []
-    for schedule in rivalries(Replicated, 150):
+    for schedule in rivalries(Replicated, 30):
         keys.append([action.arguments["key"] for action in schedule.actions if isinstance(action, Call)])
         assert schedule.noise.latency < SLOW_NETWORK
     assert sum(max(map(some.count, some)) for some in keys) > 0.8 * sum(map(len, keys))
@@ -148,7 +148,7 @@ def test_a_system_without_leaders_has_no_such_schedules(monkeypatch):
 
 @pytest.mark.slow
 def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
-    records = (run(schedule, LongestLogWins) for schedule in rivalries(LongestLogWins, 1000))
+    records = (run(schedule, LongestLogWins) for schedule in rivalries(LongestLogWins, 400))
     small = shrink(LongestLogWins, next(record for record in records if record.failure is not None), budget=300)
     assert run(small.schedule, LongestLogWins).failure.name == "Linearizable(KeyValue)"
     assert run(small.schedule, Replicated).failure is None
@@ -156,4 +156,4 @@ def test_a_new_leader_that_takes_the_longest_log_is_found_by_what_clients_see():
 
 @pytest.mark.slow
 def test_a_new_leader_that_takes_the_log_of_the_latest_view_survives():
-    assert [schedule for schedule in rivalries(Replicated, 300) if run(schedule, Replicated).failure is not None] == []
+    assert [schedule for schedule in rivalries(Replicated, 60) if run(schedule, Replicated).failure is not None] == []
