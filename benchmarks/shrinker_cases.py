@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.generate import Traits, generate
+from killpoint.explore.generate import generate
 from killpoint.sim.faults import Kill, Pause, PowerLoss
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule
@@ -47,10 +47,9 @@ def searched(reference: str, schedules: Callable[[type[Scenario]], Iterable[Sche
     return find
 
 
-def generated(reference: str, trait: str = "") -> Case:
-    """Return the case of the first failing schedule of seed 0.  With `trait`, search only the schedules that have it."""
-    numbers = [number for number in range(2000) if not trait or getattr(Traits.of(0, number), trait)]
-    return searched(reference, lambda scenario: (generate(scenario, 0, number) for number in numbers))
+def generated(reference: str, nemesis: str | None = None) -> Case:
+    """Return the case of the first failing schedule of seed 0.  `nemesis` has the names of the nemeses that draw the schedules."""
+    return searched(reference, lambda scenario: (generate(scenario, 0, number, nemesis=nemesis) for number in range(2000)))
 
 
 def kill(at: float, target: str, duration: float, point: str = "") -> Inject:
@@ -117,7 +116,7 @@ CASES: dict[str, Case] = {
     "test-replicated-register": generated("replicated_register:ReplicatedRegister"),
     "test-every-tenth-message": generated("test_resample:Counting"),
     "test-late-copy": generated("test_late_messages:BriefMemory"),
-    "test-forgotten-promise": generated("test_bridge_restart:ForgetsPromises", "bridged"),
-    "test-partial-broadcast": generated("test_quorum_contention:AcceptDoesNotPromise", "partial"),
-    "test-stale-leader": generated("test_stale_leader:LongestLogWins", "rivals"),
+    "test-forgotten-promise": generated("test_bridge_restart:ForgetsPromises", "bridge-restart"),
+    "test-partial-broadcast": generated("test_quorum_contention:AcceptDoesNotPromise", "quorum-contention,partial-broadcasts"),
+    "test-stale-leader": generated("test_stale_leader:LongestLogWins", "stale-leader"),
 }

@@ -10,7 +10,7 @@ from explore_scenarios import OneServer
 
 from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
-from killpoint.explore.generate import Traits, generate
+from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.quorum_contention import LEAST, MOST, draw_lateness, plan_contention
@@ -154,7 +154,9 @@ def test_the_shrinker_tries_contention_under_partial_broadcasts_for_a_failure_th
 
 def failures(scenario, examples):
     """Yield the failing runs among the first `examples` schedules, skipping schedules without partial broadcasts."""
-    records = (run(generate(scenario, 0, number), scenario) for number in range(examples) if Traits.of(0, number).partial)
+    records = (
+        run(generate(scenario, 0, number, nemesis="quorum-contention,partial-broadcasts"), scenario) for number in range(examples // 6)
+    )
     return (record for record in records if record.failure is not None)
 
 
