@@ -83,9 +83,9 @@ def test_the_script_of_the_file_system_page_fails_under_posix_only(paste, shell)
 
 @pytest.mark.slow
 def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
-    page = "docs/how-to/read-a-crash-report.md"
+    page = "docs/how-to/crash-sweep.md"
     paste(page)
-    command, *shown = blocks(page, "console")[0].splitlines()
+    command, *shown = blocks(page, "console")[-1].splitlines()
     report = "\n".join(line for line in shown if line != "...")
     found = shell(command.removeprefix("$ ")).stdout
     assert report in found
@@ -93,7 +93,7 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
     assert report in shell(replay).stdout
     (suggestion,) = json.loads(shell(f"{replay} --json").stdout)["crash_report"]["suggestions"]
     assert suggestion["source"] == {"file": "store.py", "line": 9, "function": "main", "caller": None}
-    (fix,) = blocks(page, "py")
+    fix = blocks(page, "py")[-1]
     paste(page, fix.splitlines(keepends=True)[0], fix)
     assert shell(command.removeprefix("$ ")).returncode == 0
 

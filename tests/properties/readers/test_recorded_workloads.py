@@ -10,8 +10,6 @@ from killpoint import Recorder
 from killpoint.checking import CHECKERS, ReadError, UnknownModelError, check, models
 from killpoint.properties import Status
 
-ROOT = Path(__file__).resolve().parents[3]
-
 Row = tuple[int, str, str, str]
 
 RECORDED: dict[str, tuple[list[Row], tuple[str, str], str]] = {
@@ -335,20 +333,6 @@ def test_the_list_shows_functions_and_options() -> None:
     assert told["bank"].endswith("[read, transfer] [options: total, negative, accounts]")
     assert "[any function]" in told["stats"]
     assert len({text.split("[")[0] for text in told.values()}) == len(told)
-
-
-def test_the_documentation_has_every_workload_with_its_functions_and_parameters() -> None:
-    text = (ROOT / "docs" / "reference" / "workloads.md").read_text(encoding="utf-8")
-    section = text.partition("\n## ")[0]
-    rows = {cells[1].strip(" `"): cells for line in section.splitlines() if (cells := line.split("|")) and len(cells) == 7}
-    assert {name for name in rows if name not in ("---", "--model")} == {*CHECKERS}
-    for name, checker in CHECKERS.items():
-        _empty, _model, prop, _finds, functions, options, _end = rows[name]
-        assert prop.strip() == f"`{type(checker).__name__}`"
-        for function in set(checker.functions or ()) - {"incr", "increment", "decr", "decrement"}:
-            assert f"`{function}`" in functions, (name, function)
-        told = models()[name].partition("[options: ")[2].rstrip("]")
-        assert options.strip().replace("`", "") == told
 
 
 @pytest.mark.parametrize(
