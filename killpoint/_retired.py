@@ -21,7 +21,7 @@ from .explore.nemeses.leader_churn import LeaderChurn
 from .explore.nemeses.leader_pause import LeaderPause
 from .explore.nemeses.pause_race import PauseRace
 from .explore.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, run_sweep
-from .properties._support.batch_monitor import BatchProperty, add_scenario_advice
+from .properties.batch_monitor import BatchProperty, add_scenario_advice
 from .properties.readers.errors import ReadError
 from .properties.readers.field_names import TIMES, UnknownFields, normalize_field_name
 from .properties.readers.jepsen import add_operation_map

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
-from .analysis.run_tables import Trace, Verdicts, fault_table, operation_table
 from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.explain.annotate import annotate_run
@@ -32,13 +31,14 @@ from .properties.graph_events import merge_events
 from .properties.history import History
 from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
-from .report.causal_past import fault_events, past_lines
-from .report.notes import note_lines
-from .report.races import RaceReport, race_report_lines
-from .report.spacetime import spacetime_fragment, spacetime_html
-from .report.statements import StatementReport, statement_report_lines
+from .report.diagrams.spacetime import spacetime_fragment, spacetime_html
+from .report.failures.causal_past import fault_events, past_lines
+from .report.failures.notes import note_lines
+from .report.failures.races import RaceReport, race_report_lines
+from .report.failures.statements import StatementReport, statement_report_lines
 from .report.text import run_lines, timeline_lines, verdict_lines
 from .report.wire import build_statement_report, label_server_traffic
+from .run_tables import Trace, Verdicts, fault_table, operation_table
 from .sim import codec
 from .sim.codec import Failure, Filed
 from .sim.record import Record

@@ -11,28 +11,17 @@ For example::
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from random import Random
-from typing import Any, TypeVar
-
 from hypothesis import strategies as st
 
-from .explore.arguments import draw_argument
 from .explore.catalog import reference_to
-from .explore.generate import Generated, check_nemesis, generate_named
+from .explore.generate import check_nemesis
 from .explore.nemeses.base import NemesisLike
-from .properties.history import Value
 from .sim.execution.validation import first_scenario_problem
 from .sim.scenario import Scenario, ScenarioError
-from .sim.schedule import Noise, Schedule
-from .testing.hypothesis_adapter import WeightedStrategy
+from .sim.schedule import Schedule
+from .testing.schedule_strategy import GeneratedSchedules
 
 __all__ = ["schedules"]
-
-_T = TypeVar("_T")
-
-_KEEP = 1 - 2**-24
-"""The probability of keeping an action.  The choice exists only so that Hypothesis's shrinker can flip it."""
 
 
 def schedules(
@@ -58,35 +47,3 @@ def schedules(
     check_nemesis(scenario, nemesis if isinstance(nemesis, str) else None, mutant=mutant)
     reference = reference_to(scenario)
     return GeneratedSchedules(scenario, mutant, budget, nemesis, lambda generated, **_: generated.schedule.replace(scenario=reference))
-
-
-def uniform_integers() -> st.SearchStrategy[int]:
-    """Return a strategy for 48-bit integers that shrink to 0.  `st.integers` favours a few values, which would repeat runs."""
-    return st.binary(min_size=6, max_size=6).map(int.from_bytes)
-
-
-class GeneratedSchedules(WeightedStrategy[_T]):
-    """A strategy that draws a schedule number, generates that schedule, and returns the result of passing it to `wrap`."""
-
-    def __init__(
-        self, scenario: type[Scenario], mutant: str | None, budget: str | None, nemesis: str | NemesisLike | None, wrap: Callable[..., _T]
-    ) -> None:
-        super().__init__()
-        self._scenario, self._mutant, self._budget, self._nemesis, self._wrap = scenario, mutant, budget, nemesis, wrap
-
-    def __repr__(self) -> str:
-        return f"schedules({self._scenario.__name__})"
-
-    def build(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> _T:
-        """Draw the number, then the arguments, then which actions stay."""
-
-        def argument(random: Random, description: object) -> Value:
-            return draw(description) if isinstance(description, st.SearchStrategy) else draw_argument(random, description)
-
-        number = draw(uniform_integers())
-        schedule, nemeses = generate_named(
-            self._scenario, 0, number, mutant=self._mutant, budget=self._budget, nemesis=self._nemesis, arguments=argument
-        )
-        noise = schedule.noise if draw_boolean(_KEEP) else Noise()
-        actions = tuple(action for action in schedule.actions if draw_boolean(_KEEP))
-        return self._wrap(Generated(schedule.replace(noise=noise, actions=actions), nemeses), simplest=not number)

@@ -28,7 +28,7 @@ from .properties.refusals import refused
 from .properties.specification import Specification, SpecificationError
 from .properties.verdict import Status, Verdict
 from .properties.workloads import Workload
-from .report.history import history_html
+from .report.diagrams.history import history_html
 from .report.page import wrap_in_iframe
 
 __all__ = ["Picture", "draw"]

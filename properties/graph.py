@@ -28,8 +28,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Literal, NamedTuple, TypeAlias
 
 from ._support.atomic_write import write_atomically
-from .graph_events import TraceEventLike, history_events
-from .history import History, Operation, Value, render
+from .graph_events import TraceEventLike, describe_event, history_events
+from .history import History, Operation, Value
 
 if TYPE_CHECKING:
     import networkx as nx
@@ -368,24 +368,5 @@ def causal_words(past: HistoryGraph) -> list[str]:
     return [f"{operation.invoked_at:12.6f} s  {operation.describe()}" for operation in operations_of(past)]
 
 
-HIDDEN = frozenset({"boundary", "traceback", "output", "incarnation", "segment", "sent"})
-
-
-def describe_event(event: TraceEventLike) -> str:
-    """Describe an event on one line, without its time and host."""
-    return f"{event.kind} {_format_details(event)}".rstrip()
-
-
 event_words, subgraph_of = describe_event, copy_subgraph
 """The released names of two functions."""
-
-
-def _format_details(event: TraceEventLike) -> str:
-    # None is a real value for a message body or an ok result.  In other fields it means "not set".
-    nullable = {"body"} | ({"result"} if event.detail.get("outcome") == "ok" else set())
-    shown = {name: value for name, value in event.detail.items() if name not in HIDDEN and (value is not None or name in nullable)}
-    return ", ".join(f"{name} {_format_value(value)}" for name, value in shown.items())
-
-
-def _format_value(value: Value) -> str:
-    return value if isinstance(value, str) and len(value) < 40 else render(value)

@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol
 
-from .history import Complete, Event, History, Incident, Invoke, Observe, Value, clients_of
+from .history import Complete, Event, History, Incident, Invoke, Observe, Value, clients_of, render
 
-__all__ = ["TraceEventLike", "history_events", "merge_events"]
+__all__ = ["TraceEventLike", "describe_event", "history_events", "merge_events"]
 
 
 class TraceEventLike(Protocol):
@@ -135,3 +135,22 @@ def merge_events(history: History, trace: Iterable[TraceEventLike]) -> Iterator[
             yield event
         else:
             yield traced
+
+
+HIDDEN = frozenset({"boundary", "traceback", "output", "incarnation", "segment", "sent"})
+
+
+def describe_event(event: TraceEventLike) -> str:
+    """Describe an event on one line, without its time and host."""
+    return f"{event.kind} {_format_details(event)}".rstrip()
+
+
+def _format_details(event: TraceEventLike) -> str:
+    # None is a real value for a message body or an ok result.  In other fields it means "not set".
+    nullable = {"body"} | ({"result"} if event.detail.get("outcome") == "ok" else set())
+    shown = {name: value for name, value in event.detail.items() if name not in HIDDEN and (value is not None or name in nullable)}
+    return ", ".join(f"{name} {_format_value(value)}" for name, value in shown.items())
+
+
+def _format_value(value: Value) -> str:
+    return value if isinstance(value, str) and len(value) < 40 else render(value)

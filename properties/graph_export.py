@@ -13,7 +13,7 @@ from typing import Any
 
 import networkx as nx
 
-from .graph import HistoryGraph, describe_event
+from .graph_events import describe_event
 from .history import Operation, render
 
 __all__ = ["ExportableGraph", "graphml"]
@@ -60,7 +60,7 @@ def _escape_control_characters(value: object) -> object:
     return "".join(each if each.isprintable() else each.encode("unicode_escape").decode("ascii") for each in value)
 
 
-def graphml(graph: HistoryGraph) -> bytes:
+def graphml(graph: nx.MultiDiGraph[Any]) -> bytes:
     """Encode a graph as GraphML, with node ids such as `operation-3` and numbered edges."""
     names = {node: "-".join(map(str, node)) if isinstance(node, tuple) else str(node) for node in graph}
     plain: nx.MultiGraph[str] = nx.MultiDiGraph() if graph.is_directed() else nx.MultiGraph()

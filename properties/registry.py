@@ -71,12 +71,7 @@ class Checker:
     @cached_property
     def kind(self) -> Literal["specification", "transactions", "workload"]:
         """The kind of check that the model needs."""
-        from .isolation import Isolation  # noqa: PLC0415  # keeps this module quick to import
-        from .workloads import Workload  # noqa: PLC0415
-
-        if isinstance(self.instance, Isolation):
-            return "transactions"
-        return "workload" if isinstance(self.instance, Workload) else "specification"
+        return getattr(self.instance, "_checker_kind", "specification")  # `Isolation` and `Workload` define it
 
     @property
     def description(self) -> str:

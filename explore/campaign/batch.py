@@ -13,7 +13,7 @@ from typing import NamedTuple
 import msgspec
 
 from ...properties._support.interruption import check_watcher
-from ...report.stats import Tally
+from ...report.campaigns.stats import Tally
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..catalog import find_scenario, with_faults, with_persistence

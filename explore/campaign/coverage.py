@@ -16,8 +16,8 @@ from collections.abc import Iterator
 from itertools import combinations
 from random import Random
 
+from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
-from ...report.stats import Tally
 from ...sim.fault import draw_from_mix
 from ...sim.scenario import Scenario
 from ..conditions import declared_conditions

@@ -8,8 +8,8 @@ from contextlib import suppress
 from pathlib import Path
 
 from ...properties._support.atomic_write import write_atomically
+from ...report.campaigns.stats import Tally
 from ...report.handled import label_call_error
-from ...report.stats import Tally
 from ...sim.base.user_errors import AuthorError
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Call, Noise, Schedule

@@ -21,8 +21,8 @@ from typing import Self
 
 import msgspec
 
-from ...report.campaign import CampaignReport, FailureGroup
-from ...report.stats import Tally
+from ...report.campaigns.campaign import CampaignReport, FailureGroup
+from ...report.campaigns.stats import Tally
 from ..sources import LocalSources, ModuleSource, edited_since
 from .batch import Batch, Campaign, CampaignFailure
 

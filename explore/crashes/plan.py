@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from ...report.crashes import DiskStateCoverage
+from ...report.campaigns.crashes import DiskStateCoverage
 from ...sim.disk.states import COUNTLESS
 from ..sources import ModuleSource
 from .dedupe import CoveredStates, Sampling

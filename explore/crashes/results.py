@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from ...properties._support.atomic_write import write_atomically
-from ...report.crashes import Row
+from ...report.campaigns.crashes import Row
 from ..reasons import reason_pattern
 from ..sources import LocalSources, ModuleSource
 from .points import KILL, KINDS, Crash, CrashOutcome

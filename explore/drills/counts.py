@@ -15,7 +15,7 @@ from ...properties.invariants.safety import NoDuplicates
 from ...properties.invariants.selectors import Selector, arguments_of, format_items, results_of
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Status, Verdict
-from ...report.drill import Counts
+from ...report.drills.result import Counts
 from ...report.formatting import clean
 from ...sim.record import Record
 from ...sim.scenario import Scenario

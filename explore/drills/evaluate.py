@@ -15,8 +15,8 @@ from itertools import chain
 
 from ...properties.history import Incident, Observe, Operation, Outcome
 from ...properties.verdict import Status, Verdict
-from ...report.drill import DrillCall as Bar
-from ...report.drill import DrillCheck, DrillLane, DrillReport, Stretch, TimelineEntry
+from ...report.drills.result import DrillCall as Bar
+from ...report.drills.result import DrillCheck, DrillLane, DrillReport, Stretch, TimelineEntry
 from ...report.formatting import call_text, clean, duration, format_count
 from ...report.hosts import cuts, spans
 from ...report.text import action_text, strike_text

@@ -7,7 +7,7 @@ from collections.abc import Callable, Iterable, Iterator
 import msgspec
 
 from ...properties.verdict import Status
-from ...report.drill import DrillReport
+from ...report.drills.result import DrillReport
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario

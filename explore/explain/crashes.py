@@ -8,7 +8,7 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from ...properties.history import Incident
-from ...report.crash_report import CrashReport, CrashSite, DiskCall, Suggestion
+from ...report.failures.crash_report import CrashReport, CrashSite, DiskCall, Suggestion
 from ...report.formatting import format_count
 from ...sim.base.user_errors import AuthorError
 from ...sim.fs.journal import JournalEntry

@@ -11,12 +11,12 @@ from typing import TypeVar
 import msgspec
 
 from ...properties.graph_check import GraphCheck
-from ...report.crash_report import CrashReport, crash_report_lines
+from ...report.failures.crash_report import CrashReport, crash_report_lines
+from ...report.failures.notes import note_lines
+from ...report.failures.races import RaceReport, race_report_lines
+from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
+from ...report.failures.statements import StatementReport, statement_report_lines
 from ...report.formatting import clean
-from ...report.notes import note_lines
-from ...report.races import RaceReport, race_report_lines
-from ...report.shared_state import SharedStateCause, shared_cause_lines
-from ...report.statements import StatementReport, statement_report_lines
 from ...report.text import failing_lines, output_lines, run_lines
 from ...report.wire import build_statement_report
 from ...sim.base.user_errors import describe_user_error

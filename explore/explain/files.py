@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from ...report.crash_report import CrashedFile
+from ...report.failures.crash_report import CrashedFile
 from ...report.formatting import format_count
 from ...sim.disk import DiskImage
 from ...sim.fs.nodes import SECTOR, Directory, Inode, Node, Symlink, walk

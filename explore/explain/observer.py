@@ -10,7 +10,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, cast
 
-from ...report.crash_report import DiskCall, SourceLine
+from ...report.failures.crash_report import DiskCall, SourceLine
 from ...sim.disk import DiskImage
 from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.fs.journal import JournalEntry

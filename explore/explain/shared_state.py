@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Any
 
-from ...report.shared_state import SharedStateCause
+from ...report.failures.shared_state import SharedStateCause
 from ...sim.execution.shared_state import shared_state_of
 from ...sim.machine import Machine
 from ...sim.record import Record

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import trio
 
-from ...report.crash_report import SourceLine
+from ...report.failures.crash_report import SourceLine
 from ...sim.base.frames import is_program
 from ...sim.runtime.stacks import running_stack
 from ...sim.runtime.trio_driver import TrioEngine

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
-from ...report.crash_report import Suggestion, place_text
+from ...report.failures.crash_report import Suggestion, place_text
 from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Directory, Node
 from ...sim.fs.power_loss import Pending, Unit

@@ -18,8 +18,8 @@ from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
+from ..report.campaigns.stats import Tally
 from ..report.formatting import clean
-from ..report.stats import Tally
 from .console import tell
 from .interrupt import is_interrupted
 

@@ -10,10 +10,10 @@ import msgspec
 
 from ..explore.campaign.results import Results, ResultsError
 from ..properties._support.atomic_write import write_atomically
-from ..report.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
+from ..report.campaigns.campaign import CampaignReport, campaign_page, failure_lines, seed_lines
+from ..report.campaigns.stats import as_json
+from ..report.campaigns.summary import summary_table
 from ..report.formatting import format_count
-from ..report.stats import as_json
-from ..report.summary import summary_table
 from .console import exit_code_for, print_json, refuse_unwritable, result_console, show
 
 __all__ = ["run", "show_report"]

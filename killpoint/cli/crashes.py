@@ -28,9 +28,9 @@ from ..explore.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, reru
 from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
-from ..report.crashes import DiskStateCoverage, coverage_text, crash_table
+from ..report.campaigns.crashes import DiskStateCoverage, coverage_text, crash_table
+from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count
-from ..report.stats import Tally
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject

@@ -25,17 +25,17 @@ def run(options: Namespace) -> int:
         a, b = load(options.file), load_variant(options.other or options.file, options)
         difference = a.diff(b, limit=options.limit or None, everything=options.all)
     if options.json:
-        print_json(_document(difference))
+        print_json(_document(difference, a, b))
     else:
         show(difference.lines())
     return IDENTICAL if difference.identical else DIFFERENT
 
 
-def _document(difference: Difference) -> dict[str, object]:
+def _document(difference: Difference, a: Run, b: Run) -> dict[str, object]:
     return {
         "identical": difference.identical,
-        "a": _summary(difference.a),
-        "b": _summary(difference.b),
+        "a": _summary(a),
+        "b": _summary(b),
         "schedules": difference.schedules,
         "first": None if difference.first is None else dict(zip("ab", difference.first, strict=True)),
         "variables": [{"name": name, "a": a, "b": b} for name, a, b in difference.variables],

@@ -24,10 +24,10 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import FolderError, run_for_real
-from ..report.drill import DrillReport
-from ..report.drill_journal import drill_journal
-from ..report.drill_page import drill_page
-from ..report.drill_text import drill_lines, drill_markdown, drill_table, summary_markdown
+from ..report.drills.journal import drill_journal
+from ..report.drills.page import drill_page
+from ..report.drills.result import DrillReport
+from ..report.drills.text import drill_lines, drill_markdown, drill_table, summary_markdown
 from ..run import reference_from, scenario_of
 from ..sim import codec
 from ..sim.base.user_errors import SimulatorError

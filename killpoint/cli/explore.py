@@ -33,9 +33,9 @@ from ..explore.regressions import SavedFailure, saved_failures
 from ..explore.sources import edited_since
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
+from ..report.campaigns.stats import Tally, as_json
+from ..report.campaigns.summary import short_summary, summary_table
 from ..report.formatting import clean, format_count, format_speed
-from ..report.stats import Tally, as_json
-from ..report.summary import short_summary, summary_table
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.runtime.debugging import is_traced

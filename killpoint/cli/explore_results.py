@@ -18,8 +18,8 @@ from ..explore.campaign.profiler import why_slow
 from ..explore.campaign.results import Results
 from ..explore.generate import generate
 from ..properties.verdict import Status
+from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count, format_speed
-from ..report.stats import Tally
 from ..sim.scenario import Scenario
 from .arguments import FAILED, INTERRUPTED, UsageError
 from .batches import BATCH_SIZE, batches

@@ -14,9 +14,9 @@ from ..explore.generate import check_nemesis, generate
 from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
 from ..real.run import SCHEDULE, run_for_real
+from ..report.campaigns.stats import as_json
+from ..report.failures.shared_state import describe_shared_state
 from ..report.formatting import format_count
-from ..report.shared_state import describe_shared_state
-from ..report.stats import as_json
 from ..report.text import run_lines, verdict_summary_lines
 from ..run import Timeline, reference_from, scenario_of
 from ..sim import codec

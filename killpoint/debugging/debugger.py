@@ -18,9 +18,9 @@ from types import FrameType, TracebackType
 from typing import Any, NamedTuple, cast
 
 from ..explore.campaign.sampling_timer import is_sampling
+from ..report.diagrams.spacetime_data import evidence_items
 from ..report.formatting import clean, event_text, instant
 from ..report.segments import is_bare, segment_of
-from ..report.spacetime_data import evidence_items
 from ..sim.base.frames import is_program
 from ..sim.interpose import current as running
 from ..sim.machine import Machine

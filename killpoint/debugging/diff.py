@@ -8,22 +8,21 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from html import escape
-from typing import TYPE_CHECKING
+from typing import Protocol
 
 import msgspec
 
 from ..report.difference import WINDOW, Change, first_difference, later_changes, operation_changes, schedule_changes
 from ..report.formatting import clean, event_text, format_count, instant
 from ..report.verdicts import columns, indent_lines
+from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, rerun
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.runtime.stacks import running_stack
+from ..sim.scenario import Scenario
 from ..sim.world import World
 from .moment import TaskState, capture_task
-
-if TYPE_CHECKING:
-    from ..run import Run
 
 __all__ = ["Difference"]
 
@@ -57,26 +56,34 @@ class _StackAt(Observer):
             self.task = None if stack is None else capture_task(stack)
 
 
-def _trace_with_checksums(run: Run) -> list[TraceEvent]:
-    if not any(event.kind == "disk" for event in run.trace):
-        return list(run.trace)
+class TracedRun(Protocol):
+    """The parts of a `Run` that a comparison needs.  The record has a trace."""
+
+    record: Record
+    scenario: type[Scenario]
+
+
+def _trace_with_checksums(run: TracedRun) -> list[TraceEvent]:
+    trace = list(run.record.trace or ())
+    if not any(event.kind == "disk" for event in trace):
+        return trace
     observer = _Checksums()
     with ignoring_breakpoints():
-        rerun(run.schedule, run.scenario, observer)
+        rerun(run.record.schedule, run.scenario, observer)
     return [
         msgspec.structs.replace(event, detail={**event.detail, "crc32": observer.checksums[event.index]})
         if event.kind == "disk" and event.index in observer.checksums
         else event
-        for event in run.trace
+        for event in trace
     ]
 
 
-def _task_at(run: Run, event: TraceEvent | None) -> TaskState | None:
+def _task_at(run: TracedRun, event: TraceEvent | None) -> TaskState | None:
     if event is None:
         return None
     observer = _StackAt(event.index)
     with ignoring_breakpoints():
-        rerun(run.schedule, run.scenario, observer)
+        rerun(run.record.schedule, run.scenario, observer)
     return observer.task
 
 
@@ -103,11 +110,11 @@ class Difference:
         ValueError: `limit` is less than 1.
     """
 
-    def __init__(self, a: Run, b: Run, *, limit: int | None = 20, everything: bool = False) -> None:
+    def __init__(self, a: TracedRun, b: TracedRun, *, limit: int | None = 20, everything: bool = False) -> None:
         if limit is not None and limit < 1:
             raise ValueError(f"a limit of {limit} lines shows nothing: give at least 1, or None for no limit")
         self.a, self.b, self._limit = a, b, limit
-        self.schedules = schedule_changes(a.schedule, b.schedule, a.record.statistics.servers)
+        self.schedules = schedule_changes(a.record.schedule, b.record.schedule, a.record.statistics.servers)
         self.operations = operation_changes(a.record, b.record)
         self.first: tuple[TraceEvent | None, TraceEvent | None] | None = None
         self.tasks: tuple[TaskState | None, TaskState | None] = (None, None)
@@ -115,7 +122,7 @@ class Difference:
         self._cut = False
         traces = _trace_with_checksums(a), _trace_with_checksums(b)
         place = first_difference(*traces)
-        self.identical = place is None and a.digest == b.digest
+        self.identical = place is None and a.record.digest == b.record.digest
         self._equal = traces[0][:place]
         if place is not None:
             one, other = (trace[place] if place < len(trace) else None for trace in traces)
@@ -146,7 +153,7 @@ class Difference:
         lines = [f"A: {_describe_run(self.a)}", f"B: {_describe_run(self.b)}"]
         lines += self._section("The schedules differ:", self.schedules)
         if self.identical:
-            return [*lines, "", f"The runs are identical: {format_count(len(self._equal), 'event')}, digest {self.a.digest}."]
+            return [*lines, "", f"The runs are identical: {format_count(len(self._equal), 'event')}, digest {self.a.record.digest}."]
         if self.first is None:
             hidden = "The digests differ, so a host ran its tasks in another order, or woke up without causing an event."
             return [*lines, "", f"All {len(self._equal):,} events are the same.  {hidden}"]
@@ -185,12 +192,12 @@ def _row(side: str, event: TraceEvent | None) -> tuple[str, ...]:
     return side, instant(event.time), clean(event.host or ""), event.kind, event_text(event) + checksum
 
 
-def _describe_run(run: Run) -> str:
-    schedule = run.schedule
+def _describe_run(run: TracedRun) -> str:
+    schedule = run.record.schedule
     return clean(f"{schedule.scenario}{f' with {schedule.mutant}' if schedule.mutant else ''}, seed {schedule.seed}")
 
 
-def _describe_end(run: Run) -> str:
-    failure = run.failure
+def _describe_end(run: TracedRun) -> str:
+    failure = run.record.failure
     verdict = run.record.status.value if failure is None else f"{failure.name} fails: {failure.reason}"
     return clean(f"ends at {instant(run.record.ended)}: {verdict}")

@@ -11,10 +11,10 @@ from matplotlib.axes import Axes
 from matplotlib.patches import Patch
 
 from ..analysis.frames import frame
-from ..analysis.run_tables import OPERATIONS, SKIPPED, operation_table, skipped_table
 from ..properties.history import History
-from ..report.incidents import find_bands
+from ..report.diagrams.incidents import find_bands
 from ..run import Run
+from ..run_tables import OPERATIONS, SKIPPED, operation_table, skipped_table
 from ..sim.record import Record
 from .style import RED, label
 

@@ -15,8 +15,8 @@ from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
 from ..explore.options import current
+from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count
-from ..report.stats import Tally
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.runtime.host_errors import NO_REFUSAL

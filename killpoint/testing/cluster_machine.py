@@ -17,15 +17,15 @@ from ..explore.nemeses.context import fault_mix
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.options import current
 from ..properties.history import Value
-from ..report.stats import Tally
+from ..report.campaigns.stats import Tally
 from ..sim import faults
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, any_key, unique
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
-from ..strategies import uniform_integers
 from .cluster import Cluster
 from .cluster_strategies import FaultDrawer, Step, keys, measure
 from .machine import BaseMachine
+from .schedule_strategy import uniform_integers
 
 __all__ = ["ClusterMachine"]
 

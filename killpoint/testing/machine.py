@@ -19,19 +19,19 @@ from ..explore.catalog import reference_to
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current
+from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
-from ..report.stats import Tally
 from ..sim.execution.validation import first_scenario_problem
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Schedule
-from ..strategies import GeneratedSchedules
 from .case import MachineTestCase
 from .cluster import Cluster
 from .errors import NotDeterministicError, NothingSucceededError, PropertyFailedError, is_failure
 from .hypothesis_adapter import is_step, postpone_initializers, run_invariants, wrap_steps
 from .misplaced import refuse_misplaced_checks
 from .progress import events_of
+from .schedule_strategy import GeneratedSchedules
 from .stateful import MachineRun, UnshrunkFailure
 
 __all__ = ["BaseMachine", "NotDeterministicError", "NothingSucceededError", "PropertyFailedError", "ScenarioMachine", "machine"]

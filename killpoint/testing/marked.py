@@ -23,9 +23,9 @@ from ..explore.regressions import SavedFailure, saved_failures
 from ..explore.schedule_files import sanitize_name
 from ..properties._support.gc_control import gc_frozen
 from ..properties.verdict import Status
+from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count
 from ..report.handled import describe_errors
-from ..report.stats import Tally
 from ..report.text import failing_lines
 from ..sim import codec
 from ..sim.base.frames import is_program

@@ -7,11 +7,11 @@ from collections import Counter
 from collections.abc import Iterator
 
 from ..explore.campaign.coverage import Novelty
-from ..report.checked import describe_judged
+from ..report.campaigns.checked import describe_judged
+from ..report.campaigns.stats import Tally
+from ..report.failures.shared_state import describe_shared_state
 from ..report.formatting import format_count
 from ..report.handled import describe_errors
-from ..report.shared_state import describe_shared_state
-from ..report.stats import Tally
 from ..sim.record import Record
 from .config import Config
 from .hypothesis_adapter import Statistics

@@ -5,8 +5,8 @@ from __future__ import annotations
 import warnings
 
 from ..explore.options import ExploreOptions
+from ..report.campaigns.stats import Tally
 from ..report.handled import describe_errors, describe_refusals
-from ..report.stats import Tally
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from .errors import KillpointWarning

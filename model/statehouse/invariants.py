@@ -27,7 +27,7 @@ from typing import Any, ClassVar, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from ...properties._support.batch_monitor import BatchMonitor
+from ...properties.batch_monitor import BatchMonitor
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
 from ...properties.invariants.selectors import Pairing, exemption_reason
 from ...properties.isolation import Isolation

@@ -31,7 +31,7 @@ from dataclasses import dataclass, field
 from heapq import heapify, heappop, heappush
 from typing import NamedTuple
 
-from .._support.batch_monitor import BatchMonitor
+from ..batch_monitor import BatchMonitor
 from ..history import Operation, Value, render
 from ..linearizability.checker import analyse
 from ..linearizability.specialized.result import NEVER, returned

@@ -25,8 +25,8 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Sequence
 from dataclasses import dataclass, field
 
-from .._support.batch_monitor import BatchMonitor
 from .._support.interruption import CheckScope, Interrupted
+from ..batch_monitor import BatchMonitor
 from ..history import Operation
 from ..linearizability.checker import analyse, parts_of
 from ..linearizability.search_progress import suggest_search_hints

@@ -35,7 +35,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import pairwise
 
-from .._support.batch_monitor import BatchMonitor
+from ..batch_monitor import BatchMonitor
 from ..history import Operation, Value
 from ..isolation.anomalies import describe_anomaly_kind
 from ..isolation.arbitration import INITIAL_WRITER, Arbitration, Edge, Visibility, find_shortest_path

@@ -25,7 +25,7 @@ from dataclasses import dataclass, field
 
 import msgspec
 
-from .._support.batch_monitor import BatchMonitor
+from ..batch_monitor import BatchMonitor
 from ..history import Operation, Value
 from ..linearizability.checker import DEFAULT_BUDGET, LinearizabilityAnalysis, analyse
 from ..linearizability.explanation import explain

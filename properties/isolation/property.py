@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from .._support.batch_monitor import BatchMonitor
+from ..batch_monitor import BatchMonitor
 from ..history import Operation, Value
 from ..models.revealing import READING_TRANSACTIONS
 from ..specification import SpecificationError
@@ -70,6 +70,7 @@ class Isolation:
     linearizable_keys: bool = False
     initial_value: Value = None
     places: Places = field(default=in_history, repr=False, compare=False)
+    _checker_kind = "transactions"  # see `registry.Checker.kind`
 
     def __post_init__(self) -> None:
         if self.level not in LEVELS:

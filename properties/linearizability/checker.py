@@ -18,9 +18,9 @@ from __future__ import annotations
 from collections.abc import Callable, Hashable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 
-from .._support.batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_advice
 from .._support.interruption import CheckScope, Interrupted
 from .._support.time_format import Places
+from ..batch_monitor import MODEL_MISMATCH_ERRORS, BatchMonitor, add_scenario_advice
 from ..history import Complete, Event, Invoke, Operation, Outcome, operation_of, render
 from ..models.revealing import find_revealing
 from ..models.user_model import check_outcome_types, find_unusable_value, guard_specification

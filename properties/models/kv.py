@@ -7,8 +7,8 @@ from collections.abc import Callable, Hashable, Sequence
 from dataclasses import dataclass
 
 from ..history import Operation, Value, render
-from ..linearizability.string_states import Prefixes
 from ..specification import ArgumentError, Call, Refusal, Specification, SpecificationError, State, UnknownFunctionError, call_of
+from .string_states import Prefixes
 
 __all__ = ["KeyValue", "Mutex"]
 

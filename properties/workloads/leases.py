@@ -27,9 +27,9 @@ from itertools import islice
 from operator import attrgetter
 from typing import ClassVar, NamedTuple
 
-from .._support.batch_monitor import BatchMonitor
 from .._support.gc_control import gc_disabled
 from .._support.time_format import format_timestamp
+from ..batch_monitor import BatchMonitor
 from ..history import OK, Operation, Value, clients_of, render
 from ..specification import SpecificationError
 from ..verdict import Monitor, Verdict

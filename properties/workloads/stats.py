@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import ClassVar
 
-from .._support.batch_monitor import BatchMonitor
+from ..batch_monitor import BatchMonitor
 from ..history import OK, Operation, Outcome
 from ..judged import Judged, Need
 from ..refusals import refused

@@ -12,8 +12,8 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import ClassVar
 
-from .._support.batch_monitor import BatchMonitor
 from .._support.gc_control import gc_disabled
+from ..batch_monitor import BatchMonitor
 from ..history import FAIL, OK, Operation
 from ..models.revealing import RevealingOperations
 from ..models.user_model import check_outcome_types
@@ -40,6 +40,7 @@ class Workload(ABC):
     unfit: ClassVar[frozenset[str]] = frozenset()
     lasting: ClassVar[frozenset[str]] = frozenset()
     revealing: ClassVar[tuple[str, ...]] = ()
+    _checker_kind = "workload"  # see `registry.Checker.kind`
 
     @property
     def name(self) -> str:

@@ -15,8 +15,8 @@ from dataclasses import dataclass
 from itertools import groupby
 from math import inf
 
+from ..failures.statements import StatementRow
 from ..formatting import format_count
-from ..statements import StatementRow
 from .exchanges import Exchange
 
 __all__ = ["EVIDENCE", "TROUBLE", "Entry", "choose_rows"]

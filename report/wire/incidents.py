@@ -7,8 +7,8 @@ from collections.abc import Collection, Iterator, Sequence
 
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
+from ..failures.statements import Mark, StatementRow
 from ..formatting import link_pairs, short, value_text
-from ..statements import Mark, StatementRow
 from ..text import action_text, sites_text
 from .connections import Connection
 from .excerpt import Entry

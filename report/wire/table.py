@@ -8,8 +8,8 @@ from dataclasses import replace
 from ...properties.workloads.findings import join_with_and
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
+from ..failures.statements import RowKind, StatementReport, StatementRow
 from ..formatting import clean, seconds, short
-from ..statements import RowKind, StatementReport, StatementRow
 from .connections import Connection, read_connections
 from .excerpt import TROUBLE, Entry, choose_rows
 from .exchanges import Exchange

@@ -16,7 +16,7 @@ from killpoint.explore.determinism.confirm import confirm
 from killpoint.explore.explain import failure
 from killpoint.explore.options import ExploreOptions, use
 from killpoint.explore.schedule_files import save
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.schedule import Call
 from killpoint.sim.session import run
 from killpoint.testing.errors import NothingSucceededError, PropertyFailedError
@@ -235,7 +235,7 @@ def test_an_error_in_killpoint_has_its_own_exit_code(killpoint, monkeypatch, err
     def fail(*_):
         raise error
 
-    monkeypatch.setattr("killpoint.report.stats.Tally.add", fail)
+    monkeypatch.setattr("killpoint.report.campaigns.stats.Tally.add", fail)
     ended = killpoint("explore", "systems.py:Echo", "--examples", 1)
     assert ended.code == 4
     assert "Traceback" in ended.err

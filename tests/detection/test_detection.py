@@ -14,7 +14,7 @@ from killpoint import Noise, machine
 from killpoint.cli import main
 from killpoint.explore.generate import generate
 from killpoint.explore.options import ExploreOptions, use
-from killpoint.report.stats import as_json
+from killpoint.report.campaigns.stats import as_json
 from killpoint.sim.schedule import Inject
 from killpoint.sim.session import run
 from killpoint.testing.errors import PropertyFailedError

@@ -15,7 +15,7 @@ from killpoint.explore.generate import generate
 from killpoint.explore.shrink import shrink
 from killpoint.properties import KeyValue, Linearizable, Progress
 from killpoint.properties.history import Incident
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
 from killpoint.sim.execution.keys import list_readers

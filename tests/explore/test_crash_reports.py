@@ -10,7 +10,7 @@ from killpoint import Scenario, faults, operation
 from killpoint.explore.crashes.script import load_script
 from killpoint.explore.explain.crashes import explain_crashes
 from killpoint.properties import Linearizable, Register
-from killpoint.report.crash_report import crash_report_lines
+from killpoint.report.failures.crash_report import crash_report_lines
 from killpoint.sim.fault import AT_ONCE
 from killpoint.sim.faults import Kill, PowerLoss
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule

@@ -13,7 +13,7 @@ import pytest
 from process_runs import declare, play, printed
 
 from killpoint.explore.campaign.preflight import preflight_warnings
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.processes import guards
 
 pytestmark = pytest.mark.slow

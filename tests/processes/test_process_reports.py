@@ -7,8 +7,8 @@ from process_runs import declare, play, printed
 
 from killpoint import Call, Schedule, Unknown, operation
 from killpoint.properties import Progress
-from killpoint.report.notes import logged_error_lines
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
+from killpoint.report.failures.notes import logged_error_lines
 from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.session import run
 

@@ -85,7 +85,7 @@ def absolute_imports(tree: ast.Module) -> list[tuple[int, str]]:
 
 
 def _is_module(parts: tuple[str, ...]) -> bool:
-    path = ROOT.joinpath(*parts)
+    path = ROOT.joinpath("killpoint", *parts)
     return path.with_suffix(".py").exists() or (path / "__init__.py").exists()
 
 

@@ -1,10 +1,12 @@
 """Each part of `sim/` and of `explore/` imports only from earlier parts, so the parts have no import cycle.
 
-The order is read from the docstring of the package's `__init__.py`.
+The order is read from the docstring of the package's `__init__.py`.  The parts of `killpoint/`, `properties/` and `report/` may be in any
+order that has no cycle.
 """
 
 import ast
 import re
+from graphlib import CycleError, TopologicalSorter
 
 import pytest
 from project_files import imports, modules
@@ -45,3 +47,26 @@ def test_an_upward_import_is_found_in_a_function_and_in_a_block_for_types():
     source = "if TYPE_CHECKING:\n    from ..world import World\ndef f():\n    from ..session import Session"
     found = find_upward_imports("sim", {"sim/disk/errors.py": ast.parse(source)})
     assert found == {("sim/disk/errors.py", "sim.world"), ("sim/disk/errors.py", "sim.session")}
+
+
+def sort_parts(package: str, trees: dict[str, ast.Module]) -> list[str]:
+    """Return the parts of a package, each after those that it imports.  Raise `CycleError` if there is no such order."""
+    prefix = "" if package == "killpoint" else f"{package}."
+    sorter = TopologicalSorter()
+    for path, tree in trees.items():
+        # Absolute imports are of other projects, whose names may equal those of our parts.
+        relative = [node for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.level]
+        targets = [target.removeprefix(prefix) for target in imports(path, ast.Module(relative, [])) if target.startswith(prefix)]
+        sorter.add(part_of(path), *{target.partition(".")[0] for target in targets} - {part_of(path)})
+    return list(sorter.static_order())
+
+
+@pytest.mark.parametrize(
+    ("package", "lower", "upper"), [("killpoint", "run", "cli"), ("properties", "models", "workloads"), ("report", "text", "diagrams")]
+)
+def test_the_parts_have_no_import_cycle(package, lower, upper):
+    trees = modules(package)
+    order = sort_parts(package, trees)
+    assert order.index(lower) < order.index(upper)
+    with pytest.raises(CycleError):
+        sort_parts(package, trees | {f"{package}/{lower}.py": ast.parse(f"def f():\n    from . import {upper}")})

@@ -11,7 +11,7 @@ import msgspec
 
 from killpoint.properties import Complete, Event, History, Incident, Invoke, Outcome, Register, Value
 from killpoint.properties.specification import Specification
-from killpoint.report.history_data import Bars
+from killpoint.report.diagrams.history_data import Bars
 from killpoint.visualize import Picture, draw
 
 HOSTILE = "</script><script>alert(1)</script><b onload='x' class=\"y\">&amp;\u2028\ud800\x00\t]]>-->"

@@ -9,9 +9,9 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, Schedule, app
+from killpoint.report.campaigns.stats import Tally
+from killpoint.report.failures.notes import logged_error_lines
 from killpoint.report.handled import describe_errors
-from killpoint.report.notes import logged_error_lines
-from killpoint.report.stats import Tally
 from killpoint.sim.session import run
 
 

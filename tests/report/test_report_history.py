@@ -16,10 +16,10 @@ from killpoint import report
 from killpoint.checking import Examined, Question, UnknownModelError, examine
 from killpoint.properties import CasRegister, History, Incident, Isolation, KeyValue, Linearizable, Operation, Outcome, Register
 from killpoint.properties.isolation import deeds
-from killpoint.report import history as page_module
-from killpoint.report.history_data import COLUMNS
-from killpoint.report.incidents import bands_of
-from killpoint.report.lanes import lanes_of
+from killpoint.report.diagrams import history as page_module
+from killpoint.report.diagrams.history_data import COLUMNS
+from killpoint.report.diagrams.incidents import bands_of
+from killpoint.report.diagrams.lanes import lanes_of
 from killpoint.visualize import Picture, draw
 
 PAGE = page_of(STALE)

@@ -13,7 +13,7 @@ from test_report_history import PAGE, skew_page
 
 from killpoint.properties import KeyValue, Linearizable, Register, Status
 from killpoint.properties.linearizability.linearizations import orders_of
-from killpoint.report import history as page_module
+from killpoint.report.diagrams import history as page_module
 
 
 @pytest.mark.slow

@@ -5,7 +5,7 @@ from itertools import pairwise
 import pytest
 from report_records import raft_record
 
-from killpoint.report.layout import LABEL, arrange
+from killpoint.report.diagrams.layout import LABEL, arrange
 from killpoint.sim.recording.trace import TraceEvent
 
 

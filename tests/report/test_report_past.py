@@ -11,7 +11,7 @@ from report_records import raft_record
 
 from killpoint import Call, Client, Host, Inject, Run, Scenario, Schedule, faults, operation
 from killpoint.properties import Linearizable, NoCrash, Register
-from killpoint.report.causal_past import fault_events, past_lines
+from killpoint.report.failures.causal_past import fault_events, past_lines
 from killpoint.sim.record import Record
 from killpoint.sim.session import run
 

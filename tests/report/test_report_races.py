@@ -2,8 +2,8 @@
 
 import pytest
 
-from killpoint.report.race_html import race_report_html
-from killpoint.report.races import Interleaving, Interruption, Place, RaceReport, RaceStep, SharedVariable, race_report_lines
+from killpoint.report.failures.race_html import race_report_html
+from killpoint.report.failures.races import Interleaving, Interruption, Place, RaceReport, RaceStep, SharedVariable, race_report_lines
 from killpoint.report.text import override_text
 from killpoint.sim.schedule import DelayNoise, PreemptNoise
 

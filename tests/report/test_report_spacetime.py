@@ -17,10 +17,10 @@ from report_records import raft_record
 from killpoint import report
 from killpoint.properties.history import Complete, History, Invoke, Outcome, Value
 from killpoint.properties.verdict import Evidence, Status, Verdict
-from killpoint.report import spacetime
+from killpoint.report.diagrams import spacetime
+from killpoint.report.diagrams.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
+from killpoint.report.diagrams.spacetime_data import SpacetimeTable
 from killpoint.report.formatting import value_text
-from killpoint.report.spacetime import MissingTraceError, spacetime_fragment, spacetime_html
-from killpoint.report.spacetime_data import SpacetimeTable
 from killpoint.report.text import run_lines, schedule_lines
 from killpoint.sim.record import Record, Statistics
 from killpoint.sim.recording.trace import TraceEvent
@@ -120,7 +120,7 @@ def test_the_same_record_makes_the_same_bytes() -> None:
 @pytest.mark.slow
 def test_the_bytes_do_not_depend_on_the_hash_seed() -> None:
     script = (
-        "import hashlib; from report_records import raft_record; from killpoint.report.spacetime import spacetime_html;"
+        "import hashlib; from report_records import raft_record; from killpoint.report.diagrams.spacetime import spacetime_html;"
         "print(hashlib.sha256(spacetime_html(raft_record()).encode()).hexdigest())"
     )
     environment = {"PYTHONHASHSEED": "4242", "PYTHONPATH": ":".join([str(Path(__file__).parent), *sys.path])}

@@ -10,9 +10,9 @@ from rich.console import Console
 
 from killpoint.properties.history import History, Incident
 from killpoint.properties.verdict import Status, Verdict
+from killpoint.report.campaigns.stats import Tally, as_json
+from killpoint.report.campaigns.summary import short_summary, summary_table
 from killpoint.report.formatting import format_speed
-from killpoint.report.stats import Tally, as_json
-from killpoint.report.summary import short_summary, summary_table
 from killpoint.sim.faults import Kill
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import Inject

@@ -13,7 +13,7 @@ from wire_traces import COLUMN_N, NONE, ONE, SYNC, Wire, command, done, error, e
 from killpoint import Scenario, faults, operation
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import NoDuplicates
-from killpoint.report.statements import statement_report_lines
+from killpoint.report.failures.statements import statement_report_lines
 from killpoint.report.wire.postgres_values import format_value
 from killpoint.report.wire.sql import format_sql, shorten_sql
 from killpoint.run import Run

@@ -6,7 +6,7 @@ import pytest
 from server_clients import open_cluster
 
 from killpoint import Scenario, Session, faults, servers
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 
 pg = pytest.importorskip("pg8000.native")
 redis = pytest.importorskip("redis")

@@ -13,7 +13,7 @@ from killpoint.explore.explain.failure import explain_failure
 from killpoint.explore.finding import shrink_and_save
 from killpoint.explore.shrink.shrinker import Shrinker
 from killpoint.properties import NoDuplicates
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.run import Run
 from killpoint.sim.schedule import Boundary, Call, DiskNoise, Inject, Schedule
 from killpoint.sim.session import run

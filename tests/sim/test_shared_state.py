@@ -15,8 +15,8 @@ from killpoint import Scenario, Session, app, operation, unique
 from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.explore.generate import generate
 from killpoint.explore.reloading import find_reloaded
-from killpoint.report.shared_state import SharedStateCause, describe_shared_state, shared_cause_lines
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
+from killpoint.report.failures.shared_state import SharedStateCause, describe_shared_state, shared_cause_lines
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill
 from killpoint.sim.scenario import ScenarioError

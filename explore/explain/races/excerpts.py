@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from itertools import islice
 from types import CodeType
 
-from ....report.races import InnerPoint, Interleaving, Interruption, Place, RaceStep, SharedVariable
+from ....report.failures.races import InnerPoint, Interleaving, Interruption, Place, RaceStep, SharedVariable
 from ....sim.base.frames import is_installed
 from .attribution import list_turns
 from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, find_lock_users, overlap

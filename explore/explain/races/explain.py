@@ -6,8 +6,8 @@ import linecache
 import sys
 from collections.abc import Collection, Iterable, Sequence
 
+from ....report.failures.races import Interruption, RaceReport
 from ....report.formatting import seconds
-from ....report.races import Interruption, RaceReport
 from ....sim.base.thread_observer import observe_threads
 from ....sim.base.user_errors import AuthorError
 from ....sim.faults import Cancellation, Preemption

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any
 
 import trio
 
-from ....report.races import DisturbanceKind
+from ....report.failures.races import DisturbanceKind
 from ....sim.base.decisions import Place
 from ....sim.base.frames import is_simulator
 from ....sim.base.thread_observer import ThreadObserver

@@ -6,7 +6,7 @@ from dataclasses import dataclass, field
 from types import CodeType
 from typing import NamedTuple
 
-from ....report.races import DisturbanceKind
+from ....report.failures.races import DisturbanceKind
 from .bytecode import Instruction
 
 __all__ = ["LOCK", "WHOLE", "Access", "Actor", "Decision", "Disturbance", "Step", "Submission", "Timeline", "Variable"]

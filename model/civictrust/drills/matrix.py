@@ -10,7 +10,7 @@ import msgspec
 
 from ....explore.drills import Drill, Ended, conduct, ends, observes, planned
 from ....properties.history import Outcome
-from ....report.drill import DrillReport
+from ....report.drills.result import DrillReport
 from ....report.verdicts import columns
 from ....sim.faults import BitRot, ClockSkew, CompromiseKey, Kill, MemoryLimit, Partition
 from ....sim.record import Record

@@ -14,7 +14,7 @@ from typing import Self
 import msgspec
 
 from ....explore.drills import Drill, DrillError, judged, planned
-from ....report.drill import DrillReport
+from ....report.drills.result import DrillReport
 from ....sim.record import Record
 from ....sim.schedule import Schedule
 from .running import runner

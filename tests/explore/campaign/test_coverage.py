@@ -7,7 +7,7 @@ from explore_scenarios import OneServer
 
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import Novelty, make_empty_tally, situations
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.record import Record
 
 

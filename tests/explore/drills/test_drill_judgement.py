@@ -12,7 +12,7 @@ from killpoint import Drill, ends, faults, observes
 from killpoint.explore.drills import conduct, drills_of, judged, planned, simulated
 from killpoint.explore.drills.drill import DrillError
 from killpoint.properties.verdict import Status
-from killpoint.report.drill import DrillCheck, DrillReport
+from killpoint.report.drills.result import DrillCheck, DrillReport
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Call, Inject
 

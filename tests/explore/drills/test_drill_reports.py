@@ -13,10 +13,10 @@ from drilled import Lonely, Store
 
 from killpoint import Drill, faults
 from killpoint.explore.drills import drills_of, judged, planned, simulated
-from killpoint.report.drill import DrillCall, DrillReport, TimelineEntry
-from killpoint.report.drill_journal import drill_journal
-from killpoint.report.drill_page import MOST, drill_page
-from killpoint.report.drill_text import drill_lines, drill_markdown
+from killpoint.report.drills.journal import drill_journal
+from killpoint.report.drills.page import MOST, drill_page
+from killpoint.report.drills.result import DrillCall, DrillReport, TimelineEntry
+from killpoint.report.drills.text import drill_lines, drill_markdown
 from killpoint.sim.scenario import Scenario
 
 HOSTILE = "</title><script>alert(1)</script> | `x` **b** [a](javascript:alert(1)) https://example.invalid\n# no heading"

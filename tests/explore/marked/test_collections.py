@@ -12,7 +12,7 @@ from marked_search import find_failure, mark, run_together, search
 from killpoint.explore.explain.races import explain_races
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink.shrinker import Shrinker
-from killpoint.report.races import race_report_lines
+from killpoint.report.failures.races import race_report_lines
 from killpoint.report.text import override_text
 from killpoint.sim import codec
 from killpoint.sim.schedule import CollectionNoise

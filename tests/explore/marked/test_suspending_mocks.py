@@ -13,7 +13,7 @@ from marked_search import find_failure, mark, search
 from killpoint.explore.explain.races import explain_races
 from killpoint.explore.generate import generate
 from killpoint.explore.shrink.shrinker import Shrinker
-from killpoint.report.races import race_report_lines
+from killpoint.report.failures.races import race_report_lines
 from killpoint.report.text import override_text
 from killpoint.sim.schedule import Noise
 from killpoint.sim.session import run

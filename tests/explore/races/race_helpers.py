@@ -6,7 +6,7 @@ from pathlib import Path
 from killpoint.explore.explain.races import explain_races
 from killpoint.explore.marked.body import Body
 from killpoint.explore.marked.scenario import make_scenario
-from killpoint.report.races import Interruption, RaceStep
+from killpoint.report.failures.races import Interruption, RaceStep
 from killpoint.sim.faults import Preemption
 from killpoint.sim.schedule import Inject, Noise, Schedule
 from killpoint.sim.session import run

@@ -10,7 +10,7 @@ import pytest
 from race_helpers import as_scenario, explain_one, explain_preempted, list_interruptions, list_steps, list_variables, run_preempted
 
 from killpoint.explore.explain.races import explain_races, recorder
-from killpoint.report.races import race_report_lines
+from killpoint.report.failures.races import race_report_lines
 from killpoint.report.text import run_lines
 from killpoint.sim.schedule import PreemptNoise, Schedule
 from killpoint.sim.session import run

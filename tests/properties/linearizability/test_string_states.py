@@ -8,7 +8,7 @@ from histories import Answer, brute_force, operation, random_history
 
 from killpoint.properties import Call, KeyValue, Operation, Outcome, SpecificationError, Value
 from killpoint.properties.linearizability.search import LinearizationSearch
-from killpoint.properties.linearizability.string_states import Prefixes
+from killpoint.properties.models.string_states import Prefixes
 from killpoint.properties.specification import Refusal
 
 

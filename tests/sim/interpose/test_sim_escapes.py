@@ -13,7 +13,7 @@ import trio
 from sim_worlds import gossip, open_world
 
 from killpoint.properties.history import Incident
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.interpose.escapes import VARIABLE
 from killpoint.sim.scenario import Scenario, operation
 from killpoint.sim.schedule import Schedule

@@ -7,7 +7,7 @@ import traceback
 import pytest
 
 from killpoint import Scenario, operation
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.schedule import Schedule
 from killpoint.sim.session import run
 

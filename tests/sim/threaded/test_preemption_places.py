@@ -14,7 +14,7 @@ import trio
 
 from killpoint import Scenario, faults, operation
 from killpoint.explore.shrink import Shrinker
-from killpoint.report.stats import Tally
+from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.codec import ScheduleError, decode, encode
 from killpoint.sim.schedule import Call, Inject, Noise, PreemptNoise, Schedule
 from killpoint.sim.session import run

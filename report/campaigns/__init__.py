@@ -1,0 +1,1 @@
+"""The counts, warnings and summaries of many runs: searches, campaigns and crash sweeps."""

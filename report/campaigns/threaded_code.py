@@ -1,0 +1,33 @@
+"""Describe the code that ran in several threads and was never preempted, where a campaign cannot have found a race."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Mapping
+
+from ...sim.base.decisions import CodeUse
+from ..formatting import clean
+
+__all__ = ["describe_unpreempted"]
+
+_SHOWN = 8
+
+
+def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
+    """Return one line for each reason why such code was not preempted.  `uses` is `Tally.threaded_code`."""
+    missed = uses.get(CodeUse.SHARED, {}).keys() - uses.get(CodeUse.PREEMPTED, {}).keys()
+    sentences: tuple[tuple[Collection[str], str], ...] = (
+        (missed, "Ran in several threads, but no run preempted it: {}.  Run more schedules, or name it in `preempt_packages`."),
+        (uses.get(CodeUse.EXCLUDED, {}), "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}."),
+        (uses.get(CodeUse.OPTED_OUT, {}), "The threads of {} were not preempted, because `preemption` is False."),
+        (uses.get(CodeUse.TRIO_WORKERS, {}), "The worker threads of trio on {} were not preempted: they switch only when they block."),
+        (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} switch only when they block, and get no disk or memory faults."),
+        (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
+    )
+    return [sentence.format(_join_names(names)) for names, sentence in sentences if names]
+
+
+def _join_names(names: Collection[str]) -> str:
+    text = ", ".join(clean(name, 40) for name in sorted(names)[:_SHOWN])
+    if len(names) > _SHOWN:
+        return f"{text} and {len(names) - _SHOWN:,} more"
+    return text

@@ -1,0 +1,299 @@
+"""Render the space-time diagram of a run as one self-contained HTML page.
+
+Prior art: Lamport's diagrams, ShiViz (order without time), Maelstrom's messages.svg (static), Jepsen's timeline.html (operations without
+messages) and Porcupine (one object's operations).  This page combines hosts, clients, messages, disks, faults and roles.  It also numbers
+the verdict's evidence, shows a card at the violation, and highlights its causal past.
+
+The verdict, schedule and legend are plain HTML and need no script.  The run is a compact JSON table (`spacetime_data.py`), which a script
+draws to fit the window.
+
+The same record always gives the same bytes.  Data from the run never becomes markup (see `page.py`).  Size: about 75 kB plus 50 bytes per
+message.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from re import sub
+from typing import Any
+
+import msgspec
+
+from ...properties._support.time_format import mentions_time
+from ...properties.verdict import Status, Verdict
+from ...sim.record import Record, Strike
+from ...sim.recording.trace import TraceEvent
+from ...sim.schedule import Call
+from ..failures.race_html import race_report_html
+from ..failures.races import RaceReport
+from ..failures.statements import statement_report_html
+from ..formatting import clean, event_text, format_action_time, seconds
+from ..messages import arrows, message_types
+from ..page import asset, document, escape_html, wrap_in_iframe
+from ..text import (
+    RECOVERY_LABEL,
+    action_text,
+    cut_short,
+    describe_action_effects,
+    list_decisive_reads,
+    noise_text,
+    operation_lines,
+    override_text,
+    read_back_text,
+    settings_text,
+    strike_text,
+    verdict_lines,
+)
+from ..wire import build_statement_report, label_server_traffic
+from .layout import DiagramLayout, arrange
+from .spacetime_data import Item, evidence_items, table
+
+__all__ = ["MissingTraceError", "spacetime_fragment", "spacetime_html"]
+
+_SCRIPTS = ("run.js", "text.js", "scenery.js", "drawing.js", "details.js", "page.js")
+_STATEMENT_ROWS = 200
+
+
+class MissingTraceError(ValueError):
+    """The record has no trace, because it was made while exploring.  Replay its schedule with the full trace."""
+
+
+def spacetime_html(
+    record: Record, *, title: str | None = None, until: float | None = None, races: RaceReport | None = None, remarks: Sequence[str] = ()
+) -> str:
+    """Return the diagram as a complete HTML page, with the lines of `remarks` and `races` above it.
+
+    Events after `until` (virtual seconds) are left out.
+
+    Raises:
+        MissingTraceError: The record has no trace.
+    """
+    if record.trace is None:
+        raise MissingTraceError(
+            f"the record of {record.schedule.scenario} (seed {record.schedule.seed}) has no trace to draw: replay its schedule"
+        )
+    trace = label_server_traffic(record.trace)
+    ended = record.ended if until is None else min(record.ended, until)
+    events = sorted((event for event in trace if event.time <= ended), key=lambda event: event.index)
+    layout = arrange(events, record.hosts, ended)
+    flights = arrows(events)
+    heading = clean(title or _title(record), 200)
+    data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
+    items, decisive = evidence_items(record, events)
+    statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS)
+    notes = "\n".join(map(escape_html, remarks))
+    reports = (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
+    side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
+    body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
+    return document(heading, "spacetime.css", body, data, _SCRIPTS)
+
+
+def spacetime_fragment(record: Record, *, height: int = 640, **options: Any) -> str:
+    """Return the diagram as an iframe of `height` pixels for a notebook cell.  `options` are those of `spacetime_html`.
+
+    Raises:
+        MissingTraceError: The record has no trace.
+    """
+    return wrap_in_iframe(spacetime_html(record, **options), height)
+
+
+def _title(record: Record) -> str:
+    mutant = f" with {record.schedule.mutant}" if record.schedule.mutant else ""
+    return f"{record.schedule.scenario}{mutant}, seed {record.schedule.seed}"
+
+
+# -- sidebar ----------------------------------------------------------------------------------------
+
+
+def _summary_html(record: Record, heading: str, items: Sequence[Item], decisive: Item | None) -> str:
+    """Return the top of the sidebar: the verdicts, the schedule and the statistics."""
+    worst = record.status
+    verdicts = sorted(record.verdicts, key=lambda verdict: [Status.INVALID, Status.UNKNOWN, Status.VALID].index(verdict.status))
+    failed = [verdict for verdict in verdicts if verdict.status is worst is not Status.VALID]
+    failures = "".join(_verdict(verdict, record, items if verdict == record.failure else (), decisive) for verdict in failed)
+    others = _names("Holds", verdicts, Status.VALID)
+    if worst is Status.INVALID:
+        others += _names("Undecided, as the run stopped here", verdicts, Status.UNKNOWN)
+    badge = f'<span class="badge {worst.value}">{worst.value}</span>'
+    return (
+        f'<header class="story"><h1>{escape_html(heading)}</h1><p>{badge}</p>{failures}'
+        f'<h2>Schedule</h2>{_schedule_html(record)}{others}<p class="facts">{escape_html(clean(_facts(record)))}</p></header>'
+    )
+
+
+def _facts(record: Record) -> str:
+    """Describe the size of the run.  A real run has no digest and no count of disk operations."""
+    counts, schedule = record.statistics, record.schedule
+    messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} dropped)"
+    if not record.digest:
+        return f"{record.ended:.3f} seconds on real processes, {messages}; {schedule.budget}"
+    conditions = f"{settings_text(record)}{noise_text(schedule.noise, counts.servers.values())}; {schedule.budget}"
+    simulated = f"{counts.disk_operations} disk operations; {conditions}; digest {record.digest[:16]}"
+    return f"{record.ended:.3f} virtual seconds, {messages}, {simulated}"
+
+
+def _names(heading: str, verdicts: Sequence[Verdict], status: Status) -> str:
+    names = [verdict.name for verdict in verdicts if verdict.status is status]
+    return f'<p class="facts">{heading}: {escape_html(clean(", ".join(names), 600))}.</p>' if names else ""
+
+
+def _verdict(verdict: Verdict, record: Record, items: Sequence[Item], decisive: Item | None) -> str:
+    """Return the verdict and its evidence as HTML.  A line about an event in the diagram gets its number and links to it."""
+    first, *rest = verdict_lines(verdict, record.history)
+    lines = [sub(" {2,}", "  ", line.strip()) for line in rest]
+    numbers = {id(item): number for number, item in enumerate(items, 1)}
+    matched = _match(lines, items)
+    rows = [_evidence_row(line, matched.get(place), numbers, decisive) for place, line in enumerate(lines)]
+    left = [item for item in items if item not in matched.values()]
+    rows += [_evidence_row(_item_line(item), item, numbers, decisive) for item in left]
+    evidence = f'<ol class="evidence">{"".join(rows)}</ol>' if rows else ""
+    return f'<p class="reason {verdict.status.value}">{escape_html(first)}</p>{evidence}'
+
+
+def _evidence_row(line: str, item: Item | None, numbers: dict[int, int], decisive: Item | None) -> str:
+    if item is None:
+        return f"<li>{escape_html(line)}</li>"
+    last = " last" if item is decisive else ""
+    return f'<li data-event="{item.event.index}"><i class="number{last}">{numbers[id(item)]}</i>{escape_html(line)}</li>'
+
+
+def _match(lines: Sequence[str], items: Sequence[Item]) -> dict[int, Item]:
+    """Map the positions of evidence lines to the items that they describe.
+
+    A line matches if it starts with the operation, or names the event's host with its index or time.  An unmatched event falls back to the
+    last free line that names its host.
+    """
+    found: dict[int, Item] = {}
+    for exactly in (True, False):
+        for item in (item for item in items if item not in found.values()):
+            free = (place for place in reversed(range(len(lines))) if place not in found)
+            place = next((place for place in free if _describes(lines[place], item, exactly)), None)
+            if place is not None:
+                found[place] = item
+    return found
+
+
+def _describes(line: str, item: Item, exactly: bool) -> bool:
+    if item.operation is not None:
+        called = f"{item.operation.process} {item.operation.function}("
+        return line.startswith(f"T{item.operation.id} (") or (line.startswith(called) and mentions_time(line, item.operation.invoked_at))
+    event = item.event
+    moment = f"event {event.index})" in line or seconds(event.time) in line
+    return (moment or not exactly) and (event.host or "") in line.replace(":", " ").split()
+
+
+def _item_line(item: Item) -> str:
+    if item.operation is not None:
+        return sub(" {2,}", "  ", operation_lines([item.operation])[0])
+    return clean(f"{seconds(item.event.time)}  {item.event.host or ''} {item.event.kind} {event_text(item.event)}", 120)
+
+
+def _schedule_html(record: Record) -> str:
+    """Return the schedule as an HTML table.  Each row links to its event in the diagram."""
+    strikes: dict[int, Strike] = {strike.action: strike for strike in record.strikes}
+    invocations = {(event.time, event.host): event.index for event in record.trace or () if event.kind == "invoke"}
+    rows = []
+    others = describe_action_effects(record)
+    short = cut_short(record.schedule, record.strikes, record.calmed)
+    for place, action in enumerate(record.schedule.actions):
+        what, more = action_text(action, at_length=True, cut_short=place in short)
+        strike = strikes.get(place)
+        became = strike_text(strike, at_length=True) if strike is not None else others.get(place, "")
+        target = strike.index if strike is not None and strike.struck else None
+        if isinstance(action, Call) and place not in record.missed:
+            target = invocations.get((action.at, action.client))
+        style = "became struck" if strike is not None and strike.struck else "became"
+        words = " — ".join(filter(None, (more, became)))
+        detail = f'<br><span class="{style}">{escape_html(words)}</span>' if words else ""
+        link = f' data-event="{target}"' if target is not None else ""
+        rows.append(f"<tr{link}><td>{format_action_time(action.at)}</td><td>{escape_html(what)}{detail}</td></tr>")
+    if record.calmed is not None:
+        calm = next((f' data-event="{event.index}"' for event in record.trace or () if event.kind == "calm"), "")
+        rows.append(f"<tr{calm}><td>{seconds(record.calmed)}</td><td>{RECOVERY_LABEL}</td></tr>")
+    for read in list_decisive_reads(record):
+        what = f'{escape_html(read_back_text(read))}<br><span class="became">in the read-back</span>'
+        rows.append(f'<tr data-event="{read.invoked}"><td>{seconds(read.invoked_at)}</td><td>{what}</td></tr>')
+    overrides = [override_text(override, record.statistics.servers) for override in record.schedule.overrides]
+    rows += [f"<tr><td></td><td>{escape_html(text)}</td></tr>" for text in overrides]
+    return f'<table class="plan">{"".join(rows)}</table>'
+
+
+_PANEL = (
+    '<section class="panel scripted" hidden><p class="hint">Point at anything for details. Click it to see its <b>causal '
+    "past</b>: the events that could have influenced it. "
+    "Drag to move, Ctrl and wheel to zoom. <kbd>?</kbd> explains marks and keys.</p></section>"
+)
+
+
+def _filters(types: Sequence[tuple[str, int]], layout: DiagramLayout, events: Sequence[TraceEvent]) -> str:
+    """Return the checkboxes that filter hosts, message types and event kinds."""
+    present = {event.kind for event in events}
+    extra = [("routine", "routine messages"), ("disk", "disk"), ("killpoint", "kill points"), ("log", "log lines")]
+    extra += [("observe", "observations")]
+    hosts = "".join(_box(f'data-host="{place}"', clean(lane.name, 20)) for place, lane in enumerate(layout.lanes))
+    messages = "".join(
+        _box(f'data-type="{place}"', f"{name} {count}", f"t{place % 8}") for place, (name, count) in reversed([*enumerate(types)])
+    )
+    kinds = "".join(_box(f'data-kind="{kind}"', words) for kind, words in extra if kind == "routine" or kind in present)
+    return (
+        '<section class="filters scripted" hidden><h2>Show <small>double click: only this</small></h2>'
+        f"<div>{hosts}</div><div>{messages}</div><div>{kinds}</div></section>"
+    )
+
+
+def _box(data: str, words: str, colour: str = "") -> str:
+    swatch = f'<i class="{colour}"></i>' if colour else ""
+    return f'<label><input type="checkbox" checked {data}>{swatch}{escape_html(words)}</label>'
+
+
+# -- main area --------------------------------------------------------------------------------------
+
+_BUTTONS = (
+    ("k", "\u2191", "previous event (k)"),
+    ("j", "\u2193", "next event (j)"),
+    ("-", "\u2212", "zoom out (-)"),
+    ("+", "+", "zoom in (+)"),
+    ("0", "1:1", "normal size (0)"),
+    ("f", "fit", "whole run (f)"),
+    ("q", "fold", "fold idle periods (q)"),
+    ("p", "past only", "show only the causal past of the selection (p)"),
+)
+
+
+def _main_html(record: Record, layout: DiagramLayout, items: Sequence[Item], decisive: Item | None, reports: str) -> str:
+    """Return the tables in `reports`, the toolbar, and the containers that the script draws into."""
+    bar = "".join(
+        f'<button data-key="{key}" title="{title}"{" class=down" if key == "q" else ""}>{face}</button>' for key, face, title in _BUTTONS
+    )
+    if decisive is not None:
+        bar += '<button data-key="v" class="go" title="go to the violation (v)">violation</button>'
+    evidence = record.failure.evidence if record.failure is not None else None
+    blamed = evidence.hosts if evidence is not None else ()
+    heads = ""
+    for lane in layout.lanes:
+        style = ("client" if lane.client else "server") + " blamed" * (lane.name in blamed)
+        heads += f'<span class="{style}"><b>{escape_html(clean(lane.name, 20))}</b><small></small></span>'
+    search = '<input type="search" placeholder="search (/)" aria-label="search"><output></output>'
+    legend = '<button data-key="?" title="marks and keys (?)">?</button>'
+    picture, card = asset("diagram.svg"), _card(record, items, decisive)
+    return "".join(
+        (
+            '<main class="stage">',
+            f'<section class="races">{reports}</section>' if reports else "",
+            f'<nav class="bar scripted" hidden>{bar}<span class="spring"></span>{search}{legend}</nav>',
+            f'<div class="scroll" tabindex="0"><div class="heads">{heads}</div>{picture}{card}</div>',
+            '<div class="map scripted" hidden><svg preserveAspectRatio="none"><use href="#shapes"/></svg><div></div></div>',
+            f'{asset("legend.html")}<div class="tip" hidden></div>',
+            "<noscript>A script draws the picture. Without one, killpoint replay FILE lists the events.</noscript></main>",
+        )
+    )
+
+
+def _card(record: Record, items: Sequence[Item], decisive: Item | None) -> str:
+    """Return the card that shows the verdict next to the violation."""
+    if record.failure is None or decisive is None:
+        return ""
+    return (
+        f'<section class="card scripted" hidden>{_verdict(record.failure, record, items, decisive)}'
+        '<p class="bearing" hidden>Faults in its past: </p></section>'
+    )

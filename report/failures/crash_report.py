@@ -1,0 +1,134 @@
+"""The part of a failure report that describes its crashes: where they happened, the resulting files, and the missing steps."""
+
+from __future__ import annotations
+
+from typing import Literal
+
+import msgspec
+
+from ..formatting import clean, format_count
+
+__all__ = ["CrashReport", "CrashSite", "CrashedFile", "DiskCall", "SourceLine", "Suggestion", "crash_report_lines", "place_text"]
+
+
+class SourceLine(msgspec.Struct, frozen=True):
+    """A line of a program.  If it is in an installed package, `caller` is the innermost line of the user's own code."""
+
+    file: str
+    line: int
+    function: str
+    caller: SourceLine | None = None
+
+
+class DiskCall(msgspec.Struct, frozen=True):
+    """A system call, or the system call that an operation of `host.disk` corresponds to.  A rename has the path `old -> new`."""
+
+    call: str
+    path: str
+    source: SourceLine | None
+
+
+class CrashedFile(msgspec.Struct, frozen=True):
+    """A path after a crash.  Sizes are in bytes, and None for anything but an existing regular file.
+
+    Attributes:
+        kind: `file`, `directory`, `symlink` or `missing`.
+        preview: A short part of the content, escaped, or the target of a link.
+        difference: How it differs from the state that the program saw before the crash.  Empty if it does not.
+    """
+
+    path: str
+    kind: str
+    size: int | None
+    preview: str
+    written_size: int | None
+    difference: str
+
+
+class CrashSite(msgspec.Struct, frozen=True):
+    """One crash of one host, at `time` in virtual seconds.
+
+    Attributes:
+        before: The call that the crash prevented, if it was injected at a disk operation.
+        after: The host's last call that changed or synced the disk.
+        lost: The first calls that a power loss undid, wholly or in part.  `more_lost` counts the others.
+        files: The most relevant paths.  `more_files` counts the others.
+    """
+
+    host: str
+    kind: str
+    time: float
+    before: DiskCall | None
+    after: DiskCall | None
+    lost: tuple[DiskCall, ...]
+    more_lost: int
+    files: tuple[CrashedFile, ...]
+    more_files: int
+
+
+class Suggestion(msgspec.Struct, frozen=True):
+    """A missing step that further runs have confirmed.  `source` is the line of the call that was not safe."""
+
+    kind: Literal["fsync-before-rename", "fsync-directory", "fsync-file", "in-place", "torn-append"]
+    host: str
+    path: str
+    source: SourceLine | None
+    problem: str
+    fix: str
+
+
+class CrashReport(msgspec.Struct, frozen=True):
+    """The last crashes of a failing run that concern a disk.  `note` says why something was not examined."""
+
+    crashes: tuple[CrashSite, ...] = ()
+    more_crashes: int = 0
+    suggestions: tuple[Suggestion, ...] = ()
+    note: str = ""
+
+
+def place_text(source: SourceLine | None) -> str:
+    """Return ` at store.py:12` with its leading space, or an empty string if the line is not known."""
+    if source is None:
+        return ""
+    caller = f" (called from {source.caller.file}:{source.caller.line})" if source.caller else ""
+    return f" at {source.file}:{source.line}{caller}"
+
+
+def crash_report_lines(report: CrashReport | None) -> list[str]:
+    """Return the lines of a report, with the suggestions last."""
+    if report is None:
+        return []
+    lines = [f"Crashes that are not shown here: {report.more_crashes:,}."] if report.more_crashes else []
+    for crash in report.crashes:
+        lines += _site_lines(crash)
+    several = len({each.host for each in report.crashes} | {each.host for each in report.suggestions}) > 1
+    for each in report.suggestions:
+        lines += [f"Cause{f' on {each.host}' if several else ''}: {each.problem}.", f"    Fix: {each.fix}."]
+    return [clean(line, 600) for line in (*lines, report.note) if line]
+
+
+def _site_lines(crash: CrashSite) -> list[str]:
+    heading = f"{'Kill' if crash.kind == 'kill' else 'Power loss'} of {crash.host}"
+    if crash.before is not None:
+        heading += f" before {_call_text(crash.before)}"
+    elif crash.after is not None:
+        heading += f" after {_call_text(crash.after)}"
+    lines = [f"{heading}.", *(f"    lost: {_call_text(call)}" for call in crash.lost)]
+    lines += [f"    lost: {format_count(crash.more_lost, 'more call')}"] if crash.more_lost else []
+    lines.append("Files after the crash:" if crash.files else "Files after the crash: none.")
+    rows = [(clean(file.path, 80), _size_text(file), file) for file in crash.files]
+    paths, sizes = max((len(row[0]) for row in rows), default=0), max((len(row[1]) for row in rows), default=0)
+    for path, size, file in rows:
+        cells = path.ljust(paths), size.ljust(sizes), file.preview, f"({file.difference})" if file.difference else ""
+        lines.append(f"    {'  '.join(filter(None, cells))}".rstrip())
+    return lines + ([f"    and {crash.more_files:,} more"] if crash.more_files else [])
+
+
+def _call_text(call: DiskCall) -> str:
+    if call.call == "sync":
+        return f"sync{place_text(call.source)}"
+    return f"{call.call} of {clean(call.path or '.', 160)}{place_text(call.source)}"
+
+
+def _size_text(file: CrashedFile) -> str:
+    return file.kind if file.size is None else format_count(file.size, "byte")

@@ -1,0 +1,30 @@
+"""The notes that end the report of a run, on the terminal, in JSON and on the page.  Each needs only the run's record."""
+
+from __future__ import annotations
+
+from ...sim.record import Handling, Record
+from ..formatting import clean, seconds
+from ..handled import file_lines
+from ..verdicts import indent_lines
+
+__all__ = ["logged_error_lines", "note_lines"]
+
+_ROWS = 4
+"""The most rows of a logged error."""
+
+
+def note_lines(record: Record) -> list[str]:
+    """Return the lines of all notes that apply to a run, which need not have failed."""
+    notes = (logged_error_lines, file_lines)
+    return [line for note in notes for line in note(record)]
+
+
+def logged_error_lines(record: Record) -> list[str]:
+    """Return the last error that a host logged, if hosts logged exceptions.  A framework hides the cause of a failed request there."""
+    if not any(error.handling is Handling.LOGGED for error in record.errors):
+        return []
+    for log in reversed(record.logs):
+        if log.level in ("error", "critical"):
+            rows = [clean(line, 300) for line in log.text.split("\n")[:_ROWS]]
+            return [f"Last error in the log, from {clean(log.host, 40)} at {seconds(log.time)}:", *indent_lines(rows)]
+    return []

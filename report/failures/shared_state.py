@@ -1,0 +1,50 @@
+"""Describe the state that hosts share although real processes would not."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+import msgspec
+
+from ..formatting import clean
+
+__all__ = ["SharedStateCause", "describe_shared_state", "shared_cause_lines"]
+
+_SHOWN = 4
+_ADVICE = "Keep it in an object that the host creates, or run the host with killpoint.app and name any package in `reload`."
+
+
+class SharedStateCause(msgspec.Struct, frozen=True):
+    """The state without which a failure disappears.
+
+    Attributes:
+        names: The attributes that hold it.
+        packages: The packages that the schedule would have to reload, if that is enough.
+    """
+
+    names: tuple[str, ...]
+    packages: tuple[str, ...] = ()
+
+
+def _list_names(names: Sequence[str]) -> str:
+    shown = ", ".join(clean(name, 100) for name in names[:_SHOWN])
+    return shown if len(names) <= _SHOWN else f"{shown} and {len(names) - _SHOWN:,} more"
+
+
+def describe_shared_state(names: Sequence[str]) -> list[str]:
+    """Return the line of a campaign's summary that names the shared attributes that its runs changed, or no line."""
+    if not names:
+        return []
+    return [f"Shared state: runs changed {_list_names(names)}, which all hosts share and no kill resets.  This can hide bugs.  {_ADVICE}"]
+
+
+def shared_cause_lines(cause: SharedStateCause | None) -> list[str]:
+    """Return the lines of a failure report that blame shared state."""
+    if cause is None:
+        return []
+    state = _list_names(cause.names or cause.packages)
+    lines = [f"Shared state causes this failure: the run passes if each start of a host has its own {state}."]
+    if cause.packages:
+        packages = ", ".join(f'"{clean(package, 60)}"' for package in cause.packages)
+        return [*lines, f"This schedule does not reload it.  Explore again, or pass reload=[{packages}] to killpoint.app."]
+    return [*lines, f"Real processes do not share it.  {_ADVICE}"]
