@@ -290,13 +290,8 @@ def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     with observe_threads(probe):
         session = Session.under(schedule, scenario, trace=True, judge=False)
         world = session.world
-
-        def stop() -> None:
-            world.stopped = True
-
-        trace = _BoundedTrace(event_budget(scenario), stop)
-        trace.extend(world.event_log.trace or ())
-        world.event_log.trace = trace
+        trace = _BoundedTrace(event_budget(scenario), world.stop)
+        world.event_log.trace_to(trace)
         try:
             with world.drive:
                 for action in schedule.actions:

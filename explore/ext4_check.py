@@ -138,7 +138,8 @@ class _Search:
                 self._unsynced[key] = has_unsynced(machine)
             return self._unsynced[key] if key in self._unsynced else has_unsynced(machine)
 
-        world.choose_keep, world.targeting.has_unsynced = choose_keep, had_unsynced  # type: ignore[method-assign]
+        world.intercept_power_losses(choose_keep)
+        world.targeting.define_unsynced(had_unsynced)
         try:
             with world.drive:
                 for action in schedule.actions:

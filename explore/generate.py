@@ -107,11 +107,11 @@ def generate_named(
     arguments: Arguments | None = None,
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.  `arguments` replaces the pools of argument values."""
-    scenario._check_nemesis(nemesis)
+    scenario._private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
     has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
     if 0 <= number < RUNS and has_default_nemeses and where is None and arguments is None:
-        own = scenario._own_schedule(seed, number, budget)
+        own = scenario._private_hooks().own_schedule(seed, number, budget)
         if own is not None:
             return Generated(own, ())
         return _draw_opening(calibration, seed, mutant, budget)[number]
@@ -131,7 +131,7 @@ def draw_schedule(
 ) -> Generated:
     """Draw one schedule of the calibrated scenario.  The arguments are those of `generate_named`, but no number is part of an opening."""
     scenario = calibration.scenario
-    if (own := scenario._own_schedule(seed, number, budget)) is not None:
+    if (own := scenario._private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
     ctx = _make_context(calibration, seed, number, mutant, budget, where)
     ctx.calls.arguments = arguments or ctx.calls.arguments
@@ -149,7 +149,7 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
     """
     if nemesis is None:
         return
-    scenario._check_nemesis(nemesis)
+    scenario._private_hooks().check_nemesis(nemesis)
     owner = scenario.mutant(mutant)
     for each in requested(owner, nemesis):
         for number in range(50):

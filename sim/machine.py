@@ -32,6 +32,7 @@ from .devices.entropy import Entropy
 from .devices.memory import MemoryLimits
 from .disk import BLOCK, DiskImage, Inode
 from .disk.errors import ActiveDiskEffects
+from .injecting.membership import REMOVED
 from .kernel.interface import KernelWorld, Links
 from .kernel.stack import NetworkStack
 from .noise import keyed_integer
@@ -317,6 +318,18 @@ class Machine:
     def install(self, program: Callable[[SimHost], object], version: str) -> None:
         """Set the program that the next incarnation runs."""
         self.program, self.version = program, version
+
+    def forbid_restart(self) -> None:
+        """Keep the program from starting again, even in the recovery phase."""
+        self.role = REMOVED
+
+    def arm_everywhere(self, armed: dict[str, list[ArmedFault]]) -> None:
+        """Replace the waiting faults with a table whose `get` is asked at every boundary."""
+        self.armed = armed
+
+    def disarm_all(self) -> None:
+        """Unregister all waiting faults, or the table of `arm_everywhere`."""
+        self.armed = {}
 
     def arm(self, armed: ArmedFault) -> None:
         """Register a fault that waits for a boundary of this machine."""

@@ -175,6 +175,15 @@ class NoiseSource:
         has_time_slices = any(isinstance(decision, PreemptNoise) and decision.thread is not None for decision in self.kept)
         self.preempts = bool(self._preemptions or self._planned or has_time_slices or self.observer is not None)
 
+    def keep_in(self, decisions: list[Override]) -> None:
+        """Call `decisions.append` with each further non-default decision."""
+        self.keep, self.kept = True, decisions
+
+    def detach_observer(self) -> None:
+        """Stop calling the observer of threads."""
+        self.observer = None
+        self.forced_count += 1  # each host then chooses its watched functions again
+
     def force(self, preemption: ForcedPreemption) -> None:
         """Preempt threads at a place until the entry is removed from `forced`."""
         self.forced.append(preemption)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 
 from .record import Record
 from .recording.trace import TraceEvent
@@ -29,8 +29,8 @@ class Observer:
 
 
 class _ObservedTrace(list[TraceEvent]):
-    def __init__(self, events: Iterable[TraceEvent], world: World, observer: Observer) -> None:
-        super().__init__(events)
+    def __init__(self, world: World, observer: Observer) -> None:
+        super().__init__()
         self._world = world
         self._observer = observer
 
@@ -51,7 +51,7 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> R
     session = Session.under(schedule, scenario, trace=True)
     world = session.world
     try:
-        world.event_log.trace = _ObservedTrace(world.event_log.trace or (), world, observer)
+        world.event_log.trace_to(_ObservedTrace(world, observer))
         with world.drive:
             _notify(world, observer.begin)
             for action in schedule.actions:

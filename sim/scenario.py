@@ -35,7 +35,7 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any, ClassVar, TypeVar
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
 
 import msgspec
 
@@ -64,6 +64,7 @@ __all__ = [
     "OperationSpec",
     "Scenario",
     "ScenarioError",
+    "ScenarioHooks",
     "Unknown",
     "any_key",
     "operation",
@@ -433,53 +434,10 @@ class Scenario:
         """Return True if schedules have client calls.  Otherwise the hosts' programs do all the work."""
         return any(spec.weight > 0 for spec in cls.operations().values())
 
-    # -- hooks that a plain script overrides (see `explore/crashes/script.py`) ----------------------
-
-    _script_source: ClassVar[str] = ""
-    """The source whose f-strings show which words of a failure's reason are values."""
-    _serves_clients: ClassVar[bool] = True
-    """Whether hosts are meant to keep running and answer calls."""
-    _brief_preemptions: ClassVar[bool] = False
-    """Whether all preemptions of a run together take only milliseconds.  A marked test needs that, because it sleeps to wait for threads."""
-    _exact_timers: ClassVar[bool] = False
-    """Whether asyncio's timers are free of rounding errors.  The saved schedules of other scenarios depend on those errors."""
-    _sweep_states: ClassVar[int] = 8
-    """A crash sweep's default limit of disk states at one injection point."""
-
     @classmethod
-    def _definition(cls) -> tuple[str | None, str]:
-        """Return the file that defines the scenario, and its name there."""
-        return getattr(sys.modules.get(cls.__module__), "__file__", None), cls.__qualname__
-
-    @classmethod
-    def _own_reference(cls) -> str | None:
-        """Return the reference by which commands find the scenario, or None if it follows from the class."""
-        return None
-
-    @classmethod
-    def _check_nemesis(cls, nemesis: object) -> None:
-        """Raise `ScenarioError` if the user may not choose a nemesis, and has chosen one."""
-
-    @classmethod
-    def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule | None:  # noqa: ARG003  # for subclasses
-        """Return schedule `number` of a seed, or None to let the nemeses draw it."""
-        return None
-
-    @classmethod
-    def _is_unfinished(cls, reached: Iterable[str] | None = None) -> bool:  # noqa: ARG003  # for subclasses
-        """Return True if a program that should return does not.  `reached` are the events of a run without faults, if they are known."""
-        return False
-
-    @classmethod
-    def _reason_key(cls, verdict: Verdict) -> str:  # noqa: ARG003  # for subclasses
-        """Return the text that distinguishes failures with the same property and kind of evidence."""
-        return ""
-
-    def _prolong_phase(self, world: World) -> None:
-        """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""
-
-    def _clean_up(self, world: World) -> None:
-        """Run the world on after a violation has stopped it.  The record is complete already."""
+    def _private_hooks(cls) -> ScenarioHooks[Any]:
+        """Return the hooks that differ for a plain script and a marked test."""
+        return ScenarioHooks(cls)
 
     def compromise(self, world: World, key: str) -> tuple[str, ...]:  # noqa: ARG002  # for subclasses
         """Handle the theft of `key`, for example by giving it to an attacker host.  `CompromiseKey` calls this hook.
@@ -497,6 +455,61 @@ class Scenario:
 
     def removed(self, world: World, host: str) -> None:
         """Handle the permanent removal of a host, for example by announcing it to the system."""
+
+
+_Scenario = TypeVar("_Scenario", bound=Scenario)
+
+
+class ScenarioHooks(Generic[_Scenario]):
+    """The behaviour that differs between a user's scenario class, a plain script and a marked test.  This class serves the first.
+
+    Attributes:
+        serves_clients: Whether hosts are meant to keep running and answer calls.
+        brief_preemptions: Whether all preemptions of a run take only milliseconds.  A marked test sleeps to wait for threads.
+        exact_timers: Whether asyncio's timers are free of rounding errors.  The saved schedules of other scenarios depend on those errors.
+        sweep_states: A crash sweep's default limit of disk states at one injection point.
+    """
+
+    serves_clients = True
+    brief_preemptions = False
+    exact_timers = False
+    sweep_states = 8
+
+    def __init__(self, scenario: type[_Scenario]) -> None:
+        self.scenario = scenario
+
+    def script_source(self) -> str:
+        """Return the source whose f-strings show which words of a failure's reason are values."""
+        return ""
+
+    def definition(self) -> tuple[str | None, str]:
+        """Return the file that defines the scenario, and its name there."""
+        return getattr(sys.modules.get(self.scenario.__module__), "__file__", None), self.scenario.__qualname__
+
+    def own_reference(self) -> str | None:
+        """Return the reference by which commands find the scenario, or None if it follows from the class."""
+        return None
+
+    def check_nemesis(self, nemesis: object) -> None:
+        """Raise `ScenarioError` if the user may not choose a nemesis, and has chosen one."""
+
+    def own_schedule(self, seed: int, number: int, budget: str | None) -> Schedule | None:  # noqa: ARG002  # for subclasses
+        """Return schedule `number` of a seed, or None to let the nemeses draw it."""
+        return None
+
+    def is_unfinished(self, reached: Iterable[str] | None = None) -> bool:  # noqa: ARG002  # for subclasses
+        """Return True if a program that should return does not.  `reached` are the events of a run without faults, if they are known."""
+        return False
+
+    def reason_key(self, verdict: Verdict) -> str:  # noqa: ARG002  # for subclasses
+        """Return the text that distinguishes failures with the same property and kind of evidence."""
+        return ""
+
+    def prolong_phase(self, world: World) -> None:
+        """Advance the world at the end of the fault phase and of the recovery phase.  A plain script uses this to finish its waits."""
+
+    def clean_up(self, world: World) -> None:
+        """Run the world on after a violation has stopped it.  The record is complete already."""
 
 
 def _check_name(scenario: type[Scenario], name: str, member: object) -> None:

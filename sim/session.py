@@ -143,6 +143,7 @@ class Session:
             raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
         reload = choose_reload(kind, reload, Session)
         self.scenario = kind()
+        self._hooks = kind._private_hooks()
         prepare_process_hosts(self.scenario)
         self._shared = shared_state_of(kind)
         self._resets = Resets()
@@ -208,10 +209,10 @@ class Session:
             loop=kind.loop,
         )
         self.world.scenario = self.scenario
-        scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, kind._brief_preemptions)
+        scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, self._hooks.brief_preemptions)
         self.world.preemption = scope if kind.preemption else None
         self.world.event_log.repeatable = repeatable
-        self.world.exact_timers = kind._exact_timers
+        self.world.exact_timers = self._hooks.exact_timers
         self.world.reloaded = frozenset(reload)
         self.world.repeatable_ids = tuple(kind.repeatable_ids)
         self.world.errors.tolerated_refusals = kind.tolerated_refusals
@@ -540,7 +541,7 @@ class Session:
                 self._record = self._check_hang(self._make_record())
                 if self._cut_short is None and self.stopped:
                     self._cut_short = True
-                    self.scenario._clean_up(self.world)
+                    self._hooks.clean_up(self.world)
             finally:
                 self.close()
         return self._record
@@ -579,7 +580,7 @@ class Session:
         with self.world.drive:
             if self._actions or self._clients or earliest or self._header.until_return:
                 self.world.run_to(start + max(LINGER, earliest - start), last=True)
-            self.scenario._prolong_phase(self.world)
+            self._hooks.prolong_phase(self.world)
 
     def _calm_down(self) -> None:
         world = self.world
@@ -604,7 +605,7 @@ class Session:
         self._end_faults()
         self._survived = len(impaired(world)) <= self.scenario.survives()
         world.advance(self.scenario.calm)
-        self.scenario._prolong_phase(world)
+        self._hooks.prolong_phase(world)
         if self._header.until_return and self.scenario._duration() is None:
             self._unfinished = check_returns(world, self._header.servers, check_hangs=self.scenario.check_hangs)
         self._check_deadlocks()
@@ -806,8 +807,7 @@ def run(
     session = _BatchSession.under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
     session.world.may_lose_power = any(map(_may_cut_power, schedule.actions))
     if trace_to is not None:
-        trace_to.extend(session.world.event_log.trace or ())
-        session.world.event_log.trace = trace_to
+        session.world.event_log.trace_to(trace_to)
     try:
         with session.world.drive:  # entering once, not per action, halves the time of a run with many short actions
             Session._begin(session)

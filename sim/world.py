@@ -55,7 +55,7 @@ from .recording.payload import encode
 from .runtime.engine import Engine, LivelockError
 from .runtime.finalizers import FinalizerTracker
 from .runtime.host_errors import ErrorLog, unwrap_group
-from .runtime.trio_driver import TaskTrap
+from .runtime.trio_driver import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .threaded.context import stop_if_halted
 
@@ -128,7 +128,7 @@ class World:
         self.scenario: Hooks | None = None
         self.preemption: PreemptionScope | None = PreemptionScope()
         self.exact_timers: bool = False
-        """See `Scenario._exact_timers`."""
+        """See `ScenarioHooks.exact_timers`."""
         self.may_lose_power: bool = True
         """False if the whole schedule is known and has no power loss.  Real servers then keep no copies of what they sync."""
         self.reloaded: frozenset[str] = frozenset()
@@ -167,8 +167,7 @@ class World:
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.fault_ends = FaultEnds()
         self.on_death: Callable[[Machine], None] = lambda _machine: None
-        self.choose_keep: Callable[[Machine, str], str] = lambda _machine, keep: keep
-        """Returns the `keep` that a power loss uses.  A search over disk states replaces it."""
+        self._choose_keep: Callable[[Machine, str], str] = lambda _machine, keep: keep
         self.strike_index: int | None = None
         self.strike_action = 0
         self.striking: Described | None = None
@@ -201,6 +200,27 @@ class World:
     def fail(self, error: Exception) -> None:
         """End the run because a fault or a property raised `error`.  See `EventLog.fail`."""
         self.event_log.fail(error)
+
+    def stop(self) -> None:
+        """Process no more events."""
+        self.stopped = True
+
+    def continue_without_noise(self) -> None:
+        """Process events again after the run has stopped, so that a program can clean up."""
+        self.stopped = False
+        self.noise.calm()
+
+    def intercept_power_losses(self, choose_keep: Callable[[Machine, str], str]) -> None:
+        """Call `choose_keep(machine, keep)` before each power loss changes a disk, and use the `keep` that it returns."""
+        self._choose_keep = choose_keep
+
+    def intercept_slices(self, run: Callable[[World, Machine], None]) -> None:
+        """Call `run(world, machine)` for each slice.  It must call `World.run(world, machine)`."""
+        vars(self)["run"] = partial(run, self)  # shadows the method, so that other runs pay nothing
+
+    def intercept_task_order(self, order: Callable[[Callable[[Batch], None], Batch], None]) -> None:
+        """Call `order(usual, batch)` to arrange each batch of runnable tasks or threads.  It must call `usual(batch)`."""
+        self.trap.order = partial(order, self.trap.order)
 
     # -- stepping ---------------------------------------------------------------------------------
 
@@ -527,7 +547,7 @@ class World:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
             return ""
-        loss = UnsyncedLoss(*machine.disk.power_loss(self.choose_keep(machine, keep)))
+        loss = UnsyncedLoss(*machine.disk.power_loss(self._choose_keep(machine, keep)))
         unit = {}
         if machine.server is not None:
             assert self.may_lose_power

@@ -35,7 +35,7 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     functions = [spec.name for spec in scenario.mutant(mutant).operations().values() if spec.weight > 0 or spec.final]
     aims = {"role": scenario.roles, "phase": scenario.phases, "kill point": scenario.killpoints}
     named = [f"{what} {name}" for what, names in aims.items() for name in names]
-    serves_clients = scenario._serves_clients and scenario.mutant(mutant)._draws_calls()
+    serves_clients = scenario._private_hooks().serves_clients and scenario.mutant(mutant)._draws_calls()
     hosts = scenario.hosts if serves_clients else ()
     tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
     tally.liveness = [prop.name for prop in scenario.mutant(mutant).liveness]

@@ -76,7 +76,7 @@ class BaselineRun(Session):
     def watch(self) -> None:
         """Start calling `ask` at every injection point."""
         for name in self.hosts:
-            self.world.machines[name].armed = _ArmedEverywhere(self, self.world.machines[name])
+            self.world.machines[name].arm_everywhere(_ArmedEverywhere(self, self.world.machines[name]))
 
     def visit_point(self, machine: Machine, event: str) -> bool:
         """Handle a host reaching an injection point.  Return True if the host should crash there."""
@@ -100,7 +100,7 @@ class BaselineRun(Session):
         self._strike(number, crash_action(self.crashes[number]))
         if not self.again:
             for name in self.hosts:
-                self.world.machines[name].armed = {}
+                self.world.machines[name].disarm_all()
 
     def conclude(self) -> Record:
         """Run the recovery phase and return the record.  Nothing is freed, so call this only in a process that is about to exit.
@@ -114,7 +114,7 @@ class BaselineRun(Session):
             return record
         with self.world.drive:
             self.world.advance(self.scenario.calm)
-            self.scenario._prolong_phase(self.world)
+            self._hooks.prolong_phase(self.world)
             self._call_final_operations()
         history = self.world.event_log.history
         verdicts = tuple(check_events(each, history) for each in self.properties)
@@ -133,10 +133,10 @@ class BaselineRun(Session):
         world.noise.calm()
         world.end_faults()
         for machine in world.machines.values():
-            machine.armed = {}
+            machine.disarm_all()
             world.restart(machine)
         self._settle(LINGER + self.scenario.calm)
-        self.scenario._prolong_phase(world)
+        self._hooks.prolong_phase(world)
         self._call_final_operations()
 
     def _settle(self, within: float) -> None:

@@ -25,7 +25,7 @@ from ...properties.judged import Judged
 from ...properties.verdict import Monitor, Property, Status, Verdict
 from ...sim import faults
 from ...sim.base.frames import innermost_user_frame
-from ...sim.scenario import Scenario
+from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded.waiter import calling_thread
 from ..errors import NemesisRefusedError
@@ -94,8 +94,6 @@ class Script(Scenario):
     killpoints = (ENDED,)
     faults = faults.kills() | faults.power_losses()
     properties: tuple[Property, ...] = (ScriptCheck(),)
-    _serves_clients = False
-    _sweep_states = 256  # a crash of a script costs much less than one of a cluster
 
     def __init__(self) -> None:
         self.printed: tuple[str, ...] | None = None
@@ -104,40 +102,48 @@ class Script(Scenario):
         """True from the start of a threaded `main` or `check` until one of them returns."""
 
     @classmethod
-    def _definition(cls) -> tuple[str, str]:
-        return cls.file, ",".join(cls.functions)
-
-    @classmethod
-    def _own_reference(cls) -> str:
-        return cls.file if cls.functions == FUNCTIONS else ":".join(cls._definition())
-
-    @classmethod
-    def _check_nemesis(cls, nemesis: object) -> None:
-        if nemesis is not None:
-            advice = "leave out --nemesis, or write a Scenario"
-            raise NemesisRefusedError(f"{cls.label()} is a plain script, and nemeses need clients", advice)
-
-    @classmethod
-    def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule:
-        return draw_schedule(cls, seed, number, budget)
-
-    @classmethod
-    def _is_unfinished(cls, reached: Iterable[str] | None = None) -> bool:
-        if reached is None:
-            reached = (point.event for point in find_points(cls))
-        return ENDED not in reached
-
-    @classmethod
-    def _reason_key(cls, verdict: Verdict) -> str:
-        return pattern_of(verdict, cls)  # all reasons that `check` returns share one kind of evidence
-
-    def _prolong_phase(self, world: World) -> None:
-        advance_while(world, lambda: self.working)
+    def _private_hooks(cls) -> _ScriptHooks:
+        return _ScriptHooks(cls)
 
     @classmethod
     def code_digest(cls) -> str:
         """Return a digest of the script's source."""
         return sha256(cls.source.encode()).hexdigest()[:16]
+
+
+class _ScriptHooks(ScenarioHooks[Script]):
+    serves_clients = False
+    sweep_states = 256  # a crash of a script costs much less than one of a cluster
+
+    def script_source(self) -> str:
+        return self.scenario.source
+
+    def definition(self) -> tuple[str, str]:
+        return self.scenario.file, ",".join(self.scenario.functions)
+
+    def own_reference(self) -> str:
+        return self.scenario.file if self.scenario.functions == FUNCTIONS else ":".join(self.definition())
+
+    def check_nemesis(self, nemesis: object) -> None:
+        if nemesis is not None:
+            advice = "leave out --nemesis, or write a Scenario"
+            raise NemesisRefusedError(f"{self.scenario.label()} is a plain script, and nemeses need clients", advice)
+
+    def own_schedule(self, seed: int, number: int, budget: str | None) -> Schedule:
+        return draw_schedule(self.scenario, seed, number, budget)
+
+    def is_unfinished(self, reached: Iterable[str] | None = None) -> bool:
+        if reached is None:
+            reached = (point.event for point in find_points(self.scenario))
+        return ENDED not in reached
+
+    def reason_key(self, verdict: Verdict) -> str:
+        return pattern_of(verdict, self.scenario)  # all reasons that `check` returns share one kind of evidence
+
+    def prolong_phase(self, world: World) -> None:
+        script = world.scenario
+        assert isinstance(script, Script)
+        advance_while(world, lambda: script.working)
 
 
 def is_script(path: str | Path, functions: tuple[str, str] = FUNCTIONS) -> bool:
@@ -214,7 +220,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
         _scenario_of(host).working = True
         if host.incarnation > 1 and functions[1] in on_trio:
             return trio_host(host)
-        calling_thread().engine.may_be_trio = False  # so that its locks are those of a threaded host
+        calling_thread().engine.rule_out_trio()  # so that its locks are those of a threaded host
         try:
             result = call(host)
             if inspect.isawaitable(result):
@@ -236,7 +242,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
 
     host = trio_host if functions[0] in on_trio else threaded_host
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
-    members |= {"name": name, "_script_source": source, "__module__": __name__}
+    members |= {"name": name, "__module__": __name__}
     if functions != FUNCTIONS:
         members |= {"functions": functions, "name": f"{name}-{functions[0]}"}
     return type("Script", (Script,), members)

@@ -90,7 +90,7 @@ def workload(
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
     header = header.replace(noise=NOISE if noise else Noise(), persistence=persistence or scenario.persistence)
-    if not specs and kind._serves_clients and kind._duration() is None:
+    if not specs and kind._private_hooks().serves_clients and kind._duration() is None:
         return add_return_wait(header, scenario)
     if not specs or not operations:  # hosts may work without clients, as a plain script does
         return header

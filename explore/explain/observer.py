@@ -137,7 +137,7 @@ class CrashObserver(Observer):
 
     def begin(self, world: World) -> None:
         """Ask to see each power loss before it changes the disk."""
-        world.choose_keep = lambda machine, keep: call_as_debugger(self._before_power_loss, machine, keep)
+        world.intercept_power_losses(lambda machine, keep: call_as_debugger(self._before_power_loss, machine, keep))
 
     def event(self, world: World, event: TraceEvent) -> None:
         """Record a disk operation, a crash or an output."""

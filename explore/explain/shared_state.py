@@ -9,7 +9,6 @@ Cost: no run if nothing is shared, and otherwise at most `MOST_SINGLES` + 4.
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
-from functools import partial
 from typing import Any
 
 from ...report.failures.shared_state import SharedStateCause
@@ -82,7 +81,7 @@ class _Separation(Observer):
     def begin(self, world: World) -> None:
         """Switch the content around every slice of a host."""
         self._write(self._initial)
-        vars(world)["run"] = partial(self._run, world)
+        world.intercept_slices(self._run)
 
     def restore(self) -> None:
         """Put back the content from before the run."""

@@ -14,12 +14,9 @@ from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
-from ...sim.injecting.membership import REMOVED
 from ...sim.interpose.host_files import files_of
-from ...sim.interpose.project_files import ProjectFiles
-from ...sim.runtime.expiries import ExpiryLog
 from ...sim.runtime.watchdog import NeverYieldsError
-from ...sim.scenario import Scenario
+from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded.waiter import calling_thread
 from ..errors import NemesisRefusedError
@@ -56,9 +53,6 @@ class MarkedTest(Scenario):
     file: ClassVar[Path]
     calm = 0.0
     tolerates = 1
-    _serves_clients = False
-    _brief_preemptions = True
-    _exact_timers = True
     _is_async: ClassVar[bool]
     _schedules: ClassVar[dict[int, MarkedSchedules]]
     body_run: BodyRun | None = None
@@ -75,22 +69,8 @@ class MarkedTest(Scenario):
         return sha256(b"".join(path.read_bytes() for path in (cls.file, *sorted(sources)))).hexdigest()[:16]
 
     @classmethod
-    def _definition(cls) -> tuple[str, str]:
-        return str(cls.file), cls.reference.partition("::")[2]
-
-    @classmethod
-    def _own_reference(cls) -> str:
-        return cls.reference
-
-    @classmethod
-    def _check_nemesis(cls, nemesis: object) -> None:
-        if nemesis is not None:
-            raise NemesisRefusedError(f"{cls.label()} is a marked test, and nemeses need clients", "leave out the nemesis")
-
-    @classmethod
-    def _own_schedule(cls, seed: int, number: int, budget: str | None) -> Schedule:  # noqa: ARG003  # there are no faults to limit
-        """Return a numbered schedule.  Number 0 reorders nothing."""
-        return cls.find_schedules(seed).draw(number)
+    def _private_hooks(cls) -> _MarkedHooks:
+        return _MarkedHooks(cls)
 
     @classmethod
     def find_schedules(cls, seed: int) -> MarkedSchedules:
@@ -99,20 +79,41 @@ class MarkedTest(Scenario):
             cls._schedules[seed] = MarkedSchedules(cls, cls.reference, seed, is_async=cls._is_async)
         return cls._schedules[seed]
 
-    def _prolong_phase(self, world: World) -> None:
+
+class _MarkedHooks(ScenarioHooks[MarkedTest]):
+    serves_clients = False
+    brief_preemptions = True
+    exact_timers = True
+
+    def definition(self) -> tuple[str, str]:
+        return str(self.scenario.file), self.scenario.reference.partition("::")[2]
+
+    def own_reference(self) -> str:
+        return self.scenario.reference
+
+    def check_nemesis(self, nemesis: object) -> None:
+        if nemesis is not None:
+            raise NemesisRefusedError(f"{self.scenario.label()} is a marked test, and nemeses need clients", "leave out the nemesis")
+
+    def own_schedule(self, seed: int, number: int, budget: str | None) -> Schedule:  # noqa: ARG002  # there are no faults to limit
+        """Return a numbered schedule.  Number 0 reorders nothing."""
+        return self.scenario.find_schedules(seed).draw(number)
+
+    def prolong_phase(self, world: World) -> None:
         wait_for_return(world, world.machines[HOST])
         for machine in world.machines.values():
             if machine.name == HOST or not machine.alive:
-                machine.role = REMOVED  # or the recovery phase would restart it
+                machine.forbid_restart()
 
-    def _clean_up(self, world: World) -> None:
+    def clean_up(self, world: World) -> None:
         """Let a failed test tear its fixtures down.  Otherwise they would leave state behind that breaks later runs and tests."""
-        machine, run = world.machines[HOST], self.body_run
-        self.body_run = None
+        test = world.scenario
+        assert isinstance(test, MarkedTest)
+        machine, run = world.machines[HOST], test.body_run
+        test.body_run = None
         if run is None or machine.engine is None or machine.engine.poisoned:
             return
-        world.stopped = False
-        world.noise.calm()
+        world.continue_without_noise()
         with world.drive:
             world.end_faults()
             _run_briefly(world)
@@ -160,7 +161,7 @@ def make_scenario(body: Body, reference: str, file: Path, settings: Mapping[str,
         _end(host)
         host.world.unretrieved.begin_recovery()  # the test has had its chance to retrieve the errors of its tasks
         host.world.unretrieved.check(host.world.machines)
-        engine.finished = engine.halted = True  # pytest does not wait for the threads that a test leaves behind
+        engine.finish()  # pytest does not wait for the threads that a test leaves behind
 
     on_trio = is_async(body.function) and settings["loop"] == "trio"
     members = {**settings, "hosts": {HOST: run_on_trio if on_trio else run_on_threads}, "reference": reference, "file": file}
@@ -172,12 +173,12 @@ def _begin(body: Body, host: SimHost, folder: str) -> BodyRun:
     scenario = host.world.scenario
     assert isinstance(scenario, MarkedTest)
     logging.root.setLevel(host.world.drive.root_level)  # a test may assert what was logged
-    project = files_of(host._machine).project = ProjectFiles(hide=None)
+    project = files_of(host._machine).show_project()
     project.add_working(folder)
     project.add(str(scenario.file.parent))
     scenario.body_run = BodyRun(body, partial(_report, host))
     if host._machine.delays is not None:
-        host._machine.delays.expiries = ExpiryLog()
+        host._machine.delays.log_expiries()
     return scenario.body_run
 
 

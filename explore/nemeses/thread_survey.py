@@ -98,13 +98,6 @@ def rate_site(site: Site, shared: frozenset[str]) -> float:
     return weight
 
 
-def _stop_observing(thread: SimThread) -> None:
-    """Detach the observer for the rest of the run, because the lines of a large package make it several times as slow."""
-    noise = thread.engine.world.noise
-    noise.observer = None
-    noise.forced_count += 1  # each host then chooses its watched functions again
-
-
 @dataclass(eq=False, slots=True)
 class _Line:
     """One thread's executions of a line from one bytecode offset.  A `with` or `for` line has several such offsets."""
@@ -193,7 +186,7 @@ class Survey(ThreadObserver):
         """Take some lines from the budget, and stop observing if none are left."""
         self.remaining -= lines
         if self.remaining <= 0:
-            _stop_observing(thread)
+            thread.engine.world.noise.detach_observer()  # the lines of a large package make a run several times as slow
 
     def on_lock(self, thread: SimThread, lock: object, *, waits: bool) -> None:
         """Add an acquisition to the lock orders."""

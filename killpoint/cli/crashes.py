@@ -154,7 +154,7 @@ class _Sweep:
                 elif isinstance(message, CrashFinished):
                     outcomes = [self._ensure_verdict(outcome) for outcome in message.outcomes]
                     known = len(self.tally.violations)
-                    for violation in self.tally.add(outcomes, self.scenario._script_source):
+                    for violation in self.tally.add(outcomes, self.scenario._private_hooks().script_source()):
                         if violation in self.tally.detailed():
                             self._save_failure(violation, progress)
                     told = f"{format_count(sum(found.count for found in self.tally.violations), 'failure')}"
@@ -241,7 +241,7 @@ class _Sweep:
             gaps.append(f"The verdict is undecided after {undecided:,} of the crashes: {tally.undecided or 'see the table'}.")
         if begun.verdict is Status.UNKNOWN:
             gaps.append(f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}.")
-        if self.scenario._is_unfinished(boundary.event for boundary in begun.boundaries):
+        if self.scenario._private_hooks().is_unfinished(boundary.event for boundary in begun.boundaries):
             gaps.append(UNFINISHED)
         if not tally.total:
             gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host reached an injection point'}.")

@@ -221,7 +221,7 @@ class _Campaign:
     @property
     def status(self) -> Status:
         """The verdict of the campaign.  A pass becomes unknown if a plain script's `main` was still running when the faults ended."""
-        return Status.UNKNOWN if self.tally.status is Status.VALID and self.scenario._is_unfinished() else self.tally.status
+        return Status.UNKNOWN if self.tally.status is Status.VALID and self.scenario._private_hooks().is_unfinished() else self.tally.status
 
     def slowness(self) -> str:
         """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
@@ -292,7 +292,7 @@ def run(options: Namespace) -> int:
     scenario = with_persistence(with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults), options.persistence)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
-        if scenario._is_unfinished():
+        if scenario._private_hooks().is_unfinished():
             raise UsageError(f"--results cannot be used with this script, because {UNFINISHED}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()

@@ -125,7 +125,7 @@ class MarkedSearch:
             NotExploredError: The test cannot be simulated, or its runs depend on each other.
             ScheduleError: The file of `--killpoint-replay` is not a schedule of this test.
         """
-        self._scenario._check_nemesis(self._options.nemesis if self._explicit else None)
+        self._scenario._private_hooks().check_nemesis(self._options.nemesis if self._explicit else None)
         try:
             prepare_process_hosts(self._scenario)
             self._started = time.monotonic()  # loading a schema does not count
@@ -140,7 +140,7 @@ class MarkedSearch:
         """Execute a schedule, and keep the test's exception in `error`."""
         errors: list[BaseException] = []
         session = Session.under(schedule, self._scenario)
-        session.world.errors.on_report = errors.append
+        session.world.errors.call_on_report(errors.append)
         try:
             for action in schedule.actions:
                 session.apply(action)

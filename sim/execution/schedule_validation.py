@@ -51,7 +51,7 @@ def find_unknown_names(schedule: Schedule, scenario: type[Scenario]) -> Iterator
         for message in _check_action(action, scenario, hosts, operations):
             yield "actions", place, f"action {place}: {message}"
     for place, override in enumerate(schedule.overrides):
-        if isinstance(override, CollectionNoise) and not (scenario._brief_preemptions and scenario.preemption):
+        if isinstance(override, CollectionNoise) and not (scenario._private_hooks().brief_preemptions and scenario.preemption):
             yield "overrides", place, f"override {place}: only a marked test with `preemption` collects garbage at a place"
         for host in _hosts_of(override):
             if host not in hosts:

@@ -154,6 +154,10 @@ class Targeting(Generic[_Machine]):
         """Return True if a power loss could lose data.  Always False for real processes.  Cost: linear in the pending changes."""
         return bool(getattr(machine.disk, "pending", False))
 
+    def define_unsynced(self, test: Callable[[_Machine], bool]) -> None:
+        """Let `test` instead of `has_unsynced` decide when a fault that waits for unsynced data is injected."""
+        self.has_unsynced = test  # type: ignore[method-assign,assignment]
+
 
 class Aim(Targeting[_Machine]):
     """Base class for a world that inherits the methods of `Targeting` instead of holding one."""

@@ -19,12 +19,12 @@ from ..threaded import blocking as threads
 from .lock_table import FileLocks
 from .open_file import ACCESS, O_PATH, OpenFile
 from .procfs import create_proc
+from .project_files import ProjectFiles
 from .project_overlay import mirror_project, note_changed, note_missing
 from .psutil_calls import adapt_psutil
 
 if TYPE_CHECKING:
     from ..machine import Machine
-    from .project_files import ProjectFiles
 
 __all__ = ["FIRST_DESCRIPTOR", "HostFiles", "files_of"]
 
@@ -83,6 +83,11 @@ class HostFiles:
         return self.handle is self.machine.handle
 
     # -- the disk ---------------------------------------------------------------------------------
+
+    def show_project(self) -> ProjectFiles:
+        """Let the process see all real files of the folders that the caller adds to the result."""
+        self.project = ProjectFiles(hide=None)
+        return self.project
 
     def at_once(self, operation: str, path: str, data: bytes = b"", offset: int = 0, file: Inode | None = None) -> int:
         """Cross the boundary of a disk operation; see `SimDisk.at_once`."""

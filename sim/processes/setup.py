@@ -39,7 +39,7 @@ class SetupWorld:
         self.world.may_lose_power = False
         self._failures: list[str] = []
         failures = self._failures
-        self.world.errors.on_report = lambda error: failures.append(_describe(error))
+        self.world.errors.call_on_report(lambda error: failures.append(_describe(error)))
 
     def await_end(self, machine: Machine, purpose: str) -> None:
         """Run until a host's program has ended.  `purpose` is the subject of error messages.

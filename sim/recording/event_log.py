@@ -86,6 +86,11 @@ class EventLog:
         self.looks: Counter[int] = Counter()
         """For each monitor's position, how many samples of the check timeout found that monitor running."""
 
+    def trace_to(self, trace: list[TraceEvent]) -> None:
+        """Copy the trace so far to `trace`, and call its `append` with each further event."""
+        trace.extend(self.trace or ())
+        self.trace = trace
+
     def record(self, event: Event, left: Sequence[tuple[int, Monitor]] | None = None) -> None:
         """Append an event to the history and feed it to the monitors until one reports a violation.
 

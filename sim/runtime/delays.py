@@ -26,10 +26,10 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.decisions import DelayNoise
 from .deadlines import Deadline, list_forcible
+from .expiries import ExpiryLog
 
 if TYPE_CHECKING:
     from .engine import EngineHost
-    from .expiries import ExpiryLog
 
 __all__ = ["DelaySource", "Pending", "create_delay_source"]
 
@@ -116,7 +116,7 @@ class DelaySource:
 
     Attributes:
         turns: The number of turns that its loops have made.
-        expiries: The log of expired timeouts, which only a marked test sets.
+        expiries: The log of expired timeouts, after `log_expiries`.
     """
 
     def __init__(self, machine: EngineHost) -> None:
@@ -129,6 +129,10 @@ class DelaySource:
         self._chances: dict[str, int] = {}  # at `_time`
         self.turns = 0
         self.expiries: ExpiryLog | None = None
+
+    def log_expiries(self) -> None:
+        """Start a new log of expired timeouts.  Only a marked test needs one."""
+        self.expiries = ExpiryLog()
 
     def choose_stall(self, now: float, pending: Pending, first: Deadline | None, *, woken: bool) -> float:
         """Return the seconds for which a loop stalls before its next turn.

@@ -77,7 +77,6 @@ class ErrorLog:
         tolerated_refusals: The refused calls that cast no doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
         reporting: The exception whose crash is being recorded, for a debugger.
-        on_report: Called with each exception that becomes a crash.
     """
 
     def __init__(self) -> None:
@@ -87,7 +86,11 @@ class ErrorLog:
         self._refused: tuple[str, str] | None = None
         self.has_died_of_refusal = False
         self.reporting: BaseException | None = None
-        self.on_report: Callable[[BaseException], None] = lambda _error: None
+        self._on_report: Callable[[BaseException], None] = lambda _error: None
+
+    def call_on_report(self, callback: Callable[[BaseException], None]) -> None:
+        """Call `callback` with each exception that becomes a crash."""
+        self._on_report = callback
 
     def count(self, handling: Handling, error: BaseException) -> None:
         """Count an exception at the line that raised it."""
@@ -141,7 +144,7 @@ class ErrorLog:
             return
         self.has_died_of_refusal |= _REFUSAL in vars(error)
         self.reporting = error
-        self.on_report(error)
+        self._on_report(error)
         try:
             machine.world.crash(machine, *crash)
         finally:

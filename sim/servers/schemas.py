@@ -16,7 +16,7 @@ from ..apps.entry import App
 from ..apps.probe import Probe, probing
 from ..apps.process_app import ProcessApp, TracedApp
 from ..interpose.host_files import files_of
-from ..interpose.project_files import ProjectFiles, find_project
+from ..interpose.project_files import find_project
 from ..processes import read_cache
 from ..processes.errors import ServerError
 from ..processes.folders import Snapshot
@@ -151,7 +151,7 @@ def _call_function(function: Callable[[str], object], url: str, folders: list[st
 
 def _show_project(folders: list[str], host: SimHost, *, enter: bool) -> None:
     """Let a host read all real files in `folders`, also fixtures.  With `enter`, the first folder becomes its working directory."""
-    project = files_of(host._machine).project = ProjectFiles(hide=None)
+    project = files_of(host._machine).show_project()
     for folder in folders:
         project.add_working(folder)
     if enter and project.covers(folders[0]):

@@ -109,7 +109,15 @@ class ThreadEngine:
             if self.process is not None:
                 self.process.suggest_reload(error)
             self._error = error
-            self.finished = self.halted = True
+            self.finish()
+
+    def finish(self) -> None:
+        """End the process without waiting for its other threads."""
+        self.finished = self.halted = True
+
+    def rule_out_trio(self) -> None:
+        """Treat the program as a threaded one from now on.  See `may_be_trio`."""
+        self.may_be_trio = False
 
     def end_trio_run(self) -> None:
         """Let the main thread return from `trio.run` in the next slice."""

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections.abc import Callable, Collection, Mapping
-from functools import partial
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, Any
 
@@ -82,8 +81,8 @@ class RaceRecorder(Observer, ThreadObserver):
     def begin(self, world: World) -> None:
         """Start recording, and intercept the decisions about the order of threads and tasks."""
         self._world = world
-        world.trap.order = partial(self._order, world.trap.order)
-        world.noise.keep, world.noise.kept = True, _ObservedDecisions(self._delay)
+        world.intercept_task_order(self._order)
+        world.noise.keep_in(_ObservedDecisions(self._delay))
 
     def event(self, _world: World, event: TraceEvent) -> None:
         """Record a cancellation.  The task of an operation is still running, but a handler is cancelled from outside."""

@@ -136,7 +136,7 @@ SHORT_ROUND = (
 
 def choose_round(scenario: type[Scenario]) -> tuple[Step, ...]:
     """Return `SHORT_ROUND` if runs are expensive or if schedules have only noise, as those of a marked test, and otherwise `ROUND`."""
-    has_actions = bool(scenario.faults) or bool(scenario.operations()) or bool(scenario.mutants) or bool(scenario._script_source)
+    has_actions = bool(scenario.faults or scenario.operations() or scenario.mutants or scenario._private_hooks().script_source())
     if is_expensive(scenario) or not has_actions:
         return SHORT_ROUND
     return ROUND
