@@ -37,10 +37,11 @@ def usage(scenario, count=100, **options):
 
 
 @pytest.mark.slow
-def test_every_built_in_nemesis_is_used_by_default_for_some_scenario():
+def test_every_built_in_nemesis_is_used_by_default_for_some_scenario_unless_it_is_on_request():
     used = usage(CivicTrust, 300) + usage(ReplicatedRegister, 300) + usage(Store, 30) + usage(Pooled, 30)
-    assert set(used) == set(available())
-    assert {name.replace("-", "_") for name in used} <= set(nemeses.__all__)
+    on_request = {"leader-pause", "single-failover", "stale-leader", "quorum-contention", "crash-pairs"}
+    assert set(used) == set(available()) - on_request
+    assert {name.replace("-", "_") for name in available()} <= set(nemeses.__all__)
 
 
 def test_a_selected_main_nemesis_draws_every_schedule_alone():
