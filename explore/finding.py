@@ -41,7 +41,8 @@ SAVE_EVERY = 1.0
 class Finding(msgspec.Struct, frozen=True):
     """A shrunk, saved and explained failure.  `seconds` is the real time spent on shrinking.
 
-    `original` is the file of the failure as it was found, or None if shrinking changed nothing.
+    `original` is the file of the failure as it was found, or None if shrinking changed nothing.  `is_off` means that the
+    time limit for shrinking was 0.
     """
 
     shrunk: Shrunk
@@ -50,6 +51,7 @@ class Finding(msgspec.Struct, frozen=True):
     confirmation: Confirmation
     explanation: FailureReport | None = None
     original: Path | None = None
+    is_off: bool = False
 
     @property
     def record(self) -> Record:
@@ -73,7 +75,10 @@ class Finding(msgspec.Struct, frozen=True):
         record, shrunk = self.record, self.shrunk
         conditions = f"; {conditions_text(record, seed=False)}" if shrunk.before else unusual_conditions_text(record)
         effort = f"{format_count(shrunk.runs, 'run')}, {self.seconds:.1f} s{_describe_early_end(shrunk)}"
-        return self.report.lines(f"{_describe_reduction(shrunk)} ({effort}), {self.confirmation.words}{conditions}", evidence=evidence)
+        result = f"{_describe_reduction(shrunk)} ({effort})"
+        if self.is_off:
+            result = f"Not shrunk: {format_count(shrunk.actions, 'action')} (shrinking is off; set KILLPOINT_SHRINKING above 0)"
+        return self.report.lines(f"{result}, {self.confirmation.words}{conditions}", evidence=evidence)
 
 
 def _describe_early_end(shrunk: Shrunk) -> str:
@@ -161,8 +166,8 @@ def shrink_and_save(
     copy = None if original else save(first, scenario, folder / ORIGINALS, name)
     saved(draft.path)
     started = time.monotonic()
-    due = started + read_shrink_limit()
-    shrinker.late = lambda: time.monotonic() >= due
+    limit = read_shrink_limit()
+    shrinker.late = lambda: time.monotonic() >= started + limit
     shrinker.better = draft.improve
     shrunk = shrinker.shrink()
     seconds = time.monotonic() - started
@@ -177,8 +182,8 @@ def shrink_and_save(
             report = explain_failure(shrunk.record, scenario, shrinker.interrupted)
             if original is not None and (doubt := describe_slippage(first, shrunk.record, shrunk.deleted_to, scenario)):
                 report = msgspec.structs.replace(report, warnings=(*report.warnings, *_describe_first(first, original, doubt)))
-            return Finding(shrunk, path, seconds, wait(), report, original)
-    return Finding(shrunk, path, seconds, INTERRUPTED, original=original)
+            return Finding(shrunk, path, seconds, wait(), report, original, is_off=not limit)
+    return Finding(shrunk, path, seconds, INTERRUPTED, original=original, is_off=not limit)
 
 
 def _describe_first(first: Record, path: Path, doubt: str) -> list[str]:

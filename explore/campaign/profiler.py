@@ -15,7 +15,7 @@ from types import FrameType
 from ...sim.base.frames import is_program
 from ...sim.processes import find_work
 
-__all__ = ["Sampler", "why_slow"]
+__all__ = ["FEWER_EVENTS", "SIMULATION", "Sampler", "why_slow"]
 
 SLOW, LONG = 5.0, 5.0
 """A campaign is slow if it runs fewer than `SLOW` schedules per second and process, measured over at least `LONG` seconds."""
@@ -23,7 +23,9 @@ SLOW, LONG = 5.0, 5.0
 MOST = 0.1
 """The smallest share of the time that is reported."""
 
-SIMULATION = "the simulation itself"
+SIMULATION = "Killpoint's simulator"
+FEWER_EVENTS = "The simulator's cost grows with the number of messages and timers, so let the hosts poll and retry less often."
+"""The advice for a step or a campaign that spends its time in the simulator."""
 
 _HERE = Path(__file__)
 _ROOTS = tuple(top.as_posix() + "/" for top in (_HERE.parents[2], _HERE.resolve().parents[2]))
@@ -64,7 +66,8 @@ def why_slow(schedules: int, seconds: float, found: Mapping[str, int]) -> str:
             link = "to" if parts else "of the time went to"
             parts.append(f"{100 * share:.0f} % {link} {place}")
     where = ", ".join(parts)
-    return f"{seconds / max(schedules, 1):.2f} seconds per schedule{f': {where}' if where else ''}."
+    advice = f"  {FEWER_EVENTS}" if shares[0][1] == SIMULATION else ""
+    return f"{seconds / max(schedules, 1):.2f} seconds per schedule{f': {where}' if where else ''}.{advice}"
 
 
 def _locate_sample(frame: FrameType | None) -> str:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ..explore.campaign.check_timeout import BRIEF, LONGEST, CheckTimer, check_time_limit, monitor_checks
-from ..explore.campaign.profiler import Sampler
+from ..explore.campaign.profiler import FEWER_EVENTS, SIMULATION, Sampler
 from ..explore.campaign.sampling_timer import sample_main_thread
 from .arguments import UsageError
 from .console import bind_stderr, tell
@@ -46,7 +46,8 @@ class Heartbeat:
         if self._what and now >= self._due and not self._tells():
             passed = now - self._since
             self._due += 2 * SILENCE
-            self._tell(f"{self._what} for {passed:.0f} s, now in {place}")
+            advice = f".  {FEWER_EVENTS}" if place == SIMULATION else ""
+            self._tell(f"{self._what} for {passed:.0f} s, now in {place}{advice}")
 
 
 def judging_limit(options: Namespace) -> float:

@@ -39,7 +39,7 @@ def run(options: Namespace) -> int:
         raise UsageError("--runs 0 leaves nothing to try: give the number of runs, at least 1")
     if options.seconds is not None:
         os.environ["KILLPOINT_SHRINKING"] = str(options.seconds)
-    options.heartbeat.begin("the run to be shrunk")
+    options.heartbeat.begin("replaying the failure before shrinking it")
     loaded = load(options.file)
     record = loaded.record
     if record.failure is None:

@@ -101,7 +101,9 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
 def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = ("struck", "checked", "novelty", "threads") if len(explored) <= _DETAILED else ("checked", "novelty", "threads")
+    details = ["checked", "novelty", "threads"]
+    if len(explored) <= _DETAILED:
+        details = ["struck", *details, "background"]
     lines = []
     for nodeid, notes in explored:
         lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")

@@ -76,6 +76,7 @@ class Progress:
             idle.append(self._describe_shortfall())
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
+        notes["background"] = tally.describe_background("the scenario's `nemesis` or --killpoint-nemesis NAMES")
         notes["shared"] = "".join(describe_shared_state(tally.shared_state))
         if not failed:
             notes["checked"] = describe_judged(tally.judged)

@@ -43,6 +43,9 @@ FEW = 10
 _MESSAGES = 50
 """The most messages that are counted for one operation."""
 
+_BACKGROUND_KINDS = {"slow-disk": ("slow-disk",), "late-messages": ("duplicate", "reorder"), "partial-broadcasts": ("partial-broadcast",)}
+"""The fault kinds of each built-in background nemesis."""
+
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
 
@@ -272,6 +275,19 @@ class Tally(msgspec.Struct):
         return text if effective == injected else f"{text} ({effective:,} effective)"
 
     @property
+    def background_kinds(self) -> list[str]:
+        """The fault kinds in this tally that a background nemesis has drawn, sorted."""
+        kinds = [kind for name, kinds in _BACKGROUND_KINDS.items() if self.nemeses.get(name) for kind in kinds]
+        return sorted(self.struck.keys() & kinds)
+
+    def describe_background(self, options: str) -> str:
+        """Return a note on the background faults and the `options` that turn them off, or an empty string if there were none."""
+        if not self.background_kinds:
+            return ""
+        kinds = ", ".join(self.background_kinds)
+        return f"Background nemeses add faults that the scenario need not list: {kinds}.  To turn them off, use {options}."
+
+    @property
     def unmet(self) -> list[str]:
         """One sentence for each property with a need that no run met."""
         return describe_unmet(self.judged, self.operations, self.observed)
@@ -333,15 +349,16 @@ class Tally(msgspec.Struct):
         cut_short = self.schedules <= SOON and self.has_failed
         for kind in sorted(self.struck):
             injected = sum(self.struck[kind].values())
+            label = f"{kind} (from a background nemesis)" if kind in self.background_kinds else kind
             if injected and injected == self.ineffective.get(kind) and not cut_short:
-                found.append(f"{kind} was injected {format_count(injected, 'time')}, but never changed anything.")
+                found.append(f"{label} was injected {format_count(injected, 'time')}, but never changed anything.")
             if not injected:
                 idle = self.idle.get(kind, {})
                 tried = sum(idle.values()) - idle.get("run-ended", 0)
                 attempts = format_count(tried, "attempt")
                 if tried or not cut_short:
-                    found.append(f"{kind} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
-            found += self._describe_budget(kind, injected)
+                    found.append(f"{label} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
+            found += self._describe_budget(kind, label, injected)
         for function in sorted(self.operations):
             if not self.operations[function].get("ok"):
                 tried = sum(self.operations[function].values())
@@ -379,17 +396,17 @@ class Tally(msgspec.Struct):
         """The most frequent messages of the operations that never succeeded.  There are none after a failure."""
         return [] if self.has_failed else describe_call_errors(self.call_errors)
 
-    def _describe_budget(self, kind: str, injected: int) -> list[str]:
+    def _describe_budget(self, kind: str, label: str, injected: int) -> list[str]:
         """Return a warning if the budget held back every fault of a kind, or every one in the runs that check liveness."""
         refused = self.idle.get(kind, {}).get("over-budget", 0)
         if not refused or injected > self.unlimited.get(kind, 0):
             return []
         times = format_count(refused, "time")
         if not injected:
-            return [f"{kind} was always over budget ({times}).  Raise `tolerates`, or use the unlimited budget."]
+            return [f"{label} was always over budget ({times}).  Raise `tolerates`, or use the unlimited budget."]
         if not self.has_failed and any(sum(self.properties.get(name, {}).values()) < self.schedules for name in self.liveness):
             return [
-                f"{kind} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it.  Raise `tolerates`."
+                f"{label} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it.  Raise `tolerates`."
             ]
         return []
 

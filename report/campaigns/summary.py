@@ -145,8 +145,9 @@ def _kill_points(tally: Tally) -> Text | None:
 def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
     colour = "red" if tally.status is Status.INVALID else "yellow"
-    notes = (*describe_errors(tally.errors), *tally.unpreempted, *describe_shared_state(tally.shared_state))
-    lines: list[RenderableType] = [Text(line) for line in notes]
+    background = tally.describe_background("--faults KINDS or --nemesis NAMES")
+    notes = (background, *describe_errors(tally.errors), *tally.unpreempted, *describe_shared_state(tally.shared_state))
+    lines: list[RenderableType] = [Text(line) for line in notes if line]
     lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
     lines += [Text(line) for line in tally.call_error_lines]
     # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.

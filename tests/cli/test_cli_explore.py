@@ -61,7 +61,7 @@ def test_the_faults_option_applies_and_is_kept_in_the_resume_command(killpoint: 
 def test_json_is_one_document_and_nothing_else(killpoint: Killpoint) -> None:
     ended = killpoint("explore", REGISTER, "--seed", 3, "--json")
     assert ended.code == 1
-    assert without_heartbeats(ended.err) == []
+    assert ended.err == ""
     document = ended.document
     failure = document["failure"]
     assert isinstance(failure, dict)
@@ -142,7 +142,7 @@ class HalfGone(Scenario):
 def test_by_default_a_failure_follows_a_three_line_summary(killpoint: Killpoint) -> None:
     arguments = "explore", "explore_scenarios.py:OneServer", "--mutant", "deaf", "--examples", 50
     summary = killpoint(*arguments, "--out", "brief").out.partition(" fails: ")[0]
-    size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith("!")][-3:]
+    size, activity, verdict = [line for line in summary.splitlines()[:-1] if line and not line.startswith(("!", "Background"))][-3:]
     assert re.search(r"OneServer  \d+ schedules?, ", size)
     assert re.fullmatch(r"\d+ faults? injected( \(\d+ effective\))?, \d+ of \d+ operations? ok \(--verbose shows the tables\)", activity)
     assert verdict.startswith("verdict invalid")
@@ -161,7 +161,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
 def test_progress_in_a_pipe_uses_plain_lines(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.cli.explore.ProgressLog", partial(ProgressLog, seconds=1e-9))
     ended = killpoint("explore", REGISTER, "--seed", 3, "--examples", 300)
-    lines = without_heartbeats(ended.err)
+    lines = ended.err.splitlines()
     assert re.fullmatch(r"exploring 1/300: [\d,]+ virtual s, [\d.]+ (schedules/s|s per schedule), \d+ faults injected", lines[0])
     assert re.fullmatch(r"shrinking \d+/\d+ s: \d+ runs, \d+ actions left.*", lines[-1])
     assert killpoint("explore", REGISTER, "--seed", 3, "--json").err == ""
@@ -370,3 +370,15 @@ def test_progress_without_a_final_operation_gets_a_warning_before_the_run(killpo
     (folder / "hopeful.py").write_text(HOPEFUL, "utf-8")
     assert "Progress cannot fail: " in killpoint("explore", "hopeful.py:Hopeful", "--examples", 1).err
     assert "Progress cannot fail: " not in killpoint("explore", "hopeful.py:Asked", "--examples", 1).err
+
+
+def test_the_summary_names_background_faults_and_the_options_that_turn_them_off(killpoint: Killpoint) -> None:
+    arguments = "explore", "explore_scenarios.py:OneServer", "--seed", 0, "--examples", 24, "--verbose"
+    out = " ".join(killpoint(*arguments).out.split())
+    assert re.search(
+        r"Background nemeses add faults that the scenario need not list: (duplicate|reorder).* --faults KINDS or --nemesis", out
+    )
+    for option in (("--faults", "pause"), ("--nemesis", "poisson")):
+        ended = killpoint(*arguments, *option)
+        assert ended.code == 0
+        assert not re.search("Background|duplicate|reorder", ended.out)

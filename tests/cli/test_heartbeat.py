@@ -9,7 +9,7 @@ import pytest
 from cli_runs import Killpoint
 
 from killpoint.cli.heartbeat import Heartbeat
-from killpoint.explore.campaign.profiler import why_slow
+from killpoint.explore.campaign.profiler import FEWER_EVENTS, SIMULATION, why_slow
 
 SLOW = """
 from explore_scenarios import OneServer
@@ -41,6 +41,14 @@ def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None
     assert told == [f"schedule 3 for {seconds} s, {here}" for seconds in (5, 16, 26)]
 
 
+def test_a_long_step_in_the_simulator_comes_with_advice(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("killpoint.explore.campaign.profiler._locate_sample", lambda _frame: SIMULATION)
+    heartbeat, told = beats([0.0, 6.0])
+    heartbeat.begin("schedule 3")
+    heartbeat.sampler.record_sample(None)
+    assert told == [f"schedule 3 for 6 s, now in Killpoint's simulator.  {FEWER_EVENTS}"]
+
+
 def test_a_step_with_its_own_progress_is_not_reported_twice() -> None:
     heartbeat, told = beats([0.0, 50.0, 60.0, 70.0], tells=lambda: True)
     heartbeat.begin("schedule 3")
@@ -51,10 +59,11 @@ def test_a_step_with_its_own_progress_is_not_reported_twice() -> None:
 
 
 def test_a_slow_campaign_reports_its_bottleneck() -> None:
-    found = {"serve (store.py)": 70, "the simulation itself": 25, "judging": 5}
+    found = {"serve (store.py)": 70, SIMULATION: 25, "judging": 5}
     assert (
-        why_slow(20, 10.0, found) == "0.50 seconds per schedule: 70 % of the time went to serve (store.py), 25 % to the simulation itself."
+        why_slow(20, 10.0, found) == "0.50 seconds per schedule: 70 % of the time went to serve (store.py), 25 % to Killpoint's simulator."
     )
+    assert why_slow(20, 10.0, found | {SIMULATION: 100}).endswith(f".  {FEWER_EVENTS}")
     assert why_slow(200, 10.0, found) == ""
     assert why_slow(2, 1.0, found) == "", "too short to say"
     assert why_slow(20, 10.0, {}) == "", "nobody looked"

@@ -7,6 +7,7 @@ import subprocess
 import sys
 from pathlib import Path
 
+import msgspec
 import pytest
 from explore_scenarios import Forgetful
 
@@ -159,13 +160,16 @@ def test_an_interrupted_command_reports_the_best_schedule_so_far(tmp_path: Path)
 
 
 @pytest.mark.slow
-def test_shrinking_reports_reaching_its_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_the_report_distinguishes_no_shrinking_from_its_time_limit(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     record = failing()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     done = shrink_and_save(Forgetful, Shrinker(Forgetful, record), folder=tmp_path, name="TestIt")
     assert done.shrunk.runs == 0
     assert done.record is record
-    assert "reached the time limit, continue with `killpoint shrink`" in "".join(done.lines())
+    report = "".join(done.lines())
+    assert f"Not shrunk: {len(record.schedule.actions)} actions (shrinking is off; set KILLPOINT_SHRINKING above 0), " in report
+    assert "time limit" not in report
+    assert "reached the time limit, continue with `killpoint shrink`" in "".join(msgspec.structs.replace(done, is_off=False).lines())
     assert f"Shrink:   killpoint shrink {done.path}" in done.lines()
     monkeypatch.setenv("KILLPOINT_SHRINKING", "soon")
     with pytest.raises(ValueError, match="KILLPOINT_SHRINKING is 'soon': give the seconds"):

@@ -79,6 +79,13 @@ def test_a_correct_system_passes_with_as_many_schedules_as_asked_for() -> None:
     assert "vacuous" not in options.notes
 
 
+@pytest.mark.parametrize(("nemesis", "is_noted"), [("late-messages", True), ("poisson", False)])
+def test_background_faults_are_noted(nemesis: str, *, is_noted: bool) -> None:
+    options = ExploreOptions(examples=3, seed=1, nemesis=nemesis)
+    outcome(machine(OneServer), options)
+    assert options.notes.get("background", "").endswith("or --killpoint-nemesis NAMES.") is is_noted
+
+
 @pytest.mark.slow
 def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     failed = failure(machine(ReplicatedRegister), ExploreOptions(seed=1))

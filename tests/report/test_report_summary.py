@@ -13,7 +13,7 @@ from killpoint.properties.verdict import Status, Verdict
 from killpoint.report.campaigns.stats import Tally, as_json
 from killpoint.report.campaigns.summary import short_summary, summary_table
 from killpoint.report.formatting import format_speed
-from killpoint.sim.faults import Kill
+from killpoint.sim.faults import Duplicate, Kill, PartialBroadcast
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import Inject
 
@@ -296,3 +296,17 @@ def test_a_note_explains_properties_checked_in_fewer_runs() -> None:
     assert "fewer verdicts than runs" in drawn(tally, 120)
     tally.properties["Converges"] = {"valid": 1, "unknown": 1}
     assert "in fewer runs" not in drawn(tally, 120)
+
+
+def test_only_the_kinds_of_a_background_nemesis_that_ran_are_attributed_to_it() -> None:
+    struck = {"duplicate": {"idle": 3}, "partial-broadcast": {}, "slow-disk": {}, "kill": {}}
+    nemeses = {"late-messages": 3, "partial-broadcasts": 1}
+    tally = Tally(schedules=30, struck=struck, ineffective={"duplicate": 3}, nemeses=nemeses, operations={"read": {"ok": 1}})
+    assert tally.background_kinds == [Duplicate.kind(), PartialBroadcast.kind()]
+    assert tally.warnings == [
+        "duplicate (from a background nemesis) was injected 3 times, but never changed anything.",
+        "kill was never injected: it was never tried.",
+        "partial-broadcast (from a background nemesis) was never injected: it was never tried.",
+        "slow-disk was never injected: it was never tried.",
+    ]
+    assert "need not list: duplicate, partial-broadcast.  To turn them off, use --faults" in drawn(tally, 200)
