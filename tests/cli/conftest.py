@@ -3,10 +3,14 @@
 from __future__ import annotations
 
 import sys
+from math import inf
 from pathlib import Path
 
 import pytest
 from cli_runs import Killpoint, copy_scenarios, in_process
+
+from killpoint.cli.console import ProgressLog
+from killpoint.explore.campaign.check_timeout import CheckTimer
 
 
 @pytest.fixture(autouse=True)
@@ -22,7 +26,12 @@ def folder(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
 
 
 @pytest.fixture
-def killpoint(capsys: pytest.CaptureFixture[str]) -> Killpoint:
+def killpoint(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> Killpoint:
+    """The command line, without the progress lines that it would print after some seconds on a busy machine."""
+    monkeypatch.setattr("killpoint.cli.heartbeat.SILENCE", inf)
+    monkeypatch.setattr("killpoint.cli.read_progress.LONG", inf)
+    for reporter in (ProgressLog, CheckTimer):
+        monkeypatch.setitem(reporter.__init__.__kwdefaults__, "seconds", inf)
     return in_process(capsys)
 
 
@@ -35,4 +44,4 @@ def short_shrinking(monkeypatch: pytest.MonkeyPatch) -> None:
 @pytest.fixture(autouse=True)
 def one_process(monkeypatch: pytest.MonkeyPatch) -> None:
     """Keep a search in this process on a slow machine too, because workers would lack a test's patches."""
-    monkeypatch.setattr("killpoint.cli.cores.ALONE", float("inf"))
+    monkeypatch.setattr("killpoint.cli.cores.ALONE", inf)

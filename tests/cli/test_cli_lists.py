@@ -6,6 +6,7 @@ import subprocess
 import sys
 from functools import cache
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 from cli_runs import Killpoint, interrupted_after
@@ -110,24 +111,29 @@ def test_a_picture_that_cannot_be_written_is_bad_usage(killpoint: Killpoint, out
 
 
 BLIND = """
+from killpoint.checking import limits
 from killpoint.properties import Refusal, Specification
 
 class Blind(Specification):
     initial = ()
 
     def step(self, state, call):
+        limits.time.now += 0.1
         if call.function == "add":
             return (*state, call.argument)
         return state if not call.known or state == call.result else Refusal(f"it holds {{{state}}}")
 """
 
 
-def test_an_undecided_history_is_drawn_as_far_as_the_search_came(killpoint: Killpoint) -> None:
+def test_an_undecided_history_is_drawn_as_far_as_the_search_came(killpoint: Killpoint, monkeypatch: pytest.MonkeyPatch) -> None:
+    clock = SimpleNamespace(now=0.0, monotonic=lambda: clock.now)  # only the steps of the model advance it
+    monkeypatch.setattr("killpoint.checking.limits.time", clock)
+    monkeypatch.setattr("killpoint.visualize.time", clock)
     Path("blind.py").write_text(BLIND)
     lines = [f"{{:process {p}, :type :{kind}, :f :add, :value {p}}}" for kind in ("invoke", "ok") for p in range(12)]
     lines += ["{:process 0, :type :invoke, :f :read, :value nil}", "{:process 0, :type :ok, :f :read, :value [7 7]}"]
     Path("h.edn").write_text("\n".join(lines) + "\n")
-    ended = killpoint("check", "h.edn", "--model", "blind.py:Blind", "--timeout", "0.3", "--html", "h.html")
+    ended = killpoint("check", "h.edn", "--model", "blind.py:Blind", "--timeout", "60", "--html", "h.html")
     assert ended.code == 2
     assert "0 of 13 completed operations were placed in order" not in ended.out
     assert ended.out.rstrip().endswith("The picture is in h.html")

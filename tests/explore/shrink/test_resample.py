@@ -175,14 +175,17 @@ def test_no_shrinking_candidate_repeats_a_unique_argument(monkeypatch: pytest.Mo
         tried += 1
         values = [action.arguments["request"] for action in schedule.actions if isinstance(action, Call) and action.arguments]
         assert len(values) == len(set(values))
-        return failing(self, schedule, **named)
+        if self.runs < 200:
+            return failing(self, schedule, **named)
+        self.count_run()  # reject later candidates without a run, so that every pass is reached at little cost
+        return None
 
     monkeypatch.setattr(trials.CandidateRunner, "reproduce", watched)
     for seed in range(effort(1, 10)):
         records = (run(generate(Counting, seed, number), Counting) for number in range(100))
         found = next(record for record in records if record.failure is not None and len(record.schedule.actions) > 60)
         shrink(Counting, found)
-    assert tried > 150
+    assert tried > 1000
 
 
 def test_an_aimed_fault_targets_the_role() -> None:

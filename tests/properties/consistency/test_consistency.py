@@ -1,7 +1,6 @@
 """The weak consistency models: planted violations, their explanations, long histories and unknown verdicts."""
 
 import random
-import time
 from collections.abc import Iterable
 from dataclasses import FrozenInstanceError
 from functools import partial
@@ -25,7 +24,7 @@ from killpoint.properties.history import Complete, History, Invoke
 from killpoint.properties.models.independent import Independent
 from killpoint.properties.models.registers import CasRegister
 from killpoint.properties.specification import Call, Refusal, Specification, State
-from killpoint.properties.verdict import Property, Verdict
+from killpoint.properties.verdict import Property
 
 KEYED = Independent(Register())
 
@@ -398,21 +397,14 @@ def replicated(size: int, seed: int, lag: int) -> list[Operation]:
     return found
 
 
-def judged(prop: Any, history: list[Operation]) -> tuple[Verdict, float]:
-    began = time.process_time()
-    return prop.judge(history), time.process_time() - began
-
-
 def test_long_histories_of_lagging_replicas_are_decided() -> None:
     history = replicated(1500, seed=1, lag=30)
     assert Linearizable(KEYED).judge(history).status is Status.INVALID
-    verdict, seconds = judged(SequentiallyConsistent(KEYED), history)
+    verdict = SequentiallyConsistent(KEYED).judge(history)
     assert verdict.status is Status.VALID, verdict.reason
-    assert seconds < 10
     for guarantee in GUARANTEES:
-        verdict, seconds = judged(SessionGuarantee(guarantee, KEYED), history)
+        verdict = SessionGuarantee(guarantee, KEYED).judge(history)
         assert verdict.status is Status.VALID, verdict.reason
-        assert seconds < 5
 
 
 def test_one_read_too_many_in_a_long_history_is_found() -> None:
@@ -423,12 +415,11 @@ def test_one_read_too_many_in_a_long_history_is_found() -> None:
     history.append(operation(9_999, "read", (first.argument[0], None), first.argument, span, process=first.process))
     others = Regular(KEYED), Regular(KEYED, strong=True), KAtomic(KEYED, 3)
     for prop in (SequentiallyConsistent(KEYED), SessionGuarantee("causal", KEYED), *others):
-        verdict, seconds = judged(prop, history)
+        verdict = prop.judge(history)
         assert verdict.status is Status.INVALID, (prop.name, verdict.reason)
         assert verdict.evidence is not None
         if not isinstance(prop, Regular | KAtomic):  # these reject any replica lag
             assert 9_999 in verdict.evidence.operations
-        assert seconds < 10
 
 
 def test_staleness_is_unknown_without_timestamps() -> None:

@@ -4,7 +4,6 @@ Set `NIGHTLY=1` to test many more histories.
 """
 
 import random
-import time
 from collections.abc import Iterator
 from itertools import count
 
@@ -155,14 +154,8 @@ def test_deadline_stops_the_compiled_search() -> None:
     """The deadline is checked every few thousand steps, which take a few milliseconds."""
     operations = crowded(3, 20, 1500)
     asked = count()
-    moments: list[float] = []
-
-    def expired() -> bool:
-        moments.append(time.process_time())
-        return next(asked) == 25
-
-    analysis = analyse(CasRegister(), operations, None, expired, fast=True)
-    assert (analysis.status, len(moments)) == (Status.UNKNOWN, 26)
+    analysis = analyse(CasRegister(), operations, None, lambda: next(asked) == 25, fast=True)
+    assert (analysis.status, next(asked)) == (Status.UNKNOWN, 26)
     assert analysis.steps > 250_000, "it ended before anything was compiled"
     assert "deadline" in analysis.reason
     assert analysis.steps < 26 * 17_000

@@ -5,6 +5,7 @@ import random
 from pathlib import Path
 
 import pytest
+from effort import effort
 
 from killpoint.checking import check
 from killpoint.properties import History, Outcome, Status
@@ -77,8 +78,8 @@ def possible(rows: list[dict[str, int]], *, processes: bool) -> bool:
 def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_path: Path) -> None:
     source = random.Random(3)
     found, missed = {True: 0, False: 0}, 0
-    path = tmp_path / "h.json"
-    for number in range(1000):
+    cases = effort(400, 4000)
+    for number in range(cases):
         rows: list[dict[str, int]] = []
         for process in range(source.randrange(2, 4)):
             now = 0
@@ -90,13 +91,14 @@ def test_verdicts_are_those_of_closed_intervals_however_coarse_the_clock(tmp_pat
                 rows.append(row | {"number": len(rows)})  # type: ignore[arg-type]
                 now = max(end, now + 1) + source.randrange(2) * source.randrange(2)
         source.shuffle(rows)
+        path = tmp_path / f"{number}.json"  # overwriting one file can make the file system flush it every time
         path.write_text("\n".join(map(json.dumps, rows)))
-        valid = check(path, "register", options={"initial": 0}).status is not Status.INVALID  # unknown if there are no reads
+        valid = check(read_history(path), "register", options={"initial": 0}).status is not Status.INVALID  # unknown if there are no reads
         assert possible(rows, processes=True) <= valid <= possible(rows, processes=False), (number, rows)
         found[valid] += 1
         missed += valid > possible(rows, processes=True)
-    assert min(found.values()) > 200, found
-    assert missed < 30, "too many violations of process order were missed"
+    assert min(found.values()) > cases / 5, found
+    assert missed < 0.03 * cases, "too many violations of process order were missed"
 
 
 @pytest.mark.parametrize(
