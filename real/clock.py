@@ -10,7 +10,7 @@ import time
 from collections.abc import Callable
 from typing import Any
 
-from ..sim.interpose.times import rebind, wall_clock
+from ..sim.interpose.process.times import rebind, wall_clock
 
 __all__ = ["RealMachineClock", "WallClock"]
 

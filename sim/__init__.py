@@ -4,7 +4,7 @@
 
 The package has these parts, lowest first.  A part imports only from earlier ones, also for type annotations.
 
-1. Basics: `base`, `host`, `noise`, `state`.
+1. Basics: `base`, `cpython`, `host`, `noise`, `state`.
 2. Devices: `devices`, `fs`, `disk`.
 3. The bookkeeping of a run: `recording`, `injecting`.
 4. The engines: `runtime` has the `Engine` protocol and trio's engine, and `threaded` has the other.

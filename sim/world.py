@@ -41,9 +41,9 @@ from .fs.models import POSIX
 from .injecting.fault_ends import Described, FaultEnds, bind_end
 from .injecting.membership import REMOVED, SPARE, Hooks, Roster
 from .injecting.targeting import Targeting
-from .interpose.host_signals import HostInterrupt, send_signal
+from .interpose.network.trio_sockets import hooks
+from .interpose.process.host_signals import HostInterrupt, send_signal
 from .interpose.threaded.background_errors import Unretrieved
-from .interpose.trio_sockets import hooks
 from .machine import Delivery, Machine
 from .net.network import ARRIVAL, Network
 from .noise import NoiseSource

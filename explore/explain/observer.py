@@ -16,7 +16,7 @@ from ...sim.faults import DiskLoss, DiskSwap
 from ...sim.fs.journal import JournalEntry
 from ...sim.fs.nodes import Inode, Node, put
 from ...sim.fs.power_loss import Pending
-from ...sim.interpose.host_files import HostFiles
+from ...sim.interpose.filesystem.host_files import HostFiles
 from ...sim.machine import SimDisk
 from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 import trio
 
-from ...sim.interpose.host_files import files_of
+from ...sim.interpose.filesystem.host_files import files_of
 from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule

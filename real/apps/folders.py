@@ -9,7 +9,7 @@ import sys
 from contextlib import suppress
 
 from ...sim.apps.imports import user_folders
-from ...sim.interpose.project_files import ProjectEntry, ProjectFiles, read_mode
+from ...sim.interpose.filesystem.project_files import ProjectEntry, ProjectFiles, read_mode
 
 __all__ = ["ProjectMirror"]
 

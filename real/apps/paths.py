@@ -19,8 +19,8 @@ from typing import Any
 from ...sim.apps.imports import is_user_path
 from ...sim.fs.filesystem import DEVICES
 from ...sim.fs.paths import decode, fail
-from ...sim.interpose.files import is_code
-from ...sim.interpose.project_files import ProjectFiles
+from ...sim.interpose.filesystem.files import is_code
+from ...sim.interpose.filesystem.project_files import ProjectFiles
 from .folders import ProjectMirror
 
 __all__ = ["REAL_DEVICES", "HostRoot", "resolve_real"]

@@ -21,7 +21,7 @@ from itertools import chain
 from typing import Any, Self
 
 from ...sim.interpose.escapes import WRITING
-from ...sim.interpose.files import TEMPORARY
+from ...sim.interpose.filesystem.files import TEMPORARY
 from .paths import HostRoot
 
 __all__ = ["redirect_files"]

@@ -17,7 +17,7 @@ from importlib import metadata
 from importlib.machinery import PathFinder
 from pathlib import Path
 
-from ..interpose.project_files import DATA_SUFFIXES, find_project
+from ..interpose.filesystem.project_files import DATA_SUFFIXES, find_project
 from ..processes.protocol import HOME
 from .sources import find_start_folder
 

@@ -16,8 +16,8 @@ from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
 from ..interpose import current as running
-from ..interpose.host_files import files_of
-from ..interpose.project_files import ProjectFiles
+from ..interpose.filesystem.host_files import files_of
+from ..interpose.filesystem.project_files import ProjectFiles
 from ..machine import Machine, SimHost
 from ..scenario import ScenarioError
 from ..threaded.context import as_real_thread

@@ -24,7 +24,7 @@ from typing import Any
 
 from ..base.frames import part_of_importlib
 from ..interpose import current as running
-from ..interpose.project_files import ProjectFiles
+from ..interpose.filesystem.project_files import ProjectFiles
 from ..state.holders import globals_of
 from ..state.packages import is_library, is_user_path
 from ..state.watch import find_module

@@ -20,7 +20,7 @@ from weakref import WeakValueDictionary
 
 from ..base.frames import ADVICE, is_installed, is_program
 from ..interpose import current as running
-from ..interpose.project_files import ProjectFiles
+from ..interpose.filesystem.project_files import ProjectFiles
 from ..threaded.context import here
 from .imports import HostModules, Swap
 from .probe import active_probe

@@ -21,7 +21,6 @@ from types import TracebackType
 from typing import TYPE_CHECKING, Any
 
 from ..interpose import current as running
-from ..interpose.threaded.patches import ThreadPatches
 from ..runtime import debugging
 from ..runtime.trio_driver import TaskTrap, driving
 from ..runtime.watchdog import Alarm, NeverYieldsError, watchdog
@@ -59,7 +58,6 @@ class Drive:
         self._warnings = HostWarnings(world)
         self._interposition = Interposition(world)
         self._threaded = False
-        self._thread_patches: ThreadPatches | None = None
         self.import_hook: Callable[[Callable[[Any], Any], Any], Any] | None = None
         """If set, it executes each imported module.  It gets the function that would do so, and the module's spec."""
 
@@ -97,9 +95,6 @@ class Drive:
         alarm = watchdog.unwatch(self._world)
         if alarm is not None:
             self._report_alarm(alarm)
-        if self._thread_patches is not None:
-            self._thread_patches.restore()
-            self._thread_patches = None
         _BOOTSTRAP["_load_unlocked"] = self._load
         self._interposition.__exit__()
         self._warnings.__exit__()
@@ -129,8 +124,7 @@ class Drive:
     def use_threads(self) -> None:
         """Install the patches for simulated threads, now and whenever this world is driven again."""
         self._threaded = True
-        if self._thread_patches is None:
-            self._thread_patches = ThreadPatches()
+        self._interposition.add_threads()
 
     def abort(self, error: BaseException) -> None:
         """Stop the run, and raise `error` when the outermost `with` block ends.  The running host cannot catch it there."""

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING
 from weakref import WeakSet
 
 from ..interpose import current as running
-from ..interpose import logs
+from ..interpose.process import logs
 from ..machine import Machine
 from ..runtime import finalizers
 from ..runtime.process_state import forget_state

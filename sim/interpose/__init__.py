@@ -5,6 +5,8 @@ Programs run unmodified, so their sockets, files, clocks, random numbers and thr
 program.  For any other caller, such as the simulator or another thread, it calls the real function.
 
 The attributes are replaced when driving starts and restored when it ends.  A host that does not use them pays nothing more.
+
+Each module lists its replacements in `PATCHES`, whose form `runtime/patches.py` describes.  `control/patching.py` installs them.
 """
 
 from ..base.platform import require_platform

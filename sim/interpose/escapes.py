@@ -22,7 +22,7 @@ from ..base.frames import is_installed, is_program, locate_own_code
 from ..recording.outcomes import Handling
 from ..runtime import debugging
 from . import current as running
-from .files import FIRST_DESCRIPTOR, is_code
+from .filesystem.files import FIRST_DESCRIPTOR, is_code
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -193,11 +193,17 @@ def crash_host(machine: Machine, function: str, argument: str, advice: str, call
     return error
 
 
+def _is_interposed(frame: FrameType) -> bool:
+    """Return True for a frame of this package, where ctypes could drop an exception.  The hooks of threads and libpq pass it on."""
+    package = str(frame.f_globals.get("__package__"))
+    return package.startswith(str(__package__)) and not package.endswith((".threaded", ".libpq"))
+
+
 def raise_after_c_call(caller: FrameType, error: BaseException) -> None:
     """Raise `error` at the next call or return of `caller`.  If the program went on, it could block in C, where nothing interrupts it."""
 
     def profile(frame: FrameType, event: str, _argument: object) -> None:
-        if frame is caller or (event == "call" and frame.f_back is caller and frame.f_globals.get("__package__") != __package__):
+        if frame is caller or (event == "call" and frame.f_back is caller and not _is_interposed(frame)):
             sys.setprofile(None)
             raise error
 

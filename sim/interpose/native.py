@@ -12,13 +12,13 @@ Cost: 0.2 microseconds per call while a world is driven.
 from __future__ import annotations
 
 import ctypes
-import gc
 from collections.abc import Callable
 from typing import Any
 
+from ..runtime.patches import Toggle
 from . import current as running
 
-__all__ = ["Native", "TypeMethods"]
+__all__ = ["Native", "in_place"]
 
 _VARARGS, _KEYWORDS, _NOARGS, _ONE, _FAST = 0x01, 0x02, 0x04, 0x08, 0x80
 _CLASS = 0x10
@@ -91,28 +91,7 @@ class Native:
         self._place[:] = self._real
 
 
-_type_modified = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("PyType_Modified", ctypes.pythonapi))
-
-
-class TypeMethods:
-    """A patch for methods of a C type, with the same interface as `Native`."""
-
-    def __init__(self, kind: type, methods: dict[str, Any]) -> None:
-        self._kind, self._ours = kind, methods
-        self._namespace = next(each for each in gc.get_referents(vars(kind)) if isinstance(each, dict))
-        self._real = {name: self._namespace[name] for name in methods}
-
-    @property
-    def is_applied(self) -> bool:
-        """True between `replace` and `restore`."""
-        return all(self._namespace[name] is method for name, method in self._ours.items())
-
-    def replace(self) -> None:
-        """Apply the patch."""
-        self._namespace.update(self._ours)
-        _type_modified(self._kind)
-
-    def restore(self) -> None:
-        """Remove the patch."""
-        self._namespace.update(self._real)
-        _type_modified(self._kind)
+def in_place(real: Any, simulated: Callable[..., Any]) -> Toggle:
+    """Return a `Native` as a toggle.  This is the kind of patch for a built-in function that no reference may reach."""
+    native = Native(real, simulated)
+    return Toggle(native.replace, native.restore)

@@ -1,4 +1,4 @@
-"""The kernel's side of a socket: what all kinds share.  The program's object is in `sim/interpose/host_socket.py`."""
+"""The kernel's side of a socket: what all kinds share.  The program's object is in `sim/interpose/network/host_socket.py`."""
 
 from __future__ import annotations
 

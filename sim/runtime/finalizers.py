@@ -27,11 +27,12 @@ import trio
 
 from ..base.frames import is_program
 from . import driving as running
+from .patches import Patch
 
 if TYPE_CHECKING:
     from .host_threads import HostThread
 
-__all__ = ["REPLACED", "FinalizerTracker", "abandon", "run_at_exit"]
+__all__ = ["PATCHES", "FinalizerTracker", "abandon", "run_at_exit"]
 
 _MARK = 8
 """The distance in bytes from an object back to the GC header word that holds the finalized flag."""
@@ -180,4 +181,4 @@ def run_at_exit() -> None:
     weakref.finalize(run_at_exit, run_at_exit).detach()
 
 
-REPLACED = ((weakref.finalize, "__init__", _wrap_finalize_init(weakref.finalize.__init__)),)
+PATCHES = (Patch(weakref.finalize, "__init__", _wrap_finalize_init(weakref.finalize.__init__)),)

@@ -29,19 +29,10 @@ from . import driving as running
 from . import host_threads as threads
 from .deadlines import Deadline
 from .engine import TIMED_OUT
+from .patches import Patch, for_hosts_with_real
 
-__all__ = [
-    "ENDLESS",
-    "FewInstruments",
-    "HostGenerators",
-    "HostRunner",
-    "IdleTasks",
-    "NoIO",
-    "NoKI",
-    "ResumeValue",
-    "TrioWaiter",
-]
-__all__ += ["SLEEPING", "OrderedDeadlines", "ParkedWakeup", "SleepTimer", "TimeLimit", "Timer"]
+__all__ = ["ENDLESS", "PATCHES", "FewInstruments", "HostGenerators", "HostRunner", "IdleTasks", "NoIO", "NoKI", "ResumeValue", "TrioWaiter"]
+__all__ += ["OrderedDeadlines", "ParkedWakeup", "SleepTimer", "TimeLimit", "Timer"]
 __all__ += ["from_thread_run", "from_thread_run_sync", "host_threads"]
 
 
@@ -606,5 +597,5 @@ class ResumeValue(msgspec.Struct):
 _WOKEN = ResumeValue(None)
 
 
-SLEEPING = ((_timeouts, "sleep_until", sleep_until), (trio, "sleep_until", sleep_until))
-"""The replaced functions, as (module, name, replacement).  `trio.sleep` calls the first."""
+PATCHES = (Patch(_timeouts, "sleep_until", sleep_until, for_hosts_with_real), Patch(trio, "sleep_until", sleep_until, for_hosts_with_real))
+"""`trio.sleep` calls the first."""

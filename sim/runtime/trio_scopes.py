@@ -13,9 +13,10 @@ from trio import Cancelled, CancelScope
 from trio._core._run import GLOBAL_RUN_CONTEXT, CancelStatus, Task
 from trio.lowlevel import enable_ki_protection
 
+from .patches import Patch
 from .trio_parts import HostRunner
 
-__all__ = ["REPLACED"]
+__all__ = ["PATCHES"]
 
 _trio_enter, _trio_close = CancelScope.__enter__, CancelScope._close
 
@@ -80,5 +81,4 @@ def _close(scope: CancelScope, exc: BaseException | None) -> BaseException | Non
     return exc
 
 
-REPLACED = ((CancelScope, "__enter__", _enter), (CancelScope, "_close", _close))
-"""The replaced methods, as (class, name, replacement)."""
+PATCHES = (Patch(CancelScope, "__enter__", _enter), Patch(CancelScope, "_close", _close))

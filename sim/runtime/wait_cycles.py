@@ -56,7 +56,7 @@ def calls_release(frames: Iterable[FrameType]) -> bool:
 
 
 def is_plain_lock(resource: object) -> bool:
-    """Return True for a lock that any thread may release.  `interpose/mutexes.py` has classes of its own, so the type does not show it."""
+    """Return True for a lock that any thread may release.  Hosts have lock classes of their own, so the type does not show it."""
     return hasattr(resource, "acquire") and not hasattr(resource, "_is_owned")
 
 

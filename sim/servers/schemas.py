@@ -15,8 +15,8 @@ from ..apps.command import Command
 from ..apps.entry import App
 from ..apps.probe import Probe, probing
 from ..apps.process_app import ProcessApp, TracedApp
-from ..interpose.host_files import files_of
-from ..interpose.project_files import find_project
+from ..interpose.filesystem.host_files import files_of
+from ..interpose.filesystem.project_files import find_project
 from ..processes import read_cache
 from ..processes.errors import ServerError
 from ..processes.folders import Snapshot

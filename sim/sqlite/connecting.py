@@ -7,7 +7,7 @@ from typing import Any
 import apsw
 
 from ..interpose import current as running
-from ..interpose.host_files import files_of
+from ..interpose.filesystem.host_files import files_of
 from .shared_memory import SharedMemory, attach_shared_memory
 from .vfs import NAME, full_name, register
 

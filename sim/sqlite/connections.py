@@ -19,7 +19,7 @@ from types import MethodDescriptorType
 from typing import TYPE_CHECKING, Any
 from urllib.parse import parse_qsl, quote
 
-from ..interpose.host_files import files_of
+from ..interpose.filesystem.host_files import files_of
 from ..runtime.refused_calls import note_refusal
 from ..threaded import blocking as threads
 from ..threaded.context import here

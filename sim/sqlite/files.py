@@ -14,9 +14,9 @@ from ctypes import c_int
 from typing import TYPE_CHECKING
 
 from ..fs.nodes import Directory
-from ..interpose.files import name_of, temporary_folder
-from ..interpose.host_files import files_of
-from ..interpose.posix import remove
+from ..interpose.filesystem.files import name_of, temporary_folder
+from ..interpose.filesystem.host_files import files_of
+from ..interpose.filesystem.posix import remove
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -5,9 +5,10 @@ from __future__ import annotations
 from typing import Any
 
 from ..interpose import current as running
-from ..interpose.native import Native
+from ..interpose.native import in_place
+from ..runtime.patches import Patch
 
-__all__ = ["NATIVES"]
+__all__ = ["PATCHES"]
 
 
 def _connect(*args: Any, **kwargs: Any) -> Any:
@@ -19,6 +20,6 @@ def _connect(*args: Any, **kwargs: Any) -> Any:
 try:
     import _sqlite3
 except ImportError:  # Python can be built without SQLite
-    NATIVES: tuple[Native, ...] = ()
+    PATCHES: tuple[Patch, ...] = ()
 else:
-    NATIVES = (Native(_sqlite3.connect, _connect),)
+    PATCHES = (Patch(_sqlite3, "connect", _connect, in_place),)

@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ..disk import SECTOR
 from ..interpose.escapes import VFS_PREFIX
-from ..interpose.host_files import files_of
+from ..interpose.filesystem.host_files import files_of
 from ..threaded import blocking as threads
 from ..threaded.context import here
 from .files import DatabaseFile, delete, full_name, julian_milliseconds, temporary_name

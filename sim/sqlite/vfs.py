@@ -10,7 +10,7 @@ import apsw
 
 from ..disk import SECTOR
 from ..interpose import current as running
-from ..interpose.files import name_of
+from ..interpose.filesystem.files import name_of
 from ..threaded import blocking as threads
 from .files import DatabaseFile, Locks, delete, full_name, julian_milliseconds, temporary_name
 

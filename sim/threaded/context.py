@@ -14,7 +14,7 @@ from ..runtime.driving import in_debugger
 if TYPE_CHECKING:
     from .thread import SimThread
 
-__all__ = ["as_real_thread", "dispatch", "here", "stop_if_halted"]
+__all__ = ["as_real_thread", "for_threads", "here", "stop_if_halted"]
 
 
 class _Here(threading.local):
@@ -25,7 +25,7 @@ here = _Here()
 """`here.thread` is the calling simulated thread.  It is None in the world, in trio hosts and in real threads."""
 
 
-def dispatch(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
+def for_threads(real: Callable[..., Any], simulated: Callable[..., Any]) -> Callable[..., Any]:
     """Return a function that calls `simulated(thread, ...)` in a simulated thread, and `real(...)` elsewhere."""
 
     @wraps(real, updated=())

@@ -23,14 +23,14 @@ from ..runtime.waits import Wait, has_signal_handlers
 from ..runtime.watchdog import watchdog
 from .context import here
 from .future_owners import FutureOwners
-from .task_waits import ASYNCIO_LOCK_METHODS, describe_tasks
+from .task_waits import describe_tasks
 from .thread_waits import describe_thread
 
 if TYPE_CHECKING:
     from .engine import ThreadEngine
     from .thread import SimThread
 
-__all__ = ["ASYNCIO_LOCK_METHODS", "check_at_end", "check_new_wait", "list_waits"]
+__all__ = ["check_at_end", "check_new_wait", "list_waits"]
 
 
 def check_new_wait(thread: SimThread) -> None:

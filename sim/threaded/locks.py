@@ -14,11 +14,12 @@ from collections import deque
 from collections.abc import Callable
 from typing import Any
 
-from .context import dispatch
+from ..runtime.patches import Patch, patch_each
+from .context import for_threads
 from .thread import SimThread
 from .timeouts import check_timeout
 
-__all__ = ["CONDITION_PROPERTIES", "C_METHODS", "LOCK_METHODS", "RLOCK_METHODS", "Hold"]
+__all__ = ["LOCK_METHODS", "PATCHES", "RLOCK_METHODS", "Hold"]
 
 
 class Hold:
@@ -178,12 +179,6 @@ RLOCK_METHODS: dict[str, Callable[..., Any]] = {
 }
 _QUEUE_METHODS: dict[str, Callable[..., Any]] = {"put": _put, "put_nowait": _put, "get": _get}
 
-C_METHODS: dict[type, dict[str, Any]] = {
-    kind: {name: dispatch(vars(kind)[name], method) for name, method in methods.items() if name in vars(kind)}
-    for kind, methods in ((_thread.LockType, LOCK_METHODS), (_thread.RLock, RLOCK_METHODS), (queue.SimpleQueue, _QUEUE_METHODS))
-}
-"""The replacements for the methods of each C type."""
-
 
 def _forward_to_lock(name: str) -> property:
     default: Any = vars(threading.Condition).get(name)
@@ -194,7 +189,12 @@ def _forward_to_lock(name: str) -> property:
     return property(get, lambda condition, method: vars(condition).__setitem__(name, method))
 
 
-CONDITION_PROPERTIES = {
-    name: _forward_to_lock(name) for name in ("acquire", "release", "locked", "_release_save", "_acquire_restore", "_is_owned")
-}
-"""A `Condition` stores bound methods of its lock.  Those of one created at import are the real ones, so these properties hide them."""
+_FORWARDED = ("acquire", "release", "locked", "_release_save", "_acquire_restore", "_is_owned")
+"""A `Condition` stores these bound methods of its lock.  Those of one created at import are the real ones, so properties hide them."""
+
+PATCHES = (
+    *patch_each(_thread.LockType, for_threads, LOCK_METHODS),
+    *patch_each(_thread.RLock, for_threads, RLOCK_METHODS),
+    *patch_each(queue.SimpleQueue, for_threads, _QUEUE_METHODS),
+    *(Patch(threading.Condition, name, _forward_to_lock(name)) for name in _FORWARDED),
+)

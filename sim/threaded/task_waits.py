@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import asyncio
 import weakref
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import await_chain
+from ..runtime.patches import Patch
 from ..runtime.wait_cycles import calls_release
 from ..runtime.waits import FUTURE, FUTURES, JOIN, RUNNABLE, Goal, Wait, find_call, identify_frame
 from .context import here
@@ -17,7 +18,7 @@ from .future_owners import FutureOwners, Owners, find_running_loop, is_in_callba
 if TYPE_CHECKING:
     from .thread import SimThread
 
-__all__ = ["ASYNCIO_LOCK_METHODS", "describe_tasks"]
+__all__ = ["PATCHES", "describe_tasks"]
 
 _acquire = asyncio.Lock.acquire
 _ASYNCIO_FUTURE = FUTURE._replace(kind="asyncio.Future")
@@ -36,8 +37,8 @@ async def _enter_and_record(lock: Any) -> None:
     lock._killpoint_scoped = True
 
 
-ASYNCIO_LOCK_METHODS: dict[str, Callable[..., Any]] = {"acquire": _acquire_and_record, "__aenter__": _enter_and_record}
-"""Replacements for methods of `asyncio.Lock`, which does not know its holder."""
+PATCHES = (Patch(asyncio.Lock, "acquire", _acquire_and_record), Patch(asyncio.Lock, "__aenter__", _enter_and_record))
+"""`asyncio.Lock` does not know its holder."""
 
 
 def describe_tasks(tasks: Iterable[Any], stacks: Mapping[SimThread, Sequence[FrameType]], owners: FutureOwners) -> list[Wait]:

@@ -193,7 +193,7 @@ def test_private_names_of_trio_are_used_in_few_modules() -> None:
         "sim/runtime/trio_handlers.py",
         "sim/runtime/trio_parts.py",
         "sim/runtime/trio_scopes.py",
-        "sim/interpose/trio_sockets.py",
+        "sim/interpose/network/trio_sockets.py",
     }
 
 
@@ -262,11 +262,10 @@ ALLOWED = {
     **{
         (f"sim/interpose/{name}.py", module): "replaces the module's functions inside hosts only"
         for name, modules in (
-            ("times", ("datetime", "time")),
-            ("randomness", ("random", "uuid")),
-            ("unsupported", ("threading",)),
-            ("mutexes", ("threading",)),
-            ("threaded/patches", ("threading",)),
+            ("process/times", ("datetime", "time")),
+            ("entropy/randomness", ("random", "uuid")),
+            ("process/unsupported", ("threading",)),
+            ("process/mutexes", ("threading",)),
             ("threaded/threading_api", ("threading",)),
         )
         for module in modules
@@ -275,7 +274,6 @@ ALLOWED = {
         (f"sim/threaded/{name}.py", "threading"): "simulates threads, of which only one runs at a time"
         for name in ("carriers", "context", "locks", "thread", "thread_state")
     },
-    **{("sim/control/patching.py", module): "replaces its functions inside hosts only" for module in ("random", "threading", "uuid")},
     ("sim/processes/instance.py", "time"): "recognizes the real time stamps of files, which are then replaced",
     ("sim/processes/guest/zygote.py", "time"): "counts the readings of imports",
     **{
@@ -286,8 +284,8 @@ ALLOWED = {
     ("sim/base/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
     ("sim/interpose/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
-    ("sim/interpose/interpreter.py", "threading"): "replaces its stack size for hosts",
-    ("sim/interpose/unsupported.py", "time"): "refuses to set a clock",
+    ("sim/interpose/process/interpreter.py", "threading"): "replaces its stack size for hosts",
+    ("sim/interpose/process/unsupported.py", "time"): "refuses to set a clock",
     ("sim/sqlite/connections.py", "threading"): "a lock, which is simulated because a host creates it",
     ("sim/sqlite/native_vfs.py", "threading"): "keeps the state of each simulated thread's call into SQLite",
     ("model/civictrust/health.py", "time"): "a node's own clock, which is simulated where its host is",
@@ -327,7 +325,7 @@ def test_no_clock_and_no_entropy_enters_a_result() -> None:
                 used.add((name, target))
         for node in ast.walk(tree):
             if isinstance(node, ast.Attribute):
-                allowed = name in ("sim/interpose/randomness.py", "sim/processes/guest/zygote.py")  # the second runs in a host
+                allowed = name in ("sim/interpose/entropy/randomness.py", "sim/processes/guest/zygote.py")  # the second runs in a host
                 assert allowed or node.attr not in ("urandom", "getrandom"), f"{name}:{node.lineno} reads the system's entropy"
     assert used == set(ALLOWED), "ALLOWED has an unused entry"
 

@@ -28,7 +28,7 @@ from types import (
 from typing import Any, NamedTuple
 
 from ....sim.base.frames import is_simulator
-from ....sim.interpose.mutexes import HostLock
+from ....sim.interpose.process.mutexes import HostLock
 from ...objects.identities import Identities
 from ...objects.operands import EMPTY, read_slot
 from .bytecode import Instruction

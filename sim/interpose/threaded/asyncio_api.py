@@ -70,7 +70,7 @@ class TimerHandle(asyncio.TimerHandle):
 
 _run_once = asyncio.BaseEventLoop._run_once  # type: ignore[attr-defined]
 
-# A loop calls these functions for every message, so they do without the generic `dispatch`.
+# A loop calls these functions for every message, so they do without the generic `for_threads`.
 
 
 def create_future(loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:

@@ -18,15 +18,16 @@ from typing import TYPE_CHECKING, Any, NamedTuple
 from ...base.frames import defined_at
 from ...recording.outcomes import Handling
 from ...runtime.host_errors import Crash, describe_crash, is_among, locate
+from ...runtime.patches import Patch
 from ...runtime.watchdog import watchdog
 from ...threaded.context import here
 from .. import current as running
-from ..logged_errors import mark_seen
+from ..process.logged_errors import mark_seen
 
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["REPLACED", "Unretrieved"]
+__all__ = ["PATCHES", "Unretrieved"]
 
 _init_loop = asyncio.BaseEventLoop.__init__
 _call_handler = asyncio.BaseEventLoop.call_exception_handler
@@ -171,11 +172,10 @@ def _retrieve_result(future: Any) -> Any:
         future = None  # the exception's traceback must not refer to its future
 
 
-REPLACED: tuple[tuple[Any, str, object], ...] = (
-    (asyncio.BaseEventLoop, "__init__", _create_loop),
-    (asyncio.BaseEventLoop, "call_exception_handler", _handle_loop_error),
-    (concurrent.futures.Future, "set_exception", _fail_job),
-    (concurrent.futures.Future, "exception", _retrieve_exception),
-    (concurrent.futures.Future, "_Future__get_result", _retrieve_result),
+PATCHES = (
+    Patch(asyncio.BaseEventLoop, "__init__", _create_loop),
+    Patch(asyncio.BaseEventLoop, "call_exception_handler", _handle_loop_error),
+    Patch(concurrent.futures.Future, "set_exception", _fail_job),
+    Patch(concurrent.futures.Future, "exception", _retrieve_exception),
+    Patch(concurrent.futures.Future, "_Future__get_result", _retrieve_result),
 )
-"""The replacements, as (owner, name, replacement)."""

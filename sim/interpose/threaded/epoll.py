@@ -9,7 +9,7 @@ from ...runtime.engine import Watch
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from ..current import machine_of
-from ..polling import Epoll
+from ..network.polling import Epoll
 
 __all__ = ["ThreadEpoll"]
 

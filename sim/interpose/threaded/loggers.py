@@ -1,4 +1,4 @@
-"""Give each incarnation its own `disabled`, `propagate` and `filters` of every logger.  `interpose/logs.py` does that for handlers.
+"""Give each incarnation its own `disabled`, `propagate` and `filters` of every logger.  `interpose/process/logs.py` does that for handlers.
 
 `logging.config` disables the loggers that already exist.  Loggers are never deleted, so a restarted program would find those of its earlier
 start, and silence itself.  Here a logger counts as existing only if the incarnation has asked for it.
@@ -11,10 +11,11 @@ import logging.config
 from copy import copy
 from typing import Any
 
+from ...runtime.patches import Patch
 from .. import current as running
-from ..logs import state_of
+from ..process.logs import state_of
 
-__all__ = ["REPLACED"]
+__all__ = ["PATCHES"]
 
 _get_logger = logging.Manager.getLogger
 _handle_existing = logging.config._handle_existing_loggers  # type: ignore[attr-defined]
@@ -57,9 +58,8 @@ def _handle_requested(existing: list[str], children: list[str], disable: bool) -
     _handle_existing(existing, children, disable)
 
 
-REPLACED: tuple[tuple[Any, str, object], ...] = (
-    *((logging.Logger, name, _HostAttribute(name)) for name in ("disabled", "propagate", "filters")),
-    (logging.Manager, "getLogger", _note_request),
-    (logging.config, "_handle_existing_loggers", _handle_requested),
+PATCHES = (
+    *(Patch(logging.Logger, name, _HostAttribute(name)) for name in ("disabled", "propagate", "filters")),
+    Patch(logging.Manager, "getLogger", _note_request),
+    Patch(logging.config, "_handle_existing_loggers", _handle_requested),
 )
-"""The replacements, as (owner, name, replacement)."""

@@ -8,7 +8,6 @@ from __future__ import annotations
 import os
 import socket
 import stat
-from collections.abc import Callable
 from errno import EBADF, ECONNRESET, EINVAL, EISCONN, EPIPE
 from select import PIPE_BUF, POLLERR, POLLHUP, POLLIN, POLLOUT, POLLRDNORM, POLLWRBAND, POLLWRNORM
 from typing import Any, NoReturn
@@ -18,11 +17,13 @@ from ...kernel.errors import raise_errno, refuse
 from ...kernel.options import POLLRDHUP
 from ...kernel.socket import SimSocket
 from ...kernel.stack import NetworkStack
+from ...runtime.patches import Patch, patch_each
+from ...threaded.context import for_threads
 from ...threaded.thread import SimThread
 from ..current import machine_of
-from ..host_socket import HostSocket, split_type
+from ..network.host_socket import HostSocket, split_type
 
-__all__ = ["FUNCTIONS", "PairSocket", "PipeEnd"]
+__all__ = ["PATCHES", "PairSocket", "PipeEnd"]
 
 _PIPE_SIZE = 65_536
 
@@ -269,9 +270,7 @@ def _pipe2(thread: SimThread, flags: int, /) -> tuple[int, int]:
     return numbers
 
 
-FUNCTIONS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
-    (socket, "socketpair", _socketpair),
-    (os, "pipe", lambda thread: _pipe2(thread, os.O_CLOEXEC)),
-    (os, "pipe2", _pipe2),
+PATCHES = (
+    Patch(socket, "socketpair", _socketpair, for_threads),
+    *patch_each(os, for_threads, {"pipe": lambda thread: _pipe2(thread, os.O_CLOEXEC), "pipe2": _pipe2}),
 )
-"""Functions that create ends, as (module, name, function that takes the calling thread first)."""

@@ -12,12 +12,13 @@ import traceback
 from typing import Any
 
 from ...base.frames import is_installed, is_program
-from ...threaded.context import dispatch, stop_if_halted
+from ...runtime.patches import Patch
+from ...threaded.context import for_threads, stop_if_halted
 from ...threaded.thread import SimThread
 from .. import current as running
 from ..current import machine_of
 
-__all__ = ["C_METHODS"]
+__all__ = ["PATCHES"]
 
 
 def _stop(thread: SimThread) -> None:
@@ -42,10 +43,9 @@ def _guard(real: Any) -> Any:
             _stop(thread)
         return real(*args, **kwargs)
 
-    return dispatch(real, call)
+    return for_threads(real, call)
 
 
 _KINDS = (type(select.poll()), *((select.epoll,) if hasattr(select, "epoll") else ()))
 
-C_METHODS: dict[type, dict[str, Any]] = {kind: {name: _guard(vars(kind)[name]) for name in ("register", "poll")} for kind in _KINDS}
-"""The replacements for the methods of each C type."""
+PATCHES = tuple(Patch(kind, name, _guard(vars(kind)[name])) for kind in _KINDS for name in ("register", "poll"))

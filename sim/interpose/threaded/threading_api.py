@@ -13,12 +13,13 @@ from functools import partial
 from queue import SimpleQueue
 from typing import Any
 
-from ...threaded.context import dispatch, here
+from ...runtime.patches import Patch, patch_each
+from ...threaded.context import for_threads, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
 from .jobs import slow_anyio_worker, slow_job
 
-__all__ = ["IDENTITY", "METHODS", "hash_by_age"]
+__all__ = ["IDENTITY", "PATCHES", "hash_by_age"]
 
 _POOL_SIZE = 8
 """The default size of an executor.  The real default depends on the number of processors."""
@@ -144,18 +145,16 @@ _FUNCTIONS: dict[str, Callable[..., Any]] = {
     "_newname": lambda thread, template: template % thread.engine.count("thread"),
 }
 
-IDENTITY = tuple((threading, name, dispatch(getattr(threading, name), function)) for name, function in _FUNCTIONS.items())
-"""Replacements for functions of `threading`.  Programs often import these by name, so `control/patching.py` installs them."""
+IDENTITY = tuple(Patch(threading, name, function, for_threads) for name, function in _FUNCTIONS.items())
+"""The patches of functions of `threading`.  Programs often import these by name, so every world installs them."""
 
-METHODS: tuple[tuple[Any, str, Callable[..., Any]], ...] = (
-    (_thread, "start_new_thread", _start_raw),
-    (_thread, "get_ident", _get_ident),
-    (_thread, "get_native_id", _native_id),
-    (os, "sched_yield", lambda thread: thread.sleep(0)),
-    (threading.Thread, "start", _start),
-    (threading.Thread, "join", _join),
-    (threading.Thread, "is_alive", _is_alive),
-    (ThreadPoolExecutor, "__init__", _create_pool),
-    (ThreadPoolExecutor, "submit", _submit),
+PATCHES = (
+    *patch_each(_thread, for_threads, {"start_new_thread": _start_raw, "get_ident": _get_ident, "get_native_id": _native_id}),
+    *patch_each(os, for_threads, {"sched_yield": lambda thread: thread.sleep(0)}),
+    Patch(threading.Thread, "start", _start, for_threads),
+    Patch(threading.Thread, "join", _join, for_threads),
+    Patch(threading.Thread, "is_alive", _is_alive, for_threads),
+    Patch(ThreadPoolExecutor, "__init__", _create_pool, for_threads),
+    Patch(ThreadPoolExecutor, "submit", _submit, for_threads),
+    Patch(threading.Thread, "__hash__", hash_by_age),
 )
-"""Replacements for methods, as (owner, name, function that takes the calling thread first)."""

@@ -9,7 +9,7 @@ from contextlib import suppress
 from socket import MSG_PEEK
 from typing import Any, NoReturn, Self
 
-from ..host_socket import REAL_SOCKET, HostSocket, make_file
+from ..network.host_socket import REAL_SOCKET, HostSocket, make_file
 
 __all__ = ["TlsSocket"]
 

@@ -15,7 +15,7 @@ import trio
 
 from ...runtime.refused_calls import note_refusal
 from ...threaded.thread import SimThread
-from ..unsupported import describe_caller
+from ..process.unsupported import describe_caller
 
 __all__ = ["run_trio"]
 

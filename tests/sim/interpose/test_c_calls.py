@@ -17,7 +17,7 @@ import pytest
 import trio
 
 from killpoint.properties.history import Incident
-from killpoint.sim.interpose import c_calls
+from killpoint.sim.interpose.c_code import c_calls
 from killpoint.sim.interpose.escapes import VARIABLE
 from killpoint.sim.world import World
 

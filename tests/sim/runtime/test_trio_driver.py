@@ -15,7 +15,7 @@ from trio import _file_io, _highlevel_serve_listeners, _path, _socket, _threads,
 from trio._core import _asyncgens, _entry_queue, _instrumentation, _ki, _parking_lot, _run, _thread_cache, _traps
 
 import killpoint.sim.runtime.trio_driver as driver
-from killpoint.sim.interpose import trio_sockets as sockets
+from killpoint.sim.interpose.network import trio_sockets as sockets
 from killpoint.sim.runtime import trio_delays as delays
 from killpoint.sim.runtime import trio_handlers as handlers
 from killpoint.sim.runtime import trio_parts as parts

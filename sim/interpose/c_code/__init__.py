@@ -1,0 +1,1 @@
+"""Detect the escapes of C code, which raises no audit events."""

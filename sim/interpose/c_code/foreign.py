@@ -1,0 +1,56 @@
+"""Report calls of the C library through `ctypes` as escapes, if they reach real files, sockets or processes.
+
+CPython raises no audit event for such a call.  So the function objects with the names below get a class whose `__call__` checks for a host.
+Looking a function up is no escape, because libraries probe for functions that they never call.
+"""
+
+from __future__ import annotations
+
+import ctypes
+from collections.abc import Iterable
+from typing import Any
+
+from ...runtime.patches import Patch
+from .. import escapes
+
+__all__ = ["PATCHES", "guard_all"]
+
+_NAMES = """
+    open openat creat fopen freopen opendir mkstemp mkdtemp close dup dup2 dup3 read pread readv write pwrite writev pwritev pwritev2
+    lseek stat lstat fstat fstatat statx statfs statvfs access faccessat readlink readlinkat realpath rename renameat renameat2 renamex_np
+    link linkat symlink symlinkat unlink unlinkat remove mkdir mkdirat rmdir mkfifo mknod truncate ftruncate fallocate posix_fallocate
+    chmod fchmod fchmodat chown fchown lchown utime utimes utimensat futimens getxattr setxattr removexattr chdir fchdir flock lockf fcntl
+    fsync fdatasync sync syncfs sync_file_range msync sendfile copy_file_range inotify_add_watch
+    socket connect bind getaddrinfo system popen fork execv execve execvp kill syscall
+    setuid seteuid setreuid setresuid setgid setegid setregid setresgid setgroups setsid setpgid chroot unshare umask
+    nice setpriority sched_setaffinity setrlimit prlimit
+"""
+_GUARDED = frozenset(f"{name}{suffix}" for name in _NAMES.split() for suffix in ("", "64"))
+_FUNCTION: Any = ctypes._CFuncPtr  # type: ignore[attr-defined]
+_look_up = ctypes.CDLL.__getitem__
+
+
+def _call(function: Any, *args: Any, **kwargs: Any) -> Any:
+    escapes.report(f"ctypes: {function.__name__}", args)
+    return _FUNCTION.__call__(function, *args, **kwargs)
+
+
+def _guard(function: Any) -> Any:
+    kind: Any = type(function)
+    if getattr(function, "__name__", None) in _GUARDED and "__call__" not in vars(kind):
+        members = {"_flags_": kind._flags_, "_restype_": kind._restype_, "__call__": _call}
+        function.__class__ = type(kind)(kind.__name__, (kind,), members)
+    return function
+
+
+def guard_all(values: Iterable[object]) -> None:
+    """Guard the functions among the globals of a module, and those that its libraries have cached."""
+    for value in values:
+        if issubclass(type(value), (ctypes.CDLL, _FUNCTION)):
+            for function in list(vars(value).values()) if isinstance(value, ctypes.CDLL) else (value,):
+                if isinstance(function, _FUNCTION):
+                    _guard(function)
+
+
+PATCHES = (Patch(ctypes.CDLL, "__getitem__", lambda library, name: _guard(_look_up(library, name))),)
+"""Guards the functions that are looked up while a world is driven."""

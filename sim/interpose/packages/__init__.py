@@ -1,0 +1,1 @@
+"""The special cases for named packages: psycopg, NumPy, psutil, time-machine and uvloop, and the advice for servers that fork."""

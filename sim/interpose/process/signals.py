@@ -1,0 +1,61 @@
+"""Keep the real process's signal handlers outside the simulation.
+
+CPython can call a handler in the middle of a host's code.  The handler must still get the real terminal and process, for example on Ctrl-C.
+While the main thread drives a world, each handler is therefore wrapped to run outside every host.  If an exception of the handler
+ends the host that it interrupted, the run raises it and reports no crash.
+"""
+
+from __future__ import annotations
+
+import _signal  # type: ignore[import-not-found]  # `signal` converts to enums, which is ten times slower
+import signal
+from collections.abc import Callable
+from functools import wraps
+from types import FrameType
+from typing import Any
+
+from ...base.frames import FOREIGN
+from ...threaded.context import as_real_thread
+from .. import current as running
+
+__all__ = ["Handlers"]
+
+_NAMES = ("SIGINT", "SIGTERM", "SIGALRM", "SIGHUP", "SIGQUIT", "SIGUSR1", "SIGUSR2", "SIGVTALRM", "SIGPROF", "SIGCHLD", "SIGWINCH")
+_NUMBERS = tuple(int(getattr(signal, name)) for name in _NAMES if hasattr(signal, name))
+
+Handler = Callable[[int, FrameType | None], Any]
+
+
+def _from_outside(handler: Handler) -> Handler:
+    @wraps(handler)
+    def handle(number: int, frame: FrameType | None) -> Any:
+        try:
+            with running.outside(), as_real_thread():
+                return handler(number, frame)
+        except BaseException as error:
+            vars(error)[FOREIGN] = True
+            raise
+
+    return handle
+
+
+class Handlers:
+    """A context manager that makes signal handlers run outside every host."""
+
+    __slots__ = ("_changed",)
+
+    def __enter__(self) -> None:
+        self._changed: list[tuple[int, Handler, Handler]] = []
+        if not running.in_main_thread():
+            return
+        for number in _NUMBERS:
+            handler = _signal.getsignal(number)
+            if callable(handler) and handler is not signal.default_int_handler:
+                ours = _from_outside(handler)
+                _signal.signal(number, ours)
+                self._changed.append((number, handler, ours))
+
+    def __exit__(self, *_: object) -> None:
+        for number, handler, ours in self._changed:
+            if _signal.getsignal(number) is ours:  # keep a handler that was installed meanwhile
+                _signal.signal(number, handler)

@@ -1,0 +1,207 @@
+"""Redirect `time` and `datetime` to the host's virtual clocks, in UTC.
+
+`datetime.now` and `datetime.utcnow` read the system clock in C.  Each lookup of such a method creates a new function object, so they are
+replaced in the class while a world is driven.  Function objects that were looked up earlier, such as a dataclass's `default_factory`, are
+patched permanently.  Callers outside hosts still get the real time.  `date.today` and `datetime.today` call `time.time` and need no patch.
+"""
+
+from __future__ import annotations
+
+import gc
+import os
+import sys
+import time
+from collections.abc import Callable
+from datetime import UTC, datetime, tzinfo
+from functools import partial
+from types import BuiltinFunctionType
+from typing import TYPE_CHECKING, Any, TypeAlias
+
+from ...base.subclasses import list_subclasses
+from ...cpython.objects import TypeMethods
+from ...runtime.patches import Toggle
+from ...threaded import blocking as threads
+from ...threaded.timeouts import check_timeout
+from .. import current as running
+from ..native import Native
+from ..packages.time_travel import list_originals, unless_travelling, watch_travels
+
+if TYPE_CHECKING:
+    from ...machine import Machine
+
+__all__ = ["DATETIME", "NATIVES", "PATCHES", "Dates", "Zone", "rebind", "wall_clock"]
+
+Real: TypeAlias = Callable[..., Any]
+
+_NANO = 1_000_000_000
+_WALL = (time.CLOCK_REALTIME, *((5, 8, 11) if sys.platform == "linux" else ()))
+"""The ids of wall clocks.  Linux adds CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM and CLOCK_TAI, which has no leap seconds here."""
+_PROCESSOR = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
+
+
+def _wall(machine: Machine, _real: Real) -> float:
+    return machine.clock.wall()
+
+
+def _wall_ns(machine: Machine, _real: Real) -> int:
+    return machine.clock.nanoseconds("wall", machine.clock.wall())
+
+
+def _monotonic(machine: Machine, _real: Real) -> float:
+    return machine.clock.monotonic()
+
+
+def _monotonic_ns(machine: Machine, _real: Real) -> int:
+    return machine.clock.nanoseconds("monotonic", machine.clock.monotonic())
+
+
+def _processor(machine: Machine, _real: Real) -> float:
+    return machine.clock.processor()
+
+
+def _processor_ns(machine: Machine, _real: Real) -> int:
+    return machine.clock.nanoseconds("processor", machine.clock.processor())
+
+
+def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
+    """Simulate `time.sleep`.  See `threads.block`."""
+    if isinstance(seconds, int | float) and seconds < 0:
+        real(seconds)  # raises the error
+    check_timeout(seconds)
+    threads.block(machine, float(seconds))
+
+
+def _clock_gettime(machine: Machine, real: Real, clock: int) -> float:
+    return machine.clock.wall() if clock in _WALL else machine.clock.other(real, clock, processor=clock in _PROCESSOR)
+
+
+def _clock_gettime_ns(machine: Machine, real: Real, clock: int) -> int:
+    return _wall_ns(machine, real) if clock in _WALL else int(machine.clock.other(real, clock, _NANO, processor=clock in _PROCESSOR))
+
+
+def _time_tuple(machine: Machine, real: Real, seconds: float | None = None) -> Any:
+    """Simulate `gmtime`, `localtime` or `ctime`, with the host's clock as the default time."""
+    return real(machine.clock.wall() if seconds is None else seconds)
+
+
+def _asctime(machine: Machine, real: Real, *moment: Any) -> str:
+    return str(real(*(moment or (time.localtime(),))))
+
+
+def _strftime(machine: Machine, real: Real, form: str, *moment: Any) -> str:
+    return str(real(form, *(moment or (time.localtime(),))))
+
+
+DATETIME = sys.modules[datetime.__module__]
+
+_DATETIME_CLASS = (datetime,)
+"""The real class.  freezegun replaces every global of every module that refers to it directly."""
+
+_real = {name: vars(datetime)[name] for name in ("now", "utcnow")}
+
+
+def _now(machine: Any, kind: type[datetime], zone: tzinfo | None = None) -> datetime:
+    return kind.fromtimestamp(machine.clock.wall(), zone)
+
+
+def _utcnow(machine: Any, kind: type[datetime]) -> datetime:
+    return kind.fromtimestamp(machine.clock.wall(), UTC).replace(tzinfo=None)
+
+
+_SIMULATED: dict[str, Callable[..., datetime]] = {"now": _now, "utcnow": _utcnow}
+
+
+class Dates(TypeMethods):
+    """A patch for `datetime.now` and `datetime.utcnow`."""
+
+    def __init__(self, caller: Callable[[], Any] = running.machine) -> None:
+        def now(cls: type[datetime], tz: tzinfo | None = None) -> Any:
+            """Simulate `datetime.now`."""
+            machine = caller()
+            return _real["now"].__get__(None, cls)(tz) if machine is None else _now(machine, cls, tz)
+
+        def utcnow(cls: type[datetime]) -> Any:
+            """Simulate `datetime.utcnow`."""
+            machine = caller()
+            return _real["utcnow"].__get__(None, cls)() if machine is None else _utcnow(machine, cls)
+
+        super().__init__(*_DATETIME_CLASS, {"now": classmethod(now), "utcnow": classmethod(utcnow)})
+
+
+def rebind(caller: Callable[[], Any] = running.machine) -> None:
+    """Patch all existing references to `datetime.now` and `datetime.utcnow`."""
+    for thing in gc.get_referrers(*list_subclasses(*_DATETIME_CLASS)):
+        if type(thing) is BuiltinFunctionType and thing.__name__ in _SIMULATED:
+            kind = thing.__self__
+            if isinstance(kind, type) and issubclass(kind, _DATETIME_CLASS):
+                native = Native(thing, partial(_of_class, kind, _SIMULATED[thing.__name__]), unless_travelling(caller))
+                native.replace()
+                _kept.append(native)
+
+
+def _of_class(kind: type[datetime], simulated: Callable[..., datetime], machine: Any, _real: Any, *args: Any, **kwargs: Any) -> datetime:
+    if "tz" in kwargs:
+        kwargs["zone"] = kwargs.pop("tz")
+    return simulated(machine, kind, *args, **kwargs)
+
+
+_kept: list[Native] = []
+"""Keeps the patches alive, because the function objects point into them."""
+
+
+_WALL_FUNCTIONS: dict[str, Callable[..., Any]] = {
+    "time": _wall,
+    "time_ns": _wall_ns,
+    "clock_gettime": _clock_gettime,
+    "clock_gettime_ns": _clock_gettime_ns,
+    "gmtime": _time_tuple,
+    "localtime": _time_tuple,
+    "strftime": _strftime,
+}
+"""The functions of `time` that time-machine patches too."""
+
+
+def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Dates, ...]:
+    """Return patches for all wall-clock functions.  `caller` returns an object with a `clock`, or None for the real time."""
+    return (
+        *(Native(getattr(time, name), simulated, unless_travelling(caller)) for name, simulated in _WALL_FUNCTIONS.items()),
+        Native(time.ctime, _time_tuple, caller),
+        Native(time.asctime, _asctime, caller),
+        Dates(unless_travelling(caller)),
+    )
+
+
+NATIVES = (
+    *wall_clock(),
+    *list_originals(_WALL_FUNCTIONS | {name: partial(_of_class, datetime, simulated) for name, simulated in _SIMULATED.items()}),
+    *(Native(function, _monotonic) for function in (time.monotonic, time.perf_counter)),
+    *(Native(function, _monotonic_ns) for function in (time.monotonic_ns, time.perf_counter_ns)),
+    *(Native(function, _processor) for function in (time.process_time, time.thread_time)),
+    *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
+    Native(time.sleep, _sleep),
+)
+PATCHES = tuple(Toggle(native.replace, native.restore) for native in NATIVES)
+
+watch_travels(lambda: (*NATIVES, *_kept))
+
+
+class Zone:
+    """A context manager that sets the process's time zone to UTC.  `datetime` and `time.mktime` read the zone from the C library."""
+
+    def __enter__(self) -> None:
+        """Switch to UTC if necessary."""
+        self._saved: tuple[str | None] | None = None
+        if time.daylight or time.timezone or time.tzname[0] != "UTC":
+            self._saved = (os.environ.get("TZ"),)
+            os.environ["TZ"] = "UTC"
+            time.tzset()
+
+    def __exit__(self, *_: object) -> None:
+        """Restore the previous time zone."""
+        if self._saved is not None:
+            (zone,) = self._saved
+            if zone is None:
+                del os.environ["TZ"]
+            else:
+                os.environ["TZ"] = zone
+            time.tzset()
