@@ -30,7 +30,7 @@ __all__ = ["chains", "held_messages"]
 MOST_FAULTS, MOST_CALLS = 60, 130
 
 
-@built_in("faults, operations, and no `duration`")
+@built_in("faults, operations, and no `run_for`")
 def chains(ctx: Context) -> list[Action] | None:
     """Inject each fault at an unusual message, a change of role or a restart that follows the fault before."""
     if not ctx.kinds or ctx.calibrating or not ctx.has_calls:
