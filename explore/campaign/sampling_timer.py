@@ -36,7 +36,7 @@ def sample_main_thread(*callbacks: Callable[[FrameType | None], None]) -> Iterat
         yield
         return
 
-    from ...sim.base.tracing import callback_depth  # noqa: PLC0415
+    from ...sim.cpython.tracing import callback_depth  # noqa: PLC0415
     from ...sim.interpose import current as running  # noqa: PLC0415  # cannot be imported on Windows, which has no alarm either
 
     depth = callback_depth()

@@ -9,7 +9,6 @@ Cost: a look at each thread and task at every switch, until the first overlap.
 from __future__ import annotations
 
 import asyncio
-import dis
 import inspect
 import threading
 from collections.abc import Iterable, Mapping, Sequence
@@ -25,6 +24,7 @@ import trio
 
 from ...sim.base.frames import await_chain
 from ...sim.base.thread_observer import ThreadObserver
+from ...sim.cpython.opcodes import find_attribute_lines
 from ...sim.threaded.code_files import classify
 from ...sim.threaded.thread import SimThread
 
@@ -148,8 +148,7 @@ def _classify_line(frame: FrameType) -> _State:
 
 @lru_cache(maxsize=1024)
 def _list_joining_lines(code: CodeType) -> frozenset[int | None]:
-    loads = (each for each in dis.get_instructions(code) if each.opname in ("LOAD_ATTR", "LOAD_METHOD"))
-    return frozenset(each.positions.lineno for each in loads if each.positions and each.argval in _STARTS_AND_JOINS)
+    return find_attribute_lines(code, _STARTS_AND_JOINS)
 
 
 def _classify_asyncio_task(task: Any, stacks: Iterable[Sequence[FrameType]]) -> _State | None:

@@ -17,8 +17,8 @@ from types import CodeType, FrameType
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...sim.base.decisions import Place
+from ...sim.cpython.switch_points import find_point_after
 from ...sim.threaded.code_files import classify
-from ...sim.threaded.switch_points import find_point_after
 
 if TYPE_CHECKING:
     from ...sim.threaded.thread import SimThread

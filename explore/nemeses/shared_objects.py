@@ -17,10 +17,10 @@ from types import CellType, CodeType, FrameType
 from typing import TYPE_CHECKING
 
 from ...sim.base.decisions import Place
+from ...sim.cpython.operands import EMPTY, read_slot
 from ...sim.threaded.code_files import classify
 from ...sim.threaded.preemption import list_held_locks
 from ..objects.identities import Identities
-from ..objects.operands import EMPTY, read_slot
 from .thread_survey import Survey
 
 if TYPE_CHECKING:

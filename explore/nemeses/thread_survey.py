@@ -17,6 +17,8 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from ...sim.base.decisions import Place
 from ...sim.base.thread_observer import ThreadObserver, observe_threads
+from ...sim.cpython.line_accesses import LinePart, split_line
+from ...sim.cpython.switch_points import Switch, find_switch_points
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
@@ -24,8 +26,6 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ...sim.threaded.code_files import classify
 from ...sim.threaded.preemption import HAS_GIL
-from ...sim.threaded.switch_points import Switch, find_switch_points
-from .line_accesses import LinePart, split_line
 from .lock_orders import Cycle, LockOrders
 
 if TYPE_CHECKING:

@@ -13,7 +13,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from inspect import CO_COROUTINE
-from opcode import opname
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple, cast
 
@@ -22,6 +21,7 @@ from ..report.diagrams.spacetime_data import evidence_items
 from ..report.formatting import clean, event_text, instant
 from ..report.segments import is_bare, segment_of
 from ..sim.base.frames import is_program
+from ..sim.cpython.opcodes import is_suspending
 from ..sim.interpose import current as running
 from ..sim.machine import Machine
 from ..sim.processes import find_process_hosts
@@ -38,9 +38,6 @@ from .moment import short_path
 __all__ = ["NoStopError", "Stop", "add_commands", "break_at", "host_breakpoints", "post_mortem", "stop_at_failure"]
 
 HELP = "`tasks` lists the tasks of all hosts, and `task HOST [N]` selects one."
-
-_SUSPENDING = ("YIELD_VALUE", "RESUME")
-"""The instructions at which a coroutine leaves its frame without having ended."""
 
 
 class NoStopError(ValueError):
@@ -135,7 +132,7 @@ class _HostPdb(pdb.Pdb):
     def dispatch_return(self, frame: FrameType, arg: Any) -> Any:
         # `next` must stop in the caller when the coroutine ends.  bdb relies on the StopIteration for that, which is hidden here.
         code = frame.f_code
-        ends = frame is self.stopframe and code.co_flags & CO_COROUTINE and opname[code.co_code[frame.f_lasti]] not in _SUSPENDING
+        ends = frame is self.stopframe and code.co_flags & CO_COROUTINE and not is_suspending(frame)
         result = super().dispatch_return(frame, arg)
         if ends and frame.f_back is not None:
             frame.f_back.f_trace = self.trace_dispatch

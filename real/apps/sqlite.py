@@ -11,6 +11,7 @@ import os
 from ctypes import CFUNCTYPE, c_char_p, c_int, c_void_p
 from typing import Any
 
+from ...sim.cpython.objects import keep_forever
 from .paths import HostRoot
 
 __all__ = ["redirect_sqlite"]
@@ -31,7 +32,7 @@ def redirect_sqlite(root: HostRoot) -> bool:
         vfs = Vfs.from_address(address)
         if vfs.name.startswith(b"unix"):  # includes variants such as `unix-excl`
             callback = _make_callback(root, _FullPathname(vfs.full_pathname))
-            ctypes.pythonapi.Py_IncRef(ctypes.py_object(callback))  # SQLite keeps the pointer until the process ends
+            keep_forever(callback)  # SQLite keeps the pointer until the process ends
             vfs.full_pathname = ctypes.cast(callback, c_void_p)
         address = vfs.next
     return True

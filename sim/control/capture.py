@@ -16,11 +16,11 @@ import logging
 import sys
 import traceback
 import warnings
-from opcode import opmap
 from types import CoroutineType, FrameType
 from typing import TYPE_CHECKING, Any, TextIO
 
 from ..base.frames import defined_at, is_installed, is_program
+from ..cpython.opcodes import is_discarding
 from ..interpose import current as running
 from ..runtime.trio_driver import TrioEngine
 from ..threaded.context import here
@@ -190,7 +190,7 @@ def _find_drop_site(frame: FrameType | None) -> tuple[str, bool]:
     while frame is not None and frame.f_code is not TrioEngine.slice.__code__:
         code = frame.f_code
         if is_program(code.co_filename):
-            thrown_away = frame is innermost and code.co_code[frame.f_lasti] == opmap["POP_TOP"]
+            thrown_away = frame is innermost and is_discarding(frame)
             return f"{code.co_filename}:{frame.f_lineno} in {code.co_name}", thrown_away
         frame = frame.f_back
     return "", False

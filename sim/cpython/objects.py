@@ -4,12 +4,30 @@ from __future__ import annotations
 
 import ctypes
 import gc
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from typing import Any
 
-__all__ = ["TypeMethods", "is_immutable"]
+__all__ = [
+    "FINALIZED",
+    "TypeMethods",
+    "clear_weak_reference",
+    "find_gc_flags",
+    "find_hash_slot",
+    "is_heap_type",
+    "is_immutable",
+    "keep_forever",
+]
+__all__ += ["locate_buffer", "locate_fields"]
 
-_IMMUTABLE_TYPE = 1 << 8
+_WORD = ctypes.sizeof(ctypes.c_void_p)
+_IMMUTABLE_TYPE, _HEAP_TYPE = 1 << 8, 1 << 9
+FINALIZED = 1
+"""The flag of an object whose finalizer has run."""
 
+clear_weak_reference = ctypes.PYFUNCTYPE(None, ctypes.c_size_t)(("_PyWeakref_ClearRef", ctypes.pythonapi))
+"""Clear the weak reference at an address, without calling its callback."""
+_get_buffer = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.py_object, ctypes.c_void_p, ctypes.c_int)(("PyObject_GetBuffer", ctypes.pythonapi))
+_release_buffer = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PyBuffer_Release", ctypes.pythonapi))
 _type_modified = ctypes.PYFUNCTYPE(None, ctypes.py_object)(("PyType_Modified", ctypes.pythonapi))
 
 
@@ -40,3 +58,37 @@ class TypeMethods:
 def is_immutable(kind: type) -> bool:
     """Return True for a C type whose methods only `TypeMethods` can replace."""
     return bool(kind.__flags__ & _IMMUTABLE_TYPE)
+
+
+def is_heap_type(kind: type) -> bool:
+    """Return True for a type that was created at run time and can be freed."""
+    return bool(kind.__flags__ & _HEAP_TYPE)
+
+
+def keep_forever(thing: object) -> None:
+    """Keep an object from being freed, even when the interpreter shuts down."""
+    ctypes.pythonapi.Py_IncRef(ctypes.py_object(thing))
+
+
+def locate_fields(thing: object) -> int:
+    """Return the address of the first field of a C object after its header."""
+    return id(thing) + object.__basicsize__
+
+
+def locate_buffer(thing: object) -> int:
+    """Return the address of an object's bytes, even if they are read-only."""
+    buffer = (ctypes.c_size_t * 17)()  # room for a `Py_buffer`, which starts with the address
+    _get_buffer(thing, buffer, 0)
+    address: int = buffer[0]
+    _release_buffer(buffer)
+    return address
+
+
+def find_hash_slot(kind: type) -> ctypes.c_size_t:
+    """Return a writable view of a type's `tp_hash`."""
+    return ctypes.c_size_t.from_address(locate_fields(kind) + 13 * _WORD)
+
+
+def find_gc_flags(thing: object) -> ctypes.c_size_t:
+    """Return a writable view of the word with the flag `FINALIZED`.  The object's type must support garbage collection."""
+    return ctypes.c_size_t.from_address(id(thing) - _WORD)

@@ -11,32 +11,14 @@ import weakref
 from collections.abc import Iterator
 from mmap import mmap
 
-from ..base.platform import require_platform
+from ..cpython.objects import locate_buffer
 from .nodes import SECTOR, Inode
 
 __all__ = ["Mapping"]
 
-require_platform()
 
-
-class _Buffer(ctypes.Structure):
-    """`Py_buffer`, with room for the fields that are not read."""
-
-    _fields_ = (("address", ctypes.c_void_p), ("rest", ctypes.c_void_p * 16))
-
-
-_get_buffer = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.py_object, ctypes.c_void_p, ctypes.c_int)(("PyObject_GetBuffer", ctypes.pythonapi))
-_release_buffer = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PyBuffer_Release", ctypes.pythonapi))
 _protect = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)(("mprotect", ctypes.pythonapi))
 _READ_AND_WRITE = 3
-
-
-def _address(memory: mmap) -> int:
-    buffer = _Buffer()
-    _get_buffer(memory, ctypes.addressof(buffer), 0)
-    address: int = buffer.address
-    _release_buffer(ctypes.addressof(buffer))
-    return address
 
 
 class Mapping:
@@ -48,7 +30,7 @@ class Mapping:
         self.writable = writable
         self.memory = weakref.ref(memory)
         # Python still rejects the program's writes to a read-only map, but `refresh` has to write there.
-        if not writable and _protect(_address(memory), len(memory), _READ_AND_WRITE):
+        if not writable and _protect(locate_buffer(memory), len(memory), _READ_AND_WRITE):
             raise MemoryError("mprotect failed for the memory of a simulated mmap")
         self.refresh(offset, offset + len(memory))
 
@@ -59,7 +41,7 @@ class Mapping:
             start, end = max(start, self.offset), min(end, self.offset + len(memory))
             if start < end:
                 data = bytes(self.inode.cached[start:end]).ljust(end - start, b"\0")
-                ctypes.memmove(_address(memory) + start - self.offset, data, len(data))
+                ctypes.memmove(locate_buffer(memory) + start - self.offset, data, len(data))
 
     def stores(self, memory: mmap | None = None) -> list[tuple[int, bytes]]:
         """Return the offset and the new bytes for each sector in which the memory differs from the file.  Cost: linear in the size."""

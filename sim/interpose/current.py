@@ -9,7 +9,7 @@ from ..runtime import driving
 from ..runtime.driving import begin, driven, end, in_debugger, in_main_thread, in_thread, nested, outside, stopped_by_debugger
 
 if TYPE_CHECKING:
-    from ..base.tracing import Probe
+    from ..cpython.tracing import Probe
     from ..machine import Machine, MachineWorld
     from ..threaded.engine import ThreadEngine
 

@@ -1,6 +1,6 @@
 """Let debuggers work inside a host without changing the run.
 
-`sim/base/tracing.py` recognises a debugger's callbacks.  This module handles the rest:
+`sim/cpython/tracing.py` recognises a debugger's callbacks.  This module handles the rest:
 
 - Entering a debugger.  `breakpoint()`, `import pdb` and `pdb.set_trace()` are ordinary calls of the host.  Audit events announce them,
   and the call is marked as the debugger's.

@@ -1,6 +1,6 @@
 """Track which world each thread is driving, and which host's code is running.
 
-A debugger that has stopped a host is not part of that host.  It gets the real files, clocks, sockets and streams (see `base/tracing.py`).
+A debugger that has stopped a host is not part of that host.  It gets the real files, clocks, sockets and streams (see `cpython/tracing.py`).
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from threading import get_ident, main_thread
 from types import FrameType
 from typing import TYPE_CHECKING
 
-from ..base.tracing import Probe
+from ..cpython.tracing import Probe
 
 if TYPE_CHECKING:
     from .engine import EngineHost, EngineWorld

@@ -11,7 +11,6 @@ Killpoint's.  `weakref.finalize` is wrapped, so the owner of its callbacks is kn
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import sys
 import weakref
@@ -26,6 +25,7 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ..base.frames import is_program
+from ..cpython.objects import FINALIZED, find_gc_flags, is_heap_type
 from . import driving as running
 from .patches import Patch
 
@@ -34,11 +34,6 @@ if TYPE_CHECKING:
 
 __all__ = ["PATCHES", "FinalizerTracker", "abandon", "run_at_exit"]
 
-_MARK = 8
-"""The distance in bytes from an object back to the GC header word that holds the finalized flag."""
-_FINALIZED = 1
-_HEAP_TYPE = 1 << 9
-"""`Py_TPFLAGS_HEAPTYPE`, the flag of types that are created at run time and can be freed."""
 
 _CODE = {GeneratorType: "gi_code", CoroutineType: "cr_code", AsyncGeneratorType: "ag_code"}
 
@@ -79,8 +74,8 @@ class FinalizerTracker:
             thing = reference()
             if thing is None or (type(thing) is CoroutineType and not coroutines):
                 continue
-            if not _header(thing).value & _FINALIZED:
-                _header(thing).value |= _FINALIZED
+            if not find_gc_flags(thing).value & FINALIZED:
+                find_gc_flags(thing).value |= FINALIZED
                 self._marked.append(reference)
 
     def unmark(self) -> None:
@@ -88,7 +83,7 @@ class FinalizerTracker:
         for reference in self._marked:
             thing = reference()
             if thing is not None:
-                _header(thing).value &= ~_FINALIZED
+                find_gc_flags(thing).value &= ~FINALIZED
         self._marked.clear()
 
     def settle(self) -> None:
@@ -108,11 +103,7 @@ class FinalizerTracker:
 
 def abandon(thing: object) -> None:
     """Mark an object as finalized, so that freeing it runs no code."""
-    _header(thing).value |= _FINALIZED
-
-
-def _header(thing: object) -> ctypes.c_size_t:
-    return ctypes.c_size_t.from_address(id(thing) - _MARK)
+    find_gc_flags(thing).value |= FINALIZED
 
 
 def _young() -> dict[int, object]:
@@ -140,7 +131,7 @@ def _has_finalizer(kind: type) -> bool:
     if found is None:
         own = isinstance(getattr(kind, "__del__", None), FunctionType) and not kind.__module__.startswith("killpoint.")
         found = _known[kind] = kind in _CODE or own
-        if not found and (not kind.__flags__ & _HEAP_TYPE or getattr(sys.modules.get(kind.__module__), kind.__name__, None) is kind):
+        if not found and (not is_heap_type(kind) or getattr(sys.modules.get(kind.__module__), kind.__name__, None) is kind):
             _harmless.add(kind)
     return found
 

@@ -10,12 +10,12 @@ import errno
 import traceback
 from collections import Counter
 from collections.abc import Callable, Collection
-from opcode import opname
 from typing import TYPE_CHECKING, NamedTuple
 
 from ...properties.verdict import Status, Verdict
 from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_line
 from ..base.user_errors import SimulatorError
+from ..cpython.opcodes import is_raising
 from ..recording.outcomes import HandledError, Handling
 from . import driving as running
 
@@ -205,7 +205,7 @@ def _find_simulator_bug(error: BaseException) -> str:
     if step is None or not is_simulator(step.tb_frame.f_code.co_filename):
         return ""
     code = step.tb_frame.f_code
-    raised = opname[code.co_code[step.tb_lasti]] in ("RAISE_VARARGS", "RERAISE")
+    raised = is_raising(code, step.tb_lasti)
     forwarded = code.co_name in ("__getattr__", "__getitem__", "__delitem__", "__get__")  # these fail for the caller's name or key
     if type(error) is AssertionError or (isinstance(error, _ACCIDENTS) and not raised and not forwarded):
         return f"{code.co_filename}:{step.tb_lineno} in {code.co_name}"

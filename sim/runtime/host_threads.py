@@ -24,7 +24,7 @@ import outcome
 import trio
 
 from ..base.decisions import CodeUse
-from ..base.tracing import Probe
+from ..cpython.tracing import Probe
 from . import driving as running
 from .engine import Watch, Watched
 from .watchdog import NeverYieldsError, interrupt_thread, watchdog

@@ -19,7 +19,6 @@ that change.  Checked against trio 0.35.
 from __future__ import annotations
 
 import contextvars
-import ctypes
 import sys
 import weakref
 from _thread import get_ident
@@ -41,6 +40,7 @@ from trio._core._traps import CancelShieldedCheckpoint, PermanentlyDetachCorouti
 from trio.lowlevel import RunVar
 
 from ..base.frames import await_chain, innermost_location
+from ..cpython.objects import keep_forever
 from .engine import AppProcess, EngineHost, LivelockError
 from .finalizers import abandon
 from .host_threads import frames_awaited_by
@@ -615,7 +615,7 @@ def close_coroutine(coroutine: object) -> None:
         if closed:
             return
     # Leak a coroutine that refuses to close.  Freeing it would resume it when nothing can interrupt its loops.
-    ctypes.pythonapi.Py_IncRef(ctypes.py_object(coroutine))
+    keep_forever(coroutine)
 
 
 class _Generators:

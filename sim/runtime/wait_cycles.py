@@ -7,12 +7,12 @@ can go on, until only those that can never go on are left.
 
 from __future__ import annotations
 
-import dis
 from collections.abc import Iterable, Sequence
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
 from ..base.frames import is_program
+from ..cpython.opcodes import calls_method
 from .wait_text import WaitText
 from .waits import Wait
 
@@ -51,8 +51,7 @@ def _find_blocker(wait: Wait, blocked: dict[Any, Wait]) -> Any:
 
 def calls_release(frames: Iterable[FrameType]) -> bool:
     """Return True if one of the functions calls a method `release`.  Passing `lock.release` to another thread does not count."""
-    steps = (step for frame in frames if is_program(frame.f_code.co_filename) for step in dis.get_instructions(frame.f_code))
-    return any(step.argval == "release" and (step.opname == "LOAD_METHOD" or "self" in step.argrepr) for step in steps)
+    return any(calls_method(frame.f_code, "release") for frame in frames if is_program(frame.f_code.co_filename))
 
 
 def is_plain_lock(resource: object) -> bool:

@@ -12,7 +12,6 @@ Time in a debugger does not count.
 from __future__ import annotations
 
 import contextlib
-import ctypes
 import operator
 import os
 import sys
@@ -24,15 +23,13 @@ from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
 from ..base.frames import is_program
+from ..cpython.thread_state import raise_in
 from . import driving as running
 
 if TYPE_CHECKING:
     from .engine import EngineHost, EngineWorld
 
 __all__ = ["Alarm", "NeverYieldsError", "Watchdog", "call_and_interrupt", "interrupt_thread", "watchdog"]
-
-_raise_in = ctypes.pythonapi.PyThreadState_SetAsyncExc
-_raise_in.argtypes = (ctypes.c_ulong, ctypes.py_object)
 
 INSIST = 0.02
 """The seconds between repeated exceptions in a slice that keeps running."""
@@ -55,7 +52,7 @@ def call_and_interrupt(call: Callable[[], None]) -> None:
     No Python bytecode runs between setting the asynchronous exception and the call.
     """
     thread = get_ident()
-    steps = partial(_raise_in, thread, NeverYieldsError), call
+    steps = partial(raise_in, thread, NeverYieldsError), call
     error: BaseException | None = None
     with contextlib.suppress(NeverYieldsError):
         try:
@@ -70,7 +67,7 @@ def call_and_interrupt(call: Callable[[], None]) -> None:
 def interrupt_thread(thread: int, ended: Callable[[], bool], *, times: int) -> None:
     """Interrupt another thread up to `times` times.  `ended` waits briefly and returns True once the thread has stopped."""
     for _ in range(times):
-        _raise_in(thread, NeverYieldsError)
+        raise_in(thread, NeverYieldsError)
         if ended():
             return
 
@@ -82,7 +79,7 @@ def _drain_async_exception() -> None:
     coverage or a debugger.
     """
     with contextlib.suppress(NeverYieldsError):
-        _raise_in(get_ident(), NeverYieldsError)
+        raise_in(get_ident(), NeverYieldsError)
         while True:
             pass
 
@@ -204,7 +201,7 @@ class Watchdog:
             for watch in self._watches.values():
                 if watch.look(seconds, self.limit):
                     self.alarmed = True  # first, or the host could die of the exception before the alarm explains it
-                    _raise_in(watch.thread, NeverYieldsError)
+                    raise_in(watch.thread, NeverYieldsError)
             self.alarmed = any(watch.alarm for watch in self._watches.values())
 
 

@@ -14,6 +14,7 @@ from contextlib import closing, suppress
 from ctypes import CFUNCTYPE, c_char_p, c_int, c_void_p
 from functools import cache
 
+from ..cpython.objects import keep_forever, locate_fields
 from ..interpose import current as running
 
 __all__ = ["Library", "Vfs", "load"]
@@ -67,7 +68,7 @@ class Library:
 
     def register(self, vfs: Vfs) -> None:
         """Make a VFS available by its name.  It is never freed, because connections can be closed during interpreter shutdown."""
-        ctypes.pythonapi.Py_IncRef(ctypes.py_object(vfs))
+        keep_forever(vfs)
         self._register(ctypes.addressof(vfs), 0)
 
     def reseed(self, seed: bytes) -> None:
@@ -134,7 +135,7 @@ def _find_hidden_functions() -> list[int]:
 
 def _vfs_of(connection: sqlite3.Connection) -> Vfs:
     """Return the VFS of a connection.  A `Connection` starts with its `sqlite3*`, and that starts with its VFS.  Neither is documented."""
-    address = _read_pointer(_read_pointer(id(connection) + object.__basicsize__))
+    address = _read_pointer(_read_pointer(locate_fields(connection)))
     copy = Vfs.from_buffer_copy(_read(address, ctypes.sizeof(Vfs)))
     name = _read(_read_pointer(address + Vfs.name.offset), len(b"unix\0"))
     if name != b"unix\0" or copy.version not in (2, 3) or not (copy.dl_open and copy.dl_sym and copy.dl_close):

@@ -18,6 +18,8 @@ from ctypes import c_double, c_int, c_int64, c_void_p
 from random import Random
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ..cpython.objects import keep_forever
+from ..cpython.thread_state import raise_pending
 from ..disk import SECTOR
 from ..interpose.escapes import VFS_PREFIX
 from ..interpose.filesystem.host_files import files_of
@@ -86,16 +88,13 @@ _owners: dict[int, weakref.ref[HostVfs]] = {}
 """The user of each registered `sqlite3_vfs`, by address.  A structure is reused when its user and its files are gone."""
 _handles: dict[int, _Handle] = {}
 
-_raise_pending = ctypes.PYFUNCTYPE(c_void_p)(("PyErr_Occurred", ctypes.pythonapi))
-"""Raises the exception that `sqlite3` had already set when it called SQLite, if any.  No Python code can run while one is set."""
-
 
 def _callback(function: Callable[..., int | None], *types: Any, failure: int = _IOERR) -> int:
     """Return the address of a C function that calls `function` with a pointer and further arguments of `types`.  None means success."""
 
     def call(*args: Any) -> int:
         try:
-            _raise_pending()
+            raise_pending()
         except BaseException as error:  # noqa: BLE001  # raised again when SQLite returns
             _defer(error)
         try:
@@ -107,7 +106,7 @@ def _callback(function: Callable[..., int | None], *types: Any, failure: int = _
             return failure
 
     pointer = ctypes.CFUNCTYPE(c_int, c_void_p, *types)(call)
-    ctypes.pythonapi.Py_IncRef(ctypes.py_object(pointer))  # SQLite may call it during interpreter shutdown
+    keep_forever(pointer)  # SQLite may call it during interpreter shutdown
     return ctypes.cast(pointer, c_void_p).value or 0
 
 
@@ -206,7 +205,7 @@ _METHODS = _Methods(
     _callback(lambda _: None),  # a memory barrier is needless, because only one thread runs at a time
     _callback(lambda file, remove: _memory(file).unmap(file, delete=bool(remove)), c_int),
 )
-ctypes.pythonapi.Py_IncRef(ctypes.py_object(_METHODS))
+keep_forever(_METHODS)
 
 
 # -- sqlite3_vfs --------------------------------------------------------------------------------------

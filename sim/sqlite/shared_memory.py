@@ -13,6 +13,8 @@ import ctypes
 from typing import TYPE_CHECKING, Any
 from weakref import WeakValueDictionary
 
+from ..cpython.thread_state import clear_error
+
 if TYPE_CHECKING:
     import apsw
 
@@ -94,10 +96,6 @@ class SharedMemory:
             self._regions.clear()
 
 
-_clear = ctypes.pythonapi.PyErr_Clear
-"""Clears an exception that apsw left pending from another file method, which would break Python calls.  SQLite has its error code."""
-_clear.restype = None
-
 _Memories = WeakValueDictionary[int, SharedMemory]
 _copies: dict[int, tuple[_Methods, _Memories, dict[int, SharedMemory]]] = {}
 """For each method table's address: its extended copy, and the available and the used memory of each open file, by file address."""
@@ -131,20 +129,21 @@ def _copy(original: _Methods) -> tuple[_Methods, _Memories, dict[int, SharedMemo
             used[file] = memories.get(file) or SharedMemory()
         return used[file]
 
+    # apsw can leave an exception pending from another file method, which would break Python calls.  SQLite has its error code.
     def map_(file: int, number: int, size: int, extend: int, out: Any) -> int:
-        _clear()
+        clear_error()
         out[0] = memory_of(file).map(file, number, size, extend=bool(extend))
         return _OK
 
     def lock(file: int, first: int, count: int, flags: int) -> int:
-        _clear()
+        clear_error()
         return _OK if memory_of(file).lock(file, first, count, flags) else _BUSY
 
     def barrier(_file: int) -> None:
         """Do nothing, because only one thread runs at a time."""
 
     def unmap(file: int, delete: int) -> int:
-        _clear()
+        clear_error()
         if file in used:
             used.pop(file).unmap(file, delete=bool(delete))
         return _OK

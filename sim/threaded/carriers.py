@@ -18,10 +18,10 @@ from functools import cache, partial
 from types import FrameType
 from typing import Any, ClassVar, Protocol
 
-from ..base.tracing import Probe
+from ..cpython.thread_state import find_slots, release, state_words
+from ..cpython.tracing import Probe
 from ..runtime import driving as running
 from ..runtime.watchdog import NeverYieldsError, interrupt_thread, watchdog
-from .thread_state import find_slots, release, state_words
 
 __all__ = ["VARIABLE", "Carrier", "GreenletCarrier", "RealCarrier", "choose_carrier"]
 

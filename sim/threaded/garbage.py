@@ -12,7 +12,6 @@ The memory is freed at the end of the run.  Cost: about a microsecond for each o
 
 from __future__ import annotations
 
-import ctypes
 import gc
 import sys
 import weakref
@@ -22,6 +21,7 @@ from functools import partial
 from types import AsyncGeneratorType, CoroutineType, FunctionType, GeneratorType
 from typing import TYPE_CHECKING, Any
 
+from ..cpython.objects import clear_weak_reference
 from ..recording.outcomes import Handling
 from ..runtime.finalizers import abandon
 from ..runtime.process_state import state_of
@@ -32,7 +32,6 @@ if TYPE_CHECKING:
 
 __all__ = ["Collector"]
 
-_clear_reference = ctypes.PYFUNCTYPE(None, ctypes.c_size_t)(("_PyWeakref_ClearRef", ctypes.pythonapi))
 _get_callback = vars(weakref.ref)["__callback__"].__get__
 _FRAMES = {GeneratorType: "gi_frame", CoroutineType: "cr_frame", AsyncGeneratorType: "ag_frame"}
 
@@ -98,9 +97,9 @@ def _clear_references(garbage: list[Any]) -> list[Callable[[], object]]:
     calls: list[Callable[[], object]] = []
     for thing in garbage:
         if issubclass(type(thing), weakref.ref) and _get_callback(thing) is not None:
-            _clear_reference(id(thing))
+            clear_weak_reference(id(thing))
         for reference in weakref.getweakrefs(thing):
-            _clear_reference(id(reference))
+            clear_weak_reference(id(reference))
             callback = _find_callback(reference)
             if callback is not None and id(reference) not in addresses:
                 calls.append(partial(callback, reference))

@@ -19,7 +19,7 @@ from .code_files import CodeFile, classify
 from .context import here
 
 if TYPE_CHECKING:
-    from .switch_points import InnerPoint
+    from ..cpython.switch_points import InnerPoint
     from .thread import SimThread
     from .watchlist import WatchedCode, Watchlist
 

@@ -17,7 +17,6 @@ Cost: a few microseconds per watched line, and only while a host has several thr
 
 from __future__ import annotations
 
-import ctypes
 import sys
 from _thread import RLock
 from collections.abc import Callable
@@ -28,11 +27,12 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from ..base.decisions import CodeUse, CollectionNoise, Place, PreemptNoise
-from ..base.tracing import callback_depth
+from ..cpython.operands import write_back_locals
+from ..cpython.switch_points import InnerPoint, find_switch_points
+from ..cpython.tracing import callback_depth
 from .code_files import CodeFile, can_suspend
 from .garbage import Collector
 from .line_events import FrameState, LineEvents
-from .switch_points import InnerPoint, find_switch_points
 from .thread import EndedError
 from .watchlist import Watchlist
 
@@ -52,8 +52,6 @@ _TURN = 1e-6
 """The seconds of the shortest preemption."""
 _TIME_SLICE = 10_000
 """The number of own lines at one instant after which a thread lets preempted threads run.  It may be spinning until one of them has."""
-_COLLECTS_AT_ALLOCATIONS = sys.version_info < (3, 12)
-"""Later versions start a garbage collection only where they can switch threads."""
 
 
 class Preemptor:
@@ -145,8 +143,7 @@ class Preemptor:
         place = Place(file.name, line)
         if self._collector is not None and (collection := self._visit_for_collection(thread, place)) is not None:
             points = find_switch_points(frame.f_code)
-            allocates = _COLLECTS_AT_ALLOCATIONS and line in points.allocating
-            if allocates or points.state_at_line(frame.f_lasti, state.previous_line).allows_switch(state.python_call):
+            if line in points.allocating or points.state_at_line(frame.f_lasti, state.previous_line).allows_switch(state.python_call):
                 self._collect(thread, frame, file, collection)
         if self._is_alone:
             return
@@ -296,16 +293,9 @@ class Preemptor:
             self._deadlines.pop(thread.number, None)  # a signal handler may have been preempted meanwhile
 
 
-_write_locals = None
-if sys.version_info < (3, 12):
-    _write_locals = ctypes.PYFUNCTYPE(None, ctypes.py_object, ctypes.c_int)(("PyFrame_LocalsToFast", ctypes.pythonapi))
-
-
 def _call_as_program(frame: FrameType, function: Callable[..., None], *arguments: object) -> None:
     """Call a function from the callback for an event of `frame`."""
-    if _write_locals is not None:
-        # If `f_locals` was read, Python writes that copy back after this callback, which would undo other threads' stores to cells.
-        _write_locals(frame, 1)
+    write_back_locals(frame)  # later, it would undo other threads' stores to cells
     # Python sends no events while a callback runs, and the simulator would take all code for a debugger's.
     sys.call_tracing(function, arguments)
 

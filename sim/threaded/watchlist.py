@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from types import CodeType
 
 from ..base.decisions import Place, PreemptionScope
+from ..cpython.switch_points import InnerPoint, find_switch_points
 from .code_files import CodeFile, classify
-from .switch_points import InnerPoint, find_switch_points
 
 __all__ = ["WatchedCode", "Watchlist"]
 

@@ -208,6 +208,12 @@ def test_private_names_and_messages_of_hypothesis_are_used_in_one_module() -> No
     assert using == {"killpoint/testing/hypothesis_adapter.py", "killpoint/pytest_plugin/__init__.py", "sim/execution/validation.py"}
 
 
+def test_bytecode_and_the_c_api_of_cpython_are_used_in_one_package() -> None:
+    internal = re.compile(r"(?m)^\s*(import|from) (dis|opcode)\b|\.co_code\b|pythonapi\.|\(\(\"_?Py|from_address\(id\(")
+    using = {name for name in modules(*LINKED, "killpoint") if internal.search((ROOT / name).read_text("utf-8"))}
+    assert {name.rpartition("/")[0] for name in using} == {"sim/cpython"}
+
+
 def test_imports_are_named_from_the_top_folders() -> None:
     hidden = "def f():\n    import trio.lowlevel\n    from ...sim import faults, host as h\n    from ...sim.world import World"
     found = imports("model/civictrust/node.py", ast.parse(f"from ..raft import Raft\n{hidden}"))
@@ -272,8 +278,9 @@ ALLOWED = {
     },
     **{
         (f"sim/threaded/{name}.py", "threading"): "simulates threads, of which only one runs at a time"
-        for name in ("carriers", "context", "locks", "thread", "thread_state")
+        for name in ("carriers", "context", "locks", "thread")
     },
+    ("sim/cpython/thread_state.py", "threading"): "finds the data of `threading.local` in a thread state",
     ("sim/processes/instance.py", "time"): "recognizes the real time stamps of files, which are then replaced",
     ("sim/processes/guest/zygote.py", "time"): "counts the readings of imports",
     **{
@@ -281,7 +288,7 @@ ALLOWED = {
         for name in ("apps/process_app", "servers/schemas")
     },
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
-    ("sim/base/tracing.py", "threading"): "keeps a view of each real thread's state",
+    ("sim/cpython/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
     ("sim/interpose/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
     ("sim/interpose/process/interpreter.py", "threading"): "replaces its stack size for hosts",

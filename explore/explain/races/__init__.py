@@ -4,8 +4,7 @@ One more replay records each line that the hosts execute, with its thread or tas
 
 | module | job |
 | --- | --- |
-| `bytecode.py` | finds the instructions that access variables; `explore/objects/` reads their operands |
-| `variables.py`, `names.py` | identify the variable that an instruction accesses, and name it |
+| `variables.py`, `names.py` | identify the variable that an instruction accesses, and name it; `sim/cpython/` reads its operands |
 | `instructions.py`, `actors.py`, `recorder.py` | record a run as a `timeline.Timeline` for each process |
 | `conflicts.py`, `excerpts.py` | find the accesses that conflict across a disturbance, and choose the lines to show |
 | `explain.py` | build the report |

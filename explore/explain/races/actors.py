@@ -8,12 +8,12 @@ from types import CoroutineType, FrameType
 
 import trio
 
+from ....sim.cpython.operands import read_slot
 from ....sim.interpose.threaded import asyncio_api
 from ....sim.runtime import host_threads
 from ....sim.threaded.context import here
 from ....sim.threaded.thread import SimThread
 from ...objects.identities import Identities
-from ...objects.operands import read_slot
 from .files import is_observed
 from .timeline import Actor, Timeline
 

@@ -6,10 +6,10 @@ from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import defaultdict, deque
 from types import FrameType
 
+from ....sim.cpython.operands import read_slot
 from ....sim.interpose.threaded import jobs
 from ....sim.runtime.trio_delays import DelayedDeadlines
 from ...objects.identities import Identities
-from ...objects.operands import read_slot
 from .timeline import Actor, Submission
 
 __all__ = ["JobTracker"]

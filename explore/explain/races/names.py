@@ -6,7 +6,7 @@ import ast
 import linecache
 from types import CodeType
 
-from .bytecode import Instruction
+from ....sim.cpython.bytecode import Instruction
 from .timeline import WHOLE, Access
 from .variables import ObjectKey
 

@@ -14,13 +14,13 @@ from ....report.failures.races import DisturbanceKind
 from ....sim.base.decisions import Place
 from ....sim.base.frames import is_simulator
 from ....sim.base.thread_observer import ThreadObserver
+from ....sim.cpython.bytecode import Instruction, describe_code
+from ....sim.cpython.switch_points import find_point_after
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
 from ....sim.schedule import CollectionNoise, DelayNoise, Override, PreemptNoise
-from ....sim.threaded.switch_points import find_point_after
 from .actors import Actors
-from .bytecode import Instruction, describe_code
 from .files import is_observed
 from .jobs import JobTracker
 from .timeline import LOCK, Access, Actor, Decision, Disturbance, Step, Timeline

@@ -7,7 +7,7 @@ from types import CodeType
 from typing import NamedTuple
 
 from ....report.failures.races import DisturbanceKind
-from .bytecode import Instruction
+from ....sim.cpython.bytecode import Instruction
 
 __all__ = ["LOCK", "WHOLE", "Access", "Actor", "Decision", "Disturbance", "Step", "Submission", "Timeline", "Variable"]
 

@@ -8,7 +8,6 @@ module tests types with `type` and `issubclass`, and never with `isinstance`, wh
 from __future__ import annotations
 
 import gc
-import sys
 from _thread import LockType, RLock, _local
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import OrderedDict, deque
@@ -28,10 +27,11 @@ from types import (
 from typing import Any, NamedTuple
 
 from ....sim.base.frames import is_simulator
+from ....sim.cpython.bytecode import Instruction
+from ....sim.cpython.opcodes import FIRST_OF_CALL, TRUTH_TESTS
+from ....sim.cpython.operands import EMPTY, read_slot
 from ....sim.interpose.process.mutexes import HostLock
 from ...objects.identities import Identities
-from ...objects.operands import EMPTY, read_slot
-from .bytecode import Instruction
 from .timeline import LOCK, WHOLE, Variable
 
 __all__ = ["ObjectKey", "Use", "VariableFinder", "get_type_name"]
@@ -52,9 +52,6 @@ _KEYED = frozenset({"get", "pop", "setdefault", "add", "discard", "remove", "__g
 """The methods of dictionaries and sets whose first argument is a key."""
 _READERS = (len, list, tuple, set, sorted, sum, min, max, any, all, bool)
 """Built-in functions that read the whole container that is their first argument."""
-_CALL = "PRECALL" if sys.version_info < (3, 12) else "CALL"
-_TESTS = ("TO_BOOL", "UNARY_NOT", "GET_ITER", "POP_JUMP_IF_TRUE", "POP_JUMP_IF_FALSE", "JUMP_IF_TRUE_OR_POP", "JUMP_IF_FALSE_OR_POP")
-_TESTS_OF_3_11 = tuple(f"POP_JUMP_{way}_IF_{value}" for way in ("FORWARD", "BACKWARD") for value in ("TRUE", "FALSE"))
 
 _get_bases = vars(type)["__mro__"].__get__
 _get_namespace = vars(type)["__dict__"].__get__
@@ -86,12 +83,12 @@ class VariableFinder:
             **dict.fromkeys(("LOAD_GLOBAL", "STORE_GLOBAL", "DELETE_GLOBAL"), self._find_global),
             **dict.fromkeys(("LOAD_DEREF", "STORE_DEREF", "DELETE_DEREF"), self._find_cell),
             **dict.fromkeys(("BINARY_SUBSCR", "STORE_SUBSCR", "DELETE_SUBSCR"), self._find_item),
-            **dict.fromkeys((*_TESTS, *_TESTS_OF_3_11), self._find_tested),
+            **dict.fromkeys((*TRUTH_TESTS, "GET_ITER"), self._find_tested),
             "BEFORE_WITH": self._find_entered,
             "COMPARE_OP": self._find_compared,
             "CONTAINS_OP": self._find_member,
             "FOR_ITER": self._find_iterated,
-            _CALL: self._find_called,
+            FIRST_OF_CALL: self._find_called,
         }
 
     def find(self, frame: FrameType, instruction: Instruction) -> list[Use]:

@@ -16,10 +16,10 @@ from msgspec.structs import replace
 
 from ....sim.base.decisions import Place
 from ....sim.base.thread_observer import ThreadObserver, observe_threads
+from ....sim.cpython.switch_points import list_switching_calls
 from ....sim.faults import Preemption
 from ....sim.schedule import Action, Inject, Override, PreemptNoise, Schedule
 from ....sim.threaded.code_files import classify
-from ....sim.threaded.switch_points import list_switching_calls
 from ..runner import CandidateRunner
 from ..simplify import replace_action
 

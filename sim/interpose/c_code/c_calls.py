@@ -23,6 +23,7 @@ from functools import cache, partial, wraps
 from types import FrameType
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from ...cpython.objects import keep_forever
 from ...runtime.patches import Patch, Toggle
 from .. import current as running
 from .. import escapes
@@ -144,7 +145,7 @@ def _call(library: str, name: str, real: Callable[..., int], *arguments: int) ->
 def _make_callback(function: Callable[..., int]) -> int:
     """Return the address of a C function that calls `function`.  It is never freed, because a library may have copied the address."""
     callback = _Function(function)
-    ctypes.pythonapi.Py_IncRef(ctypes.py_object(callback))
+    keep_forever(callback)
     return ctypes.cast(callback, ctypes.c_void_p).value or 0
 
 

@@ -19,7 +19,7 @@ from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from functools import cache, partial
 from typing import Any
 
-from ...cpython.objects import TypeMethods
+from ...cpython.objects import TypeMethods, find_hash_slot, keep_forever
 from ...noise import keyed_integer
 from ...runtime.process_state import state_of
 from .. import current as running
@@ -27,8 +27,6 @@ from ..escapes import raise_after_c_call
 
 __all__ = ["watch_classes"]
 
-_HASH_OFFSET = object.__basicsize__ + 13 * ctypes.sizeof(ctypes.c_void_p)
-"""The position of `tp_hash` in a `PyTypeObject`."""
 
 _SHARED = frozenset({*sys.stdlib_module_names, "killpoint", "trio"})
 
@@ -37,10 +35,6 @@ _hash_address = object.__hash__
 
 _hashes: dict[int, tuple[int, weakref.ref[Any]]] = {}
 """The hash of each live instance, by its address, with the weak reference that removes the entry."""
-
-
-def _find_slot(kind: type) -> ctypes.c_size_t:
-    return ctypes.c_size_t.from_address(id(kind) + _HASH_OFFSET)
 
 
 def _draw_hash(thing: object) -> int:
@@ -68,15 +62,15 @@ def _hash_object(thing: object, hashes: dict[int, tuple[int, weakref.ref[Any]]] 
 
 
 _CALLBACK = ctypes.PYFUNCTYPE(ctypes.c_ssize_t, ctypes.py_object)(_hash_object)
-ctypes.pythonapi.Py_IncRef(ctypes.py_object(_CALLBACK))  # classes point to it until the process ends
-_OURS, _DEFAULT = ctypes.cast(_CALLBACK, ctypes.c_void_p).value or 0, _find_slot(object).value
+keep_forever(_CALLBACK)  # classes point to it until the process ends
+_OURS, _DEFAULT = ctypes.cast(_CALLBACK, ctypes.c_void_p).value or 0, find_hash_slot(object).value
 
 
 def _has_default_hash(kind: type) -> bool:
     """Return True for a program's class whose instances are hashed by address and can be weakly referenced.  Metaclasses are left out."""
     package = str(vars(kind).get("__module__")).partition(".")[0]
     is_suitable = package not in _SHARED and kind.__weakrefoffset__ != 0 and not issubclass(kind, type)
-    return is_suitable and _find_slot(kind).value == _DEFAULT
+    return is_suitable and find_hash_slot(kind).value == _DEFAULT
 
 
 def _init_subclass(kind: type, real: Any = _REAL_HOOK, /, **options: Any) -> None:
@@ -85,7 +79,7 @@ def _init_subclass(kind: type, real: Any = _REAL_HOOK, /, **options: Any) -> Non
         return
     machine = running.machine()
     if machine is not None and machine.world.event_log.repeatable and _has_default_hash(kind):
-        _find_slot(kind).value = _OURS
+        find_hash_slot(kind).value = _OURS
 
 
 @cache

@@ -10,9 +10,9 @@ import pytest
 from marked_search import find_failure, mark, run_together
 
 from killpoint.explore.generate import generate
+from killpoint.sim.cpython.switch_points import find_switch_points
 from killpoint.sim.schedule import Noise, PreemptNoise
 from killpoint.sim.session import run
-from killpoint.sim.threaded.switch_points import find_switch_points
 
 LIBRARY = {}
 exec(

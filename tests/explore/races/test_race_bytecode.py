@@ -8,9 +8,9 @@ from types import CodeType
 import pytest
 import trio._core._run
 
-from killpoint.explore.explain.races.bytecode import describe_code
 from killpoint.explore.explain.races.instructions import watch_instructions
-from killpoint.explore.objects.operands import read_slot
+from killpoint.sim.cpython.bytecode import describe_code
+from killpoint.sim.cpython.operands import read_slot
 
 
 def walk_code(code):

@@ -19,8 +19,8 @@ import trio
 from killpoint import Scenario, Schedule, faults, operation
 from killpoint.properties import NoCrash
 from killpoint.sim import machine as sim_machine
-from killpoint.sim.base import tracing
 from killpoint.sim.base.user_errors import SimulatorError
+from killpoint.sim.cpython import tracing
 from killpoint.sim.interpose import current
 from killpoint.sim.record import Handling
 from killpoint.sim.schedule import Inject

@@ -15,7 +15,7 @@ import pytest
 import trio
 
 from killpoint import Call, Scenario, Schedule, operation
-from killpoint.sim.base.tracing import callback_depth
+from killpoint.sim.cpython.tracing import callback_depth
 from killpoint.sim.runtime.debugging import DebuggerQuit
 from killpoint.sim.runtime.watchdog import watchdog
 from killpoint.sim.session import run

@@ -14,9 +14,10 @@ from threading import get_ident
 import pytest
 import trio
 
+from killpoint.sim.cpython import thread_state
 from killpoint.sim.injecting.targeting import ArmedFault
 from killpoint.sim.runtime.watchdog import watchdog
-from killpoint.sim.threaded import carriers, thread_state
+from killpoint.sim.threaded import carriers
 from killpoint.sim.world import World
 
 AT_IMPORT = {"lock": threading.Lock(), "rlock": threading.RLock(), "condition": threading.Condition(), "semaphore": threading.Semaphore()}

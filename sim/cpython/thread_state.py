@@ -1,4 +1,4 @@
-"""Locate the per-thread data of CPython that greenlets share.
+"""Change the pending exception of a thread, and locate the per-thread data that greenlets share.
 
 greenlet switches stacks, exceptions and context variables.  It does not switch the data of `threading.local` or the async generator hooks,
 which are pointers in `PyThreadState`.  Their offsets are private, so they are found by setting them in a fresh thread.  Nothing is read on
@@ -9,17 +9,22 @@ from __future__ import annotations
 
 import ctypes
 import sys
-import sysconfig
 import threading
 from typing import Any
 
-__all__ = ["find_slots", "release", "state_words"]
+__all__ = ["clear_error", "find_slots", "raise_in", "raise_pending", "release", "state_words"]
 
 _state = ctypes.PYFUNCTYPE(ctypes.c_size_t)(("PyThreadState_Get", ctypes.pythonapi))
 _state_dict = ctypes.PYFUNCTYPE(ctypes.c_size_t)(("PyThreadState_GetDict", ctypes.pythonapi))
 
 release = ctypes.PYFUNCTYPE(None, ctypes.c_size_t)(("Py_DecRef", ctypes.pythonapi))
 """Drop the reference that a saved word holds."""
+raise_in = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.c_ulong, ctypes.py_object)(("PyThreadState_SetAsyncExc", ctypes.pythonapi))
+"""Takes a thread's identifier and an exception class, which that thread raises at its next check for signals."""
+raise_pending = ctypes.PYFUNCTYPE(ctypes.c_void_p)(("PyErr_Occurred", ctypes.pythonapi))
+"""Raise the exception that C code had already set when it called back, if any.  No Python code can run while one is set."""
+clear_error = ctypes.PYFUNCTYPE(None)(("PyErr_Clear", ctypes.pythonapi))
+"""Discard such an exception."""
 
 _WORDS = {(3, 11): 33, (3, 12): 38 if sys.version_info >= (3, 12, 5) else 33, (3, 13): 38, (3, 14): 48}.get(sys.version_info[:2], 0)
 """The number of 64-bit words at the start of a thread state that are searched."""
@@ -35,8 +40,7 @@ def find_slots() -> tuple[int, ...]:
 
     There are three: the thread's dictionary and the two hooks.  Newer versions keep `threading.local` in two more.
     """
-    supported = sys.implementation.name == "cpython" and ctypes.sizeof(ctypes.c_void_p) == ctypes.sizeof(ctypes.c_uint64)
-    if not _WORDS or not supported or sysconfig.get_config_var("Py_GIL_DISABLED"):
+    if not _WORDS:
         return ()
     found: list[int] = []
 

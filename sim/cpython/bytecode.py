@@ -8,20 +8,16 @@ import sys
 from types import CodeType
 from typing import NamedTuple
 
+from .opcodes import ENDS, JUMPS, can_switch_after, line_of, name_of
+
 __all__ = ["Instruction", "describe_code"]
 
-_CALLS = ("CALL", "CALL_KW", "CALL_FUNCTION_EX")
-_ENDS = ("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT")
-"""The instructions after which the next one is not executed."""
-_JUMPS = frozenset((*dis.hasjrel, *dis.hasjabs)) - {dis.opmap["END_ASYNC_FOR"]}
-"""The instructions that can jump.  Python 3.14 lists `END_ASYNC_FOR` too, whose argument only locates its loop."""
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
     | {"MAKE_CELL", "COPY_FREE_VARS", "RETURN_VALUE", "RETURN_CONST", "LOAD_CONST", "RERAISE", "POP_EXCEPT", "COPY", "SWAP", "NOT_TAKEN"}
     | {"STORE_FAST", "JUMP_FORWARD", "END_FOR", "POP_ITER", "PUSH_EXC_INFO", "CALL_INTRINSIC_1", "PUSH_NULL"}
 )
 """The instructions that do not show that a line runs.  Many of them only pass control through a frame, as each `await` of a chain does."""
-_SUBSCRIPT = "[]"
 _AWAITS_EXIT = 2
 """The argument of the `GET_AWAITABLE` that follows a call of `__aexit__`."""
 
@@ -36,7 +32,7 @@ class Instruction(NamedTuple):
         line: Its line, or 0 if it has none.
         top: The index of the first free slot of the frame's variables and value stack before it runs, or 0 if that is not known.
         visible: Whether its execution is shown as a step on its line.
-        switches: Whether CPython with the GIL can switch threads when it ends.
+        switches: Whether CPython with the GIL can switch threads when it ends.  The start of a function does not count.
     """
 
     name: str
@@ -61,14 +57,11 @@ def describe_code(code: CodeType) -> dict[int, Instruction]:
         if each.opname == "EXTENDED_ARG":
             prefix = each.offset if prefix is None else prefix
             continue
-        name = each.opname
-        if name == "BINARY_OP" and each.argrepr == _SUBSCRIPT:
-            name = "BINARY_SUBSCR"
-        line = (each.positions and each.positions.lineno) or 0
+        name, line = name_of(each), line_of(each) or 0
         top = variables + depths[each.offset] if each.offset in depths else 0
         symbol = each.argval if isinstance(each.argval, str) else ""
         visible = bool(line) and name not in _SILENT and each.offset not in exits
-        switches = name in _CALLS or ("JUMP_BACKWARD" in name and name != "JUMP_BACKWARD_NO_INTERRUPT")
+        switches = name != "RESUME" and can_switch_after(each)
         # Python 3.11 reports an instruction with a long argument at its prefix.
         offset = prefix if prefix is not None and sys.version_info < (3, 12) else each.offset
         described[offset] = Instruction(name, each.arg or 0, symbol, line, top, visible, switches, each.positions)
@@ -108,8 +101,8 @@ def _compute_depths(code: CodeType, listed: list[dis.Instruction]) -> dict[int, 
         depths[offset] = depth
         place = places[offset]
         each = listed[place]
-        if each.opcode in _JUMPS:
+        if each.opname in JUMPS:
             pending.append((each.argval, depth + dis.stack_effect(each.opcode, each.arg, jump=True)))
-        if each.opname not in _ENDS and place + 1 < len(listed):
+        if each.opname not in ENDS and place + 1 < len(listed):
             pending.append((listed[place + 1].offset, depth + dis.stack_effect(each.opcode, each.arg, jump=False)))
     return depths

@@ -11,11 +11,8 @@ import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import FrameType
 
-from ...sim.base.platform import require_platform
+__all__ = ["EMPTY", "read_slot", "write_back_locals"]
 
-__all__ = ["EMPTY", "read_slot"]
-
-require_platform()
 
 EMPTY = object()
 """The content of a slot that holds no object."""
@@ -31,6 +28,9 @@ _TAGS = 3
 """From Python 3.14 on, the low bits of a slot mark a borrowed reference (1) or a small integer (3)."""
 
 _word_at = ctypes.c_size_t.from_address
+_write_locals = None
+if sys.version_info < (3, 12):
+    _write_locals = ctypes.PYFUNCTYPE(None, ctypes.py_object, ctypes.c_int)(("PyFrame_LocalsToFast", ctypes.pythonapi))
 
 
 def read_slot(frame: FrameType, slot: int) -> object:
@@ -45,3 +45,9 @@ def read_slot(frame: FrameType, slot: int) -> object:
         return EMPTY
     word.value &= ~_TAGS
     return ctypes.py_object.from_buffer(word).value
+
+
+def write_back_locals(frame: FrameType) -> None:
+    """Make Python 3.11 write its copy of `f_locals` back now, and not when the trace function returns."""
+    if _write_locals is not None:
+        _write_locals(frame, 1)

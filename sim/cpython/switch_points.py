@@ -1,7 +1,7 @@
 """Find the points of a function at which a thread can be preempted, and whether CPython with the GIL can switch threads there.
 
-With the GIL, CPython switches only when a function starts, at a backward jump, and after a call that is not a plain Python call.  A later
-point is equivalent to such a switch if the instructions in between touch only local variables.  A forward data-flow analysis finds them.
+`opcodes.can_switch_after` says where CPython switches.  A later point is equivalent to such a switch if the instructions in between touch
+only local variables.  A forward data-flow analysis finds them.
 
 A point inside a line is numbered by its order in the source, because bytecode offsets differ between versions of Python.  Entering
 the item of a `with` statement counts as a call, and is numbered after the line's written calls.
@@ -12,30 +12,29 @@ Cost: about a millisecond per function, once per process.
 from __future__ import annotations
 
 import dis
+import sys
 from collections.abc import Iterable, Iterator
 from enum import Enum, auto
 from functools import lru_cache, reduce
 from types import CodeType
 from typing import NamedTuple
 
+from .opcodes import CALLS, ENDS, ITEM_STORES, JUMPS, NAMED_STORES, RETURNS, can_switch_after, line_of
+
 __all__ = ["InnerPoint", "Switch", "SwitchPoints", "SwitchState", "find_point_after", "find_switch_points", "list_switching_calls"]
 
-_CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
-_STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "SUBSCR", "SLICE", "GLOBAL", "DEREF"))
-_READS = frozenset(("LOAD_ATTR", "LOAD_GLOBAL", "LOAD_DEREF", "BINARY_SUBSCR", "BINARY_SLICE", "BINARY_OP", "CONTAINS_OP", *_CALLS))
+_STORES = NAMED_STORES | ITEM_STORES
+_READS = frozenset(("LOAD_ATTR", "LOAD_GLOBAL", "LOAD_DEREF", "BINARY_SUBSCR", "BINARY_SLICE", "BINARY_OP", "CONTAINS_OP", *CALLS))
 _LOCAL = (
     *("LOAD_FAST", "STORE_FAST", "LOAD_CONST", "LOAD_SMALL_INT", "POP_TOP", "NOP", "NOT_TAKEN", "COPY", "SWAP", "PUSH_NULL", "IS_OP"),
     *("EXTENDED_ARG", "KW_NAMES", "PRECALL", "BUILD_LIST", "BUILD_TUPLE", "JUMP_FORWARD", "JUMP_BACKWARD"),
 )
 """The prefixes of the instructions that no other thread can affect or notice."""
 _TRUTH_TESTS = ("POP_JUMP", "JUMP_IF", "TO_BOOL", "UNARY_NOT")
-_CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", *_CALLS))
-_RETURNS = frozenset(("RETURN_VALUE", "RETURN_CONST"))
-_ENDS = frozenset(("RAISE_VARARGS", "RERAISE", "JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT", *_RETURNS))
+_CONDITIONS = frozenset(("IS_OP", "CONTAINS_OP", "COMPARE_OP", "TO_BOOL", "UNARY_NOT", *CALLS))
+_COLLECTS_AT_ALLOCATIONS = sys.version_info < (3, 12)
+"""Later versions start a garbage collection only where they can switch threads."""
 _ALLOCATIONS = frozenset(("BUILD_LIST", "BUILD_TUPLE", "BUILD_SET", "BUILD_MAP", "BUILD_CONST_KEY_MAP", "MAKE_FUNCTION", "GET_ITER"))
-_JUMPS = frozenset(dis.hasjrel)
-_AWAIT_RESUME = 2
-"""From this value on, the low bits of `RESUME`'s argument mean an `await` or `yield from`, where CPython does not switch."""
 
 
 class Switch(Enum):
@@ -88,7 +87,7 @@ class SwitchPoints(NamedTuple):
     Attributes:
         entries: The state at a line's start, for each line that can precede it.
         calls: The offsets of each call, and the point after it.
-        allocating: The lines that create a container before they store or call anything.
+        allocating: The lines that can start a garbage collection, by creating a container before they store or call anything.
     """
 
     entries: dict[int, dict[int, SwitchState]]
@@ -136,7 +135,7 @@ def find_switch_points(code: CodeType) -> SwitchPoints:
         step, state = steps[index], states[index]
         is_distinct = state.switch is not Switch.YES and _follows_read(steps, index)
         inner.setdefault(step.offsets.start, []).append(InnerPoint(step.line, 0, number, step.line, state, is_distinct))
-    return SwitchPoints(entries, inner, calls, _find_allocating_lines(steps))
+    return SwitchPoints(entries, inner, calls, _find_allocating_lines(steps) if _COLLECTS_AT_ALLOCATIONS else frozenset())
 
 
 def find_point_after(code: CodeType, offset: int) -> InnerPoint | None:
@@ -156,8 +155,7 @@ def _list_steps(code: CodeType) -> list[_Step]:
     steps, start = [], 0
     for instruction, end in zip(instructions, ends, strict=True):
         if instruction.opname != "EXTENDED_ARG":
-            line = instruction.positions.lineno if instruction.positions else None
-            steps.append(_Step(instruction, range(start, end), line or 0))
+            steps.append(_Step(instruction, range(start, end), line_of(instruction) or 0))
             start = end
     return steps
 
@@ -191,21 +189,19 @@ def _propagate(steps: list[_Step]) -> tuple[list[SwitchState], dict[int, dict[in
 
 def _list_edges(step: _Step, after: SwitchState) -> Iterator[tuple[int, SwitchState]]:
     """Yield the offset of each step that can follow, with the state on the way there."""
-    if step.name not in _ENDS:
+    if step.name not in ENDS:
         yield step.offsets.stop, after
-    if step.instruction.opcode in _JUMPS:
-        target = step.instruction.argval
-        switches = target < step.offsets.start and step.name != "JUMP_BACKWARD_NO_INTERRUPT"
-        yield target, _YES if switches else after
+    if step.name in JUMPS:
+        yield step.instruction.argval, _YES if can_switch_after(step.instruction) else after
+    elif step.name == "END_ASYNC_FOR" and step.instruction.arg:  # not a jump, but the noise of saved schedules counts it on Python 3.14
+        yield step.instruction.argval, _YES
 
 
 def _transfer(steps: list[_Step], index: int, before: SwitchState) -> SwitchState:
     """Return the state after a step."""
     step = steps[index]
-    if step.name in _CALLS:
-        return SwitchState(Switch.YES, frozenset((step.offsets,)))
-    if step.name == "RESUME":
-        return _YES if (step.instruction.arg or 0) & 3 < _AWAIT_RESUME else _NO
+    if step.name not in JUMPS and can_switch_after(step.instruction):
+        return SwitchState(Switch.YES, frozenset((step.offsets,))) if step.name in CALLS else _YES
     return before if _is_local(steps, index) else _NO
 
 
@@ -218,7 +214,7 @@ def _is_local(steps: list[_Step], index: int) -> bool:
 
 def _is_written_call(steps: list[_Step], index: int) -> bool:
     """Return True for a call in the source, and False for those that versions of Python add for `with` and for comprehensions."""
-    if steps[index].name not in _CALLS:
+    if steps[index].name not in CALLS:
         return False
     earlier = [step for step in steps[max(index - 4, 0) : index] if step.name != "PRECALL"]
     if earlier[-1].name in ("GET_ITER", "GET_AITER", "LOAD_SPECIAL"):
@@ -229,7 +225,7 @@ def _is_written_call(steps: list[_Step], index: int) -> bool:
 
 def _is_entry(steps: list[_Step], index: int) -> bool:
     """Return True for the call of `__enter__` in a `with` statement."""
-    if steps[index].name in _CALLS:
+    if steps[index].name in CALLS:
         return steps[index - 1].name == "LOAD_SPECIAL" and steps[index - 1].instruction.argrepr == "__enter__"
     return steps[index].name == "BEFORE_WITH"
 
@@ -248,7 +244,7 @@ def _number_in_lines(steps: list[_Step], indices: Iterable[int]) -> Iterator[tup
 def _find_allocating_lines(steps: list[_Step]) -> frozenset[int]:
     first: dict[int, str] = {}
     for step in steps:
-        if step.name in _ALLOCATIONS or step.name in _STORES or step.name in _CALLS or step.name == "BEFORE_WITH":
+        if step.name in _ALLOCATIONS or step.name in _STORES or step.name in CALLS or step.name == "BEFORE_WITH":
             first.setdefault(step.line, step.name)
     return frozenset(line for line, name in first.items() if name in _ALLOCATIONS)
 
@@ -256,7 +252,7 @@ def _find_allocating_lines(steps: list[_Step]) -> frozenset[int]:
 def _is_distinct_call(steps: list[_Step], index: int) -> bool:
     """Return True if the line touches shared state again after this call."""
     for later in range(index + 1, len(steps)):
-        if steps[later].line != steps[index].line or steps[later].name in _RETURNS:
+        if steps[later].line != steps[index].line or steps[later].name in RETURNS:
             return False
         if not _is_local(steps, later):
             return True

@@ -15,16 +15,14 @@ from functools import lru_cache
 from types import CodeType
 from typing import NamedTuple
 
-from ...sim.threaded.switch_points import InnerPoint, find_switch_points
+from .opcodes import CALLS, ENDS, ITEM_STORES, NAMED_STORES, line_of, name_of
+from .switch_points import InnerPoint, find_switch_points
 
 __all__ = ["LinePart", "split_line"]
 
 _SHARED_LOADS = frozenset(("LOAD_ATTR", "LOAD_METHOD", "LOAD_GLOBAL", "LOAD_DEREF"))
-_NAMED_STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "GLOBAL", "DEREF"))
-_ITEM_STORES = frozenset(("STORE_SUBSCR", "DELETE_SUBSCR", "STORE_SLICE"))
-_CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
 _ENTERS = frozenset(("BEFORE_WITH", "LOAD_SPECIAL"))
-_ENDS = frozenset(("RETURN_VALUE", "RETURN_CONST", "RAISE_VARARGS", "RERAISE", "JUMP_BACKWARD", "JUMP_FORWARD"))
+_ENDS = ENDS - {"JUMP_BACKWARD_NO_INTERRUPT"}  # the line goes on after the loop of an `await`
 
 _QUERIES = frozenset(("get", "keys", "values", "items", "copy", "index", "count", "is_set", "empty", "full", "qsize", "done", "locked"))
 """The methods that do not change their object.  Any other method of an attribute or a global is assumed to."""
@@ -82,10 +80,10 @@ def split_line(code: CodeType, offset: int) -> list[LinePart]:
     start = indices.get(offset)
     if start is None:
         return parts
-    line = _line_of(instructions[start])
+    line = line_of(instructions[start])
     for index in range(start, len(instructions)):
         instruction, effect = instructions[index], effects[index]
-        if _line_of(instruction) not in (line, None):
+        if line_of(instruction) not in (line, None):
             break
         for point in inner.get(instruction.offset, ()):
             last = parts[-1]
@@ -103,10 +101,6 @@ def split_line(code: CodeType, offset: int) -> list[LinePart]:
     return parts
 
 
-def _line_of(instruction: dis.Instruction) -> int | None:
-    return instruction.positions.lineno if instruction.positions else None
-
-
 @lru_cache(maxsize=4096)
 def _list_effects(code: CodeType) -> _Listing:
     instructions = list(dis.get_instructions(code))
@@ -115,7 +109,7 @@ def _list_effects(code: CodeType) -> _Listing:
     latest = ""  # the object that was last loaded or queried
     effects: list[_Effect] = []
     for instruction in instructions:
-        opname, positions = instruction.opname, instruction.positions
+        opname, positions = name_of(instruction), instruction.positions
         chain = chains.setdefault(positions and (positions.lineno, positions.col_offset), [])
         effect = _Effect()
         if opname in _SHARED_LOADS or opname.startswith("LOAD_FAST"):
@@ -125,13 +119,13 @@ def _list_effects(code: CodeType) -> _Listing:
             latest = names[-1]
             if opname in _SHARED_LOADS and latest not in _RECEIVERS:
                 effect = _Effect(read=latest)
-        elif opname in _NAMED_STORES:
+        elif opname in NAMED_STORES:
             effect = _Effect(write=instruction.argval)
-        elif opname in _ITEM_STORES:
+        elif opname in ITEM_STORES:
             effect = _Effect(write=chain[-1].name if chain else latest)
             if chain:
                 effects[chain[-1].position] = _Effect()  # loading a container does not read its items
-        elif opname in ("BINARY_SUBSCR", "BINARY_SLICE") or (opname == "BINARY_OP" and instruction.argrepr == "[]"):
+        elif opname in ("BINARY_SUBSCR", "BINARY_SLICE"):
             latest = chain[-1].name if chain else latest
             effect = _Effect(read=latest)
         elif opname in ("CONTAINS_OP", "FOR_ITER"):
@@ -139,7 +133,7 @@ def _list_effects(code: CodeType) -> _Listing:
         elif opname in _ENTERS:
             effect = _Effect(lock=latest)
             chain.clear()  # or the call of `__exit__` would count as a method call
-        elif opname in _CALLS:
+        elif opname in CALLS:
             effect = _estimate_call(chain)
             latest = effect.read
         effects.append(effect)

@@ -15,11 +15,8 @@ import ctypes
 import threading
 from types import CodeType, FrameType
 
-from .platform import require_platform
-
 __all__ = ["Probe", "callback_depth"]
 
-require_platform()
 
 _thread_state = ctypes.PYFUNCTYPE(ctypes.c_void_p)(("PyThreadState_Get", ctypes.pythonapi))
 _enter_tracing = ctypes.PYFUNCTYPE(None, ctypes.c_void_p)(("PyThreadState_EnterTracing", ctypes.pythonapi))

@@ -1,0 +1,74 @@
+"""The groups of instructions that the analyses share, the rule of the GIL, and simple questions about a code object."""
+
+from __future__ import annotations
+
+import dis
+import sys
+from collections.abc import Container
+from types import CodeType, FrameType
+
+__all__ = ["CALLS", "ENDS", "FIRST_OF_CALL", "ITEM_STORES", "JUMPS", "NAMED_STORES", "RETURNS", "TRUTH_TESTS", "calls_method"]
+__all__ += ["can_switch_after", "find_attribute_lines", "is_discarding", "is_raising", "is_suspending", "line_of", "name_of"]
+
+CALLS = frozenset(("CALL", "CALL_KW", "CALL_FUNCTION_EX"))
+FIRST_OF_CALL = "PRECALL" if sys.version_info < (3, 12) else "CALL"
+"""The instruction that finds the function and the arguments of a plain call on the stack."""
+NAMED_STORES = frozenset(f"{verb}_{what}" for verb in ("STORE", "DELETE") for what in ("ATTR", "GLOBAL", "DEREF"))
+ITEM_STORES = frozenset(("STORE_SUBSCR", "DELETE_SUBSCR", "STORE_SLICE"))
+TRUTH_TESTS = frozenset(name for name in dis.opmap if "_IF_TRUE" in name or "_IF_FALSE" in name) | {"TO_BOOL", "UNARY_NOT"}
+RETURNS = frozenset(("RETURN_VALUE", "RETURN_CONST"))
+_RAISES = frozenset(("RAISE_VARARGS", "RERAISE"))
+ENDS = RETURNS | _RAISES | {"JUMP_FORWARD", "JUMP_BACKWARD", "JUMP_BACKWARD_NO_INTERRUPT"}
+"""The instructions after which the next one is not executed."""
+JUMPS = frozenset(dis.opname[number] for number in (*dis.hasjrel, *dis.hasjabs)) - {"END_ASYNC_FOR"}
+"""The instructions that can jump.  Python 3.14 lists `END_ASYNC_FOR` too, whose argument only locates its loop."""
+_AWAIT_RESUME = 2
+"""From this value on, the low bits of `RESUME`'s argument mean an `await` or `yield from`."""
+
+
+def can_switch_after(instruction: dis.Instruction) -> bool:
+    """Return True if CPython with the GIL can switch threads when an instruction ends.
+
+    It switches when a function starts or resumes after a `yield`, at a backward jump that is taken, and after a call.  It does not switch
+    after a plain call of a Python function, which the bytecode does not show.
+    """
+    name = instruction.opname
+    if name == "RESUME":
+        return (instruction.arg or 0) & 3 < _AWAIT_RESUME
+    return name in CALLS or ("JUMP_BACKWARD" in name and name != "JUMP_BACKWARD_NO_INTERRUPT")
+
+
+def name_of(instruction: dis.Instruction) -> str:
+    """Return the name of an instruction.  A subscript is `BINARY_SUBSCR` in every version."""
+    return "BINARY_SUBSCR" if instruction.opname == "BINARY_OP" and instruction.argrepr == "[]" else instruction.opname
+
+
+def line_of(instruction: dis.Instruction) -> int | None:
+    """Return the line of an instruction, or None if it has none."""
+    return instruction.positions.lineno if instruction.positions else None
+
+
+def is_raising(code: CodeType, offset: int) -> bool:
+    """Return True if the instruction at `offset` raises an exception on purpose."""
+    return dis.opname[code.co_code[offset]] in _RAISES
+
+
+def is_discarding(frame: FrameType) -> bool:
+    """Return True if a frame is dropping the value of an expression."""
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]] == "POP_TOP"
+
+
+def is_suspending(frame: FrameType) -> bool:
+    """Return True if a coroutine is leaving its frame without having ended."""
+    return dis.opname[frame.f_code.co_code[frame.f_lasti]] in ("YIELD_VALUE", "RESUME")
+
+
+def calls_method(code: CodeType, name: str) -> bool:
+    """Return True if the code calls a method of this name.  Passing the bound method on does not count."""
+    return any(each.argval == name and (each.opname == "LOAD_METHOD" or "self" in each.argrepr) for each in dis.get_instructions(code))
+
+
+def find_attribute_lines(code: CodeType, names: Container[str]) -> frozenset[int | None]:
+    """Return the lines that load an attribute or method with one of these names."""
+    loads = (each for each in dis.get_instructions(code) if each.opname in ("LOAD_ATTR", "LOAD_METHOD"))
+    return frozenset(line_of(each) for each in loads if each.argval in names)
