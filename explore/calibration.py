@@ -23,14 +23,13 @@ from weakref import ref
 import msgspec
 
 from ..properties.history import Observe
-from ..sim.base.decisions import Place
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
-from ..sim.execution.duration import await_programs, find_returned, is_server
+from ..sim.execution import await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
-from ..sim.schedule import UNLIMITED, Inject, Schedule
+from ..sim.schedule import UNLIMITED, Inject, Place, Schedule
 from ..sim.session import Session, run
 from .cost import is_expensive
 from .reloading import find_reloaded

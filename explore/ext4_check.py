@@ -17,11 +17,10 @@ from ..report.formatting import clean, format_count
 from ..sim.base.user_errors import AuthorError
 from ..sim.disk.states import crash_states
 from ..sim.faults import DiskLoss, DiskSwap
-from ..sim.fs.models import EXT4
 from ..sim.record import Record
 from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.scenario import Scenario
-from ..sim.schedule import Schedule
+from ..sim.schedule import EXT4, Schedule
 from ..sim.session import Session
 from .reasons import same_reason
 

@@ -13,10 +13,9 @@ from pathlib import Path
 from ..report.formatting import clean, format_count
 from ..report.text import conditions_text
 from ..sim import codec
-from ..sim.fs.models import EXT4
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from ..sim.schedule import Inject, Schedule
+from ..sim.schedule import EXT4, Inject, Schedule
 from ..sim.session import run
 from .catalog import refers_to
 from .explain.failure import FailureReport, command_lines, explain_failure

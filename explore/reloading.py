@@ -6,8 +6,7 @@ from collections.abc import Iterator
 from random import Random
 from weakref import WeakKeyDictionary
 
-from ..sim.execution.reloading import find_stateful_packages, has_apps
-from ..sim.execution.validation import first_scenario_problem
+from ..sim.execution import find_stateful_packages, first_scenario_problem, has_apps
 from ..sim.scenario import Scenario, unique
 from ..sim.schedule import Call
 from ..sim.session import Session

@@ -23,20 +23,19 @@ from ..explore.catalog import find_scenario
 from ..properties.history import History
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
+from ..sim.execution import find_returned, first_scenario_problem, list_chosen_keys, list_readers
 from ..sim.execution.call_targets import find_call_targets
-from ..sim.execution.duration import describe_unfinished, find_returned, is_standalone, list_clients
+from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
-from ..sim.execution.keys import list_chosen_keys, list_readers
-from ..sim.execution.read_back import PAUSE, ReadBack, follows_read_back, list_written_keys
-from ..sim.execution.validation import first_scenario_problem
+from ..sim.execution.read_back import PAUSE, ReadBack, list_written_keys
 from ..sim.fault import ANY
 from ..sim.injecting.membership import SPARE
 from ..sim.injecting.targeting import ArmedFault
 from ..sim.processes import find_process_hosts
 from ..sim.record import ENDED, Record, Statistics, Strike
-from ..sim.recording.monitoring import check_events
+from ..sim.recording import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
-from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule, Trigger
+from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule, Trigger, follows_read_back
 from ..sim.session import LINGER
 from ..sim.session import run as simulate
 from .bridge import ThreadedClient, TrioBridge

@@ -17,7 +17,7 @@ import msgspec
 
 from ..properties.history import Operation, Outcome, render
 from ..sim.record import Record
-from ..sim.recording.digest import encode_detail
+from ..sim.recording import encode_detail
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import Action, Override, Schedule
 from .formatting import call_text, clean, format_action_time, message_name, seconds, value_text

@@ -25,7 +25,7 @@ from statistics import median
 import msgspec
 
 from ..properties.history import Value
-from ..sim.net.network import LATENCY
+from ..sim.noise import LATENCY
 from ..sim.recording.trace import ServerSegment, TraceEvent
 from .formatting import NAMELESS, clean, duration, message_name, value_text
 from .hosts import TERMS

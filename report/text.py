@@ -11,13 +11,12 @@ from types import MappingProxyType
 
 from ..properties.history import History, Operation, Value
 from ..properties.verdict import Status
-from ..sim.execution.read_back import follows_read_back
 from ..sim.fault import Fault
 from ..sim.faults import Cancellation, Partition, PowerLoss
-from ..sim.fs.models import EXT4
 from ..sim.record import Record, Strike
 from ..sim.recording.trace import TraceEvent
 from ..sim.schedule import (
+    EXT4,
     Action,
     Boundary,
     Call,
@@ -33,6 +32,7 @@ from ..sim.schedule import (
     TaskNoise,
     TcpNoise,
     Trigger,
+    follows_read_back,
 )
 from .formatting import clean, duration, event_text, format_action_time, format_count, idle_text, instant, loss_text, seconds, value_text
 from .hosts import TracedHostState, states_at

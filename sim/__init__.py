@@ -15,7 +15,22 @@ The package has these parts, lowest first.  A part imports only from earlier one
 9. Executing and storing schedules: `execution`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
-`tests/project/test_layers.py` checks the order.
+
+Other packages import only the following modules.  A name with a slash includes the modules inside the package.  From any other package
+they import only what its `__init__.py` exports.
+
+- To declare a system: `host`, `scenario`, `fault`, `faults/`, `budget`, `apps.entry`, `servers/`, `sqlite`, `sqlite.connecting`.
+- To describe a run: `schedule`, `noise`, `record`, `recording.trace`, `codec`.
+- To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
+- To look inside it: `disk/`, `recording`, `state`, `runtime`, `runtime.debugging`, `runtime.stacks`, `runtime.host_threads`, `threaded`,
+  `threaded.blocking`, `interpose/`.
+- Helpers: `base/`, `cpython/`.
+- Only for real/, which has a world of its own: `apps.imports`, `devices.memory`, `execution/`, `fs.filesystem`, `fs.paths`, `injecting/`,
+  `recording.payload`, `sqlite.library`, `threaded.waiter`, `threaded.wrappers`.
+
+They change a world, its machines and their engines only by calling methods.
+
+In `tests/project/`, `test_layers.py` checks the order, and `test_sim_interface.py` the interface.
 """
 
 import os

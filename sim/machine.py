@@ -90,7 +90,7 @@ class RealProcesses(Engine, Protocol):
 
 
 class MachineWorld(KernelWorld, Protocol):
-    """The members of `World` that a host's handle and its replaced library calls use.  `World` documents them."""
+    """The members of `World` that a host's handle, its replaced library calls and `control/` use.  `World` documents them."""
 
     seed: int
     uptime: int
@@ -111,6 +111,8 @@ class MachineWorld(KernelWorld, Protocol):
     @property
     def network(self) -> _Network: ...  # noqa: D102
     def pause(self, machine: Machine, cause: int | None = None) -> None: ...  # noqa: D102
+    def resume(self, machine: Machine, cause: int | None = None) -> None: ...  # noqa: D102
+    def tear_down(self) -> None: ...  # noqa: D102
     def wake(self, machine: Machine, deadline: float) -> None: ...  # noqa: D102
     def retire(self, machine: Machine, engine: Engine) -> None: ...  # noqa: D102
     def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None: ...  # noqa: D102

@@ -34,11 +34,14 @@ from .base.decisions import (
 )
 from .base.thread_observer import current_observer
 
-__all__ = ["LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
+__all__ = ["LATENCY", "LEAST_REORDERING", "Fate", "ForcedPreemption", "NoiseSource", "keyed_bytes", "keyed_integer"]
 
 _CALM = (0.0, False, None)
 Fate: TypeAlias = tuple[float, bool, float | None]
 """The fate of a message: its extra delay in seconds, whether it is lost, and the seconds until a duplicate (None for no duplicate)."""
+
+LATENCY = 0.001
+"""Base latency of every link, in seconds."""
 
 LEAST_REORDERING = 2.0
 """The shortest extra delay of a reordered message, as a multiple of the base latency."""

@@ -18,7 +18,7 @@ from .recording.outcomes import HandledError, Handling, LogLine, Strike
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
 
-__all__ = ["ENDED", "HandledError", "Handling", "KeyUse", "LogLine", "Record", "Statistics", "Strike"]
+__all__ = ["ENDED", "CodeUse", "HandledError", "Handling", "KeyUse", "LogLine", "Record", "Statistics", "Strike"]
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""

@@ -15,12 +15,18 @@ import msgspec
 
 from ..properties.history import Value
 from .base.budgets import BUDGETS, QUORUM_SAFE, UNLIMITED
-from .base.decisions import CollectionNoise, DelayNoise, DiskNoise, MessageNoise, Noise, Override, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import CollectionNoise, DelayNoise, DiskNoise, MessageNoise, Noise, Override, Place, PreemptNoise, TaskNoise, TcpNoise
+from .devices.clock import UPTIME
 from .fault import Fault
-from .fs.models import POSIX
+from .fs.models import EXT4, MODELS, POSIX
+from .injecting.targeting import UNSYNCED
 
-__all__ = ["Action", "Boundary", "Call", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Schedule", "TaskNoise"]
-__all__ += ["BUDGETS", "QUORUM_SAFE", "UNLIMITED", "CollectionNoise", "DelayNoise", "PreemptNoise", "TcpNoise", "Trigger"]
+__all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
+__all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
+__all__ += ["Schedule", "TaskNoise", "TcpNoise", "Trigger", "follows_read_back"]
+
+READ_BACK = "read-back"
+"""The event of the boundary that is reached when all keys have been read."""
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -113,6 +119,11 @@ class Inject(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 Action = Call | Inject
+
+
+def follows_read_back(action: Action) -> bool:
+    """Return True for a fault that waits until the keys have been read back."""
+    return isinstance(action, Inject) and action.boundary is not None and action.boundary.event == READ_BACK
 
 
 class Schedule(msgspec.Struct, frozen=True):

@@ -36,7 +36,7 @@ from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.key_use import count_key_use
 from .execution.keys import list_chosen_keys, list_readers
 from .execution.operations import execute_in_thread, execute_operation
-from .execution.read_back import follows_read_back, read_keys_back
+from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
 from .execution.shared_state import shared_state_of
 from .execution.triggers import TriggerQueue
@@ -57,7 +57,7 @@ from .recording.payload import copy_values, encode_recorded
 from .recording.trace import TraceEvent
 from .runtime.engine import Waiter
 from .scenario import Client, OperationSpec, Scenario, ScenarioError
-from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger
+from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger, follows_read_back
 from .state.resets import Resets
 from .world import World
 

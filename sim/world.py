@@ -59,7 +59,7 @@ from .runtime.trio_driver import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .threaded.context import stop_if_halted
 
-__all__ = ["World"]
+__all__ = ["World", "open_worlds"]
 
 FAULT_ENDS, TIMER, WAKE, LOOK = 1, 3, 4, 5
 

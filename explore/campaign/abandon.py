@@ -10,8 +10,8 @@ import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
-from ...sim.control.teardown import open_worlds
 from ...sim.runtime.watchdog import watchdog
+from ...sim.world import open_worlds
 
 __all__ = ["RunAbandoned", "abandon_runs"]
 

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from types import FrameType
 
 from ...properties._support.interruption import CheckScope, Interrupted, check_watcher
-from ...sim.recording.event_log import Chronicle
+from ...sim.recording import Chronicle
 from .sampling_timer import TICK
 
 __all__ = ["BRIEF", "LONGEST", "CheckTimer", "check_time_limit", "monitor_checks", "seconds_in"]

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ...sim.execution.hangs import find_silence
+from ...sim.execution import find_silence
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call

@@ -3,8 +3,7 @@
 from __future__ import annotations
 
 from ...properties.invariants.recovery import Progress
-from ...sim.execution.keys import list_readers
-from ...sim.execution.validation import list_spelling_warnings
+from ...sim.execution import list_readers, list_spelling_warnings
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
 

@@ -13,14 +13,13 @@ import msgspec
 
 from ...properties.history import History
 from ...properties.verdict import Status
-from ...sim.injecting.targeting import UNSYNCED
 from ...sim.interpose import current as running
 from ...sim.record import Record
-from ...sim.recording.monitoring import check_events
+from ...sim.recording import check_events
 from ...sim.scenario import Scenario
-from ...sim.schedule import Action, Schedule
+from ...sim.schedule import UNSYNCED, Action, Schedule
 from ...sim.session import LINGER, Session
-from ...sim.threaded.context import as_real_thread
+from ...sim.threaded import as_real_thread
 from .points import Crash, Point, crash_action
 
 if TYPE_CHECKING:

@@ -19,8 +19,8 @@ from typing import NoReturn
 
 from ...sim import sqlite
 from ...sim.base.user_errors import describe_user_error
-from ...sim.control.teardown import open_worlds
-from ...sim.threaded.engine import ThreadEngine
+from ...sim.threaded import ThreadEngine
+from ...sim.world import open_worlds
 from ..workers import ForkError, Worker, WorkerDiedError, wait_for_any
 
 __all__ = ["ForkPool", "fork_is_safe", "within_sqlite"]

@@ -27,7 +27,7 @@ from ...sim import faults
 from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
-from ...sim.threaded.waiter import calling_thread
+from ...sim.threaded import calling_thread
 from ..errors import NemesisRefusedError
 from ..reasons import CheckEvidence, pattern_of
 from .imports import script_imports

@@ -6,7 +6,7 @@ import ast
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from ...sim.threaded.waiter import calling_thread
+from ...sim.threaded import calling_thread
 
 if TYPE_CHECKING:
     from ...sim.world import World

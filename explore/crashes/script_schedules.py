@@ -12,12 +12,11 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
-from ...sim.devices.clock import UPTIME
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
-from ...sim.schedule import QUORUM_SAFE, Boundary, Inject, Schedule
+from ...sim.schedule import QUORUM_SAFE, UPTIME, Boundary, Inject, Schedule
 from .baseline import BaselineRun
 from .points import Point
 from .script_engine import MAX_EVENTS

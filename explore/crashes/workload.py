@@ -11,11 +11,10 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from ...properties.history import Complete, Event, Invoke, Value
-from ...sim.devices.clock import UPTIME
-from ...sim.execution.keys import list_chosen_keys
+from ...sim.execution import list_chosen_keys
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key, unique
-from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Call, Noise, Schedule
+from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument
 from ..reloading import find_reloaded

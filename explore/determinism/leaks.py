@@ -7,10 +7,21 @@ from itertools import count
 from random import Random
 from types import CellType, FunctionType, ModuleType
 
-from ...sim.state.caches import is_lazy_import
-from ...sim.state.holders import MISSING, SCALARS, Attributes, FunctionCache, Holder, Items, Value
-from ...sim.state.packages import is_library, is_user_module
-from ...sim.state.watch import Change, StateWatch, list_standard_objects
+from ...sim.state import (
+    MISSING,
+    SCALARS,
+    Attributes,
+    Change,
+    FunctionCache,
+    Holder,
+    Items,
+    StateWatch,
+    Value,
+    is_lazy_import,
+    is_library,
+    is_user_module,
+    list_standard_objects,
+)
 
 __all__ = ["Leaks"]
 

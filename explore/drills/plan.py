@@ -17,10 +17,9 @@ from random import Random
 import msgspec
 
 from ...properties.history import Complete, Event, Invoke, Outcome, Value
-from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, unique
-from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
+from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
 from ..generate import draw_argument
 from ..reloading import find_reloaded

@@ -13,7 +13,7 @@ from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Property, Verdict
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
-from ...sim.recording.monitoring import PropertyError, check_events
+from ...sim.recording import PropertyError, check_events
 from ...sim.scenario import Scenario
 from ...sim.schedule import QUORUM_SAFE
 

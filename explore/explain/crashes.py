@@ -11,8 +11,7 @@ from ...properties.history import Incident
 from ...report.failures.crash_report import CrashReport, CrashSite, DiskCall, Suggestion
 from ...report.formatting import format_count
 from ...sim.base.user_errors import AuthorError
-from ...sim.fs.journal import JournalEntry
-from ...sim.fs.nodes import Node
+from ...sim.disk import JournalEntry, Node
 from ...sim.record import Record
 from ...sim.rerun import rerun
 from ...sim.runtime.debugging import ignoring_breakpoints

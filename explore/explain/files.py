@@ -7,8 +7,7 @@ from typing import NamedTuple
 
 from ...report.failures.crash_report import CrashedFile
 from ...report.formatting import format_count
-from ...sim.disk import DiskImage
-from ...sim.fs.nodes import SECTOR, Directory, Inode, Node, Symlink, walk
+from ...sim.disk import SECTOR, Directory, DiskImage, Inode, Node, Symlink, walk
 
 __all__ = ["PathSnapshot", "compare", "snapshot"]
 

@@ -11,11 +11,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from ...report.failures.crash_report import DiskCall, SourceLine
-from ...sim.disk import DiskImage
+from ...sim.disk import DiskImage, Inode, JournalEntry, Node, Pending, put
 from ...sim.faults import DiskLoss, DiskSwap
-from ...sim.fs.journal import JournalEntry
-from ...sim.fs.nodes import Inode, Node, put
-from ...sim.fs.power_loss import Pending
 from ...sim.interpose.filesystem.host_files import HostFiles
 from ...sim.machine import SimDisk
 from ...sim.recording.trace import TraceEvent

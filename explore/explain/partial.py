@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 
 from ...report.failures.crash_report import Suggestion, place_text
-from ...sim.fs.nodes import Node, put
+from ...sim.disk import Node, put
 from .observer import WRITES, Edit, ObservedCrash, ObservedDiskOperation
 from .trials import CrashTrials
 

@@ -12,15 +12,14 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from ...report.failures.shared_state import SharedStateCause
-from ...sim.execution.shared_state import shared_state_of
+from ...sim.execution import shared_state_of
 from ...sim.machine import Machine
 from ...sim.record import Record
 from ...sim.rerun import Observer, rerun
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
-from ...sim.state.holders import Holder
-from ...sim.state.watch import Change
+from ...sim.state import Change, Holder
 from ...sim.world import World
 from ..reloading import find_reloaded
 

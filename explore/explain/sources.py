@@ -15,8 +15,8 @@ import trio
 
 from ...report.failures.crash_report import SourceLine
 from ...sim.base.frames import is_program
+from ...sim.runtime import TrioEngine
 from ...sim.runtime.stacks import running_stack
-from ...sim.runtime.trio_driver import TrioEngine
 from ...sim.threaded import blocking as threads
 
 if TYPE_CHECKING:

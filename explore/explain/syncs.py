@@ -11,9 +11,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
 from ...report.failures.crash_report import Suggestion, place_text
-from ...sim.fs.journal import JournalEntry
-from ...sim.fs.nodes import Directory, Node
-from ...sim.fs.power_loss import Pending, Unit
+from ...sim.disk import Directory, JournalEntry, Node, Pending, Unit
 from .observer import WRITES, Edit, ObservedCrash, ObservedDiskOperation, Output
 from .trials import CrashTrials
 

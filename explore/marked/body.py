@@ -17,7 +17,7 @@ from typing import Any
 import trio
 
 from ...sim.interpose import current as running
-from ...sim.threaded.waiter import run_to_end
+from ...sim.threaded import run_to_end
 
 __all__ = ["Body", "BodyRun", "PerRunFixture", "is_async"]
 

@@ -11,18 +11,15 @@ from random import Random
 from types import FrameType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...sim.base.decisions import CollectionNoise, Place
 from ...sim.base.thread_observer import ThreadObserver, observe_threads
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
+from ...sim.schedule import CollectionNoise, Place, Schedule
 from ...sim.session import run
-from ...sim.threaded.context import here
-from ...sim.threaded.garbage import Collector
-from ...sim.threaded.preemption import list_held_locks
+from ...sim.threaded import Collector, here, list_held_locks
 
 if TYPE_CHECKING:
-    from ...sim.threaded.thread import SimThread
+    from ...sim.threaded import SimThread
 
 __all__ = ["CollectionPlanner", "plan_collections"]
 

@@ -20,7 +20,7 @@ import trio
 from ...sim.base.frames import await_chain
 from ...sim.interpose import current as running
 from ...sim.interpose.threaded.asyncio_delays import is_main_task
-from ...sim.runtime.deadlines import locate_caller
+from ...sim.runtime import locate_caller
 
 __all__ = ["suspending_mocks"]
 

@@ -25,11 +25,10 @@ import trio
 from ...sim.base.frames import await_chain
 from ...sim.base.thread_observer import ThreadObserver
 from ...sim.cpython.opcodes import find_attribute_lines
-from ...sim.threaded.code_files import classify
-from ...sim.threaded.thread import SimThread
+from ...sim.threaded import SimThread, classify
 
 if TYPE_CHECKING:
-    from ...sim.threaded.engine import ThreadEngine
+    from ...sim.threaded import ThreadEngine
 
 __all__ = ["OverlapWatch", "TrioSteps", "list_awaiting_frames", "runs_loop", "select_program_frames"]
 

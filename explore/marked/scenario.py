@@ -18,7 +18,7 @@ from ...sim.interpose.filesystem.host_files import files_of
 from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
-from ...sim.threaded.waiter import calling_thread
+from ...sim.threaded import calling_thread
 from ..errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
 from .mocks import suspending_mocks

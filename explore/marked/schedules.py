@@ -23,12 +23,11 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.devices.clock import UPTIME
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import MessageNoise, Noise, Schedule
+from ...sim.schedule import UPTIME, MessageNoise, Noise, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
 from ..nemeses.preemptions import add_preemptions

@@ -11,11 +11,10 @@ from random import Random
 
 from msgspec.structs import replace
 
-from ...sim.base.decisions import MessageNoise, Noise
 from ...sim.recording.trace import TracedSegment
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
+from ...sim.schedule import MessageNoise, Noise, Schedule
 from ...sim.servers import find_servers
 from ...sim.session import run
 from ..calibration import log_uniform

@@ -10,13 +10,11 @@ from threading import Thread
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
-from ...sim.threaded.code_files import classify
-from ...sim.threaded.future_owners import list_queued
+from ...sim.threaded import classify, list_queued
 from .overlap import list_awaiting_frames, select_program_frames
 
 if TYPE_CHECKING:
-    from ...sim.threaded.engine import ThreadEngine
-    from ...sim.threaded.thread import SimThread
+    from ...sim.threaded import SimThread, ThreadEngine
 
 __all__ = ["describe_unfinished", "noting_abandoned_tasks"]
 

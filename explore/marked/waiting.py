@@ -9,8 +9,8 @@ from collections.abc import Sequence
 from math import inf
 from typing import TYPE_CHECKING
 
-from ...sim.execution.stuck import CycleWatch, report_busy, report_stuck
-from ...sim.runtime.waits import Wait
+from ...sim.execution import CycleWatch, report_busy, report_stuck
+from ...sim.runtime import Wait
 from .overlap import runs_loop, select_program_frames
 
 if TYPE_CHECKING:

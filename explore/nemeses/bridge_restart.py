@@ -14,9 +14,8 @@ from random import Random
 import msgspec
 
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix
-from ...sim.faults.packet import Delay
-from ...sim.faults.partition import Partition
-from ...sim.net.network import LATENCY
+from ...sim.faults import Delay, Partition
+from ...sim.noise import LATENCY
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import built_in

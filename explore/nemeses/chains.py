@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Hold, Partition
-from ...sim.net.network import LATENCY
+from ...sim.noise import LATENCY
 from ...sim.schedule import Action, Call, Inject, Noise, Trigger
 from ..calibration import log_uniform
 from .base import REWRITE, built_in

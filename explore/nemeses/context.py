@@ -9,12 +9,11 @@ from typing import Protocol
 import msgspec
 
 from ...properties.history import Value
-from ...sim.devices.clock import UPTIME
-from ...sim.execution.validation import first_scenario_problem
+from ...sim.execution import first_scenario_problem
 from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
-from ...sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Schedule
+from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
 from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
 from ..reloading import find_reloaded
 from .calls import NO_OPERATION, Arguments, CallDrawer

@@ -17,8 +17,7 @@ import msgspec
 
 from ...sim.fault import AT_ONCE, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
-from ...sim.injecting.targeting import UNSYNCED
-from ...sim.schedule import Action, Boundary, Call, Inject
+from ...sim.schedule import UNSYNCED, Action, Boundary, Call, Inject
 from ..calibration import log_uniform
 from .base import REWRITE, built_in
 from .context import Context

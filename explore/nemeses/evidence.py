@@ -8,11 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...properties.history import Value
-from ...sim.execution.keys import is_pool, is_read, list_pooled_keys, list_readers
-from ...sim.execution.read_back import READ_BACK
+from ...sim.execution import is_pool, is_read, list_pooled_keys, list_readers
 from ...sim.fault import ANY, draw_from_mix
 from ...sim.scenario import OperationSpec
-from ...sim.schedule import Action, Boundary, Call, Inject
+from ...sim.schedule import READ_BACK, Action, Boundary, Call, Inject
 from .base import REWRITE, built_in
 from .context import MAX_ACTIONS, Context
 from .kinds import aim

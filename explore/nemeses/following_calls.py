@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ...sim.net.network import LATENCY
+from ...sim.noise import LATENCY
 from ...sim.schedule import Inject, Trigger
 from .context import Context
 from .plans import Intent

@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from random import Random
 
 from ...properties.history import Value
-from ...sim.execution.keys import list_chosen_keys, list_writers
+from ...sim.execution import list_chosen_keys, list_writers
 from ...sim.scenario import OperationSpec, any_key, unique
 
 __all__ = ["KeyDrawer"]

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from ...sim.faults.packet import Duplicate, Reorder
+from ...sim.faults import Duplicate, Reorder
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import BACKGROUND, built_in

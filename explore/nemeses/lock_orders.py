@@ -16,12 +16,12 @@ from itertools import islice
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...sim.base.decisions import Place
 from ...sim.cpython.switch_points import find_point_after
-from ...sim.threaded.code_files import classify
+from ...sim.schedule import Place
+from ...sim.threaded import classify
 
 if TYPE_CHECKING:
-    from ...sim.threaded.thread import SimThread
+    from ...sim.threaded import SimThread
 
 __all__ = ["Acquisition", "Cycle", "LockOrders"]
 

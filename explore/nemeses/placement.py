@@ -8,8 +8,7 @@ import msgspec
 
 from ...sim.fault import ANY, Cast, Fault
 from ...sim.faults import Pause, PowerLoss
-from ...sim.injecting.targeting import UNSYNCED
-from ...sim.schedule import Boundary, Inject
+from ...sim.schedule import UNSYNCED, Boundary, Inject
 from ..calibration import choose
 from .swarm import Swarm
 

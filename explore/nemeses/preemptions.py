@@ -13,10 +13,9 @@ from random import Random
 
 import msgspec
 
-from ...sim.base.decisions import Place, PreemptNoise
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Call, Noise, Schedule
+from ...sim.schedule import Call, Noise, Place, PreemptNoise, Schedule
 from ...sim.session import run
 from ..calibration import Target
 from .shared_objects import SharingSurvey

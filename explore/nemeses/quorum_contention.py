@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from random import Random
 
-from ...sim.faults.packet import Duplicate, PartialBroadcast
+from ...sim.faults import Duplicate, PartialBroadcast
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import BACKGROUND, built_in

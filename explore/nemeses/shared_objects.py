@@ -16,15 +16,14 @@ from dataclasses import dataclass, field
 from types import CellType, CodeType, FrameType
 from typing import TYPE_CHECKING
 
-from ...sim.base.decisions import Place
 from ...sim.cpython.operands import EMPTY, read_slot
-from ...sim.threaded.code_files import classify
-from ...sim.threaded.preemption import list_held_locks
+from ...sim.schedule import Place
+from ...sim.threaded import classify, list_held_locks
 from ..objects.identities import Identities
 from .thread_survey import Survey
 
 if TYPE_CHECKING:
-    from ...sim.threaded.thread import SimThread
+    from ...sim.threaded import SimThread
 
 __all__ = ["SharingSurvey"]
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from ...sim.faults.disk import SlowDisk
+from ...sim.faults import SlowDisk
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import BACKGROUND, built_in

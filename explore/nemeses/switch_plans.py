@@ -12,7 +12,7 @@ from itertools import accumulate, islice, zip_longest
 from random import Random
 from typing import NamedTuple
 
-from ...sim.base.decisions import Place, PreemptNoise
+from ...sim.schedule import Place, PreemptNoise
 from .lock_orders import Cycle
 from .thread_survey import Site, SurveyedThread, find_conflicts, rate_site
 

@@ -15,21 +15,19 @@ from math import inf
 from types import CodeType, FrameType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ...sim.base.decisions import Place
 from ...sim.base.thread_observer import ThreadObserver, observe_threads
 from ...sim.cpython.line_accesses import LinePart, split_line
 from ...sim.cpython.switch_points import Switch, find_switch_points
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
+from ...sim.schedule import Place, Schedule
 from ...sim.session import run
-from ...sim.threaded.code_files import classify
-from ...sim.threaded.preemption import HAS_GIL
+from ...sim.threaded import HAS_GIL, classify
 from .lock_orders import Cycle, LockOrders
 
 if TYPE_CHECKING:
-    from ...sim.threaded.thread import SimThread
+    from ...sim.threaded import SimThread
 
 __all__ = ["Site", "Survey", "SurveyedThread", "find_conflicts", "rate_site"]
 

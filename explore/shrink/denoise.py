@@ -23,12 +23,8 @@ from random import Random
 import msgspec
 
 from ...sim.fault import ANY, AT_ONCE, Fault, draw_from_mix
-from ...sim.faults import Kill, Pause
-from ...sim.faults.disk import SlowDisk
-from ...sim.faults.packet import Delay, Duplicate, Loss, Reorder
-from ...sim.faults.partition import Partition
-from ...sim.net.network import LATENCY
-from ...sim.noise import keyed_integer
+from ...sim.faults import Delay, Duplicate, Kill, Loss, Partition, Pause, Reorder, SlowDisk
+from ...sim.noise import LATENCY, keyed_integer
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Override, PreemptNoise, Schedule
 from ..calibration import InjectionPoint

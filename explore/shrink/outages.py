@@ -16,10 +16,9 @@ from random import Random
 from msgspec.structs import replace
 
 from ...sim.fault import ANY, draw_from_mix
-from ...sim.injecting.targeting import UNSYNCED
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
-from ...sim.schedule import Action, Boundary, Call, Inject, Schedule
+from ...sim.schedule import UNSYNCED, Action, Boundary, Call, Inject, Schedule
 from ..calibration import log_uniform
 from ..generate import fault_mix
 from .denoise import without_noise

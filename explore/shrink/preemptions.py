@@ -5,11 +5,10 @@ from __future__ import annotations
 from collections.abc import Iterator
 from math import floor
 
-from ...sim.base.decisions import Place
 from ...sim.faults import Preemption
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.schedule import Inject, Noise, PreemptNoise, Schedule
+from ...sim.schedule import Inject, Noise, Place, PreemptNoise, Schedule
 
 __all__ = ["faults_for_preemption", "preempt_one_line"]
 

@@ -11,7 +11,7 @@ from ..explore.catalog import find_scenario, reference_to, with_faults
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..report.formatting import clean
-from ..sim.execution.validation import first_scenario_problem
+from ..sim.execution import first_scenario_problem
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED
 from .execution import can_fork, execute, interruptible

@@ -20,7 +20,7 @@ from ..report.formatting import format_count
 from ..report.text import run_lines, verdict_summary_lines
 from ..run import Timeline, reference_from, scenario_of
 from ..sim import codec
-from ..sim.execution.call_targets import ClientSendTrace
+from ..sim.execution import ClientSendTrace
 from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule

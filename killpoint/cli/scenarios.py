@@ -5,8 +5,7 @@ from __future__ import annotations
 from argparse import Namespace
 
 from ..explore.catalog import UnknownScenarioError, find_scenario, scenario_names
-from ..sim.execution.hash_seed import require_hash_seed
-from ..sim.execution.validation import first_scenario_problem
+from ..sim.execution import first_scenario_problem, require_hash_seed
 from ..sim.scenario import Scenario, ScenarioError
 from .arguments import VALID
 from .console import print_json, show

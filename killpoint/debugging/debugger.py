@@ -31,7 +31,7 @@ from ..sim.rerun import Observer, rerun
 from ..sim.runtime.debugging import call_as_debugger, instrument
 from ..sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from ..sim.scenario import Scenario
-from ..sim.threaded.carriers import RealCarrier
+from ..sim.threaded import RealCarrier
 from ..sim.world import World
 from .moment import short_path
 

@@ -19,7 +19,7 @@ from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
-from ..sim.runtime.host_errors import NO_REFUSAL
+from ..sim.runtime import NO_REFUSAL
 from .config import NO_SETTINGS, Config, configure
 from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError, UntestedError
 from .misplaced import refuse_misplaced_checks

@@ -25,15 +25,14 @@ from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
-from ..sim.execution.schedule_validation import find_unknown_names, find_unknown_names_in
+from ..sim.execution import find_unknown_names, find_unknown_names_in
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
-from ..sim.fs.models import MODELS
 from ..sim.record import Record, Strike
+from ..sim.runtime import NO_REFUSAL
 from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.runtime.host_errors import NO_REFUSAL
 from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
-from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
+from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .script_gaps import warn_about_gaps

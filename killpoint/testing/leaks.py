@@ -9,9 +9,7 @@ from functools import cache, partial
 from typing import Any
 
 from ..sim.base.frames import part_of_importlib
-from ..sim.state.caches import is_lazy_import
-from ..sim.state.packages import is_library, is_user_module
-from ..sim.state.watch import StateWatch, list_standard_objects
+from ..sim.state import StateWatch, is_lazy_import, is_library, is_user_module, list_standard_objects
 
 __all__ = ["finding_leaks"]
 

@@ -21,7 +21,7 @@ from ..explore.nemeses.base import NemesisLike
 from ..explore.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
-from ..sim.execution.validation import first_scenario_problem
+from ..sim.execution import first_scenario_problem
 from ..sim.record import Record
 from ..sim.scenario import Scenario, ScenarioError
 from ..sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Schedule

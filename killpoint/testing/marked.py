@@ -31,10 +31,9 @@ from ..sim import codec
 from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
 from ..sim.processes import prepare_process_hosts
-from ..sim.record import Record
-from ..sim.recording.outcomes import Handling
+from ..sim.record import Handling, Record
+from ..sim.runtime import NO_REFUSAL, locate
 from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.runtime.host_errors import NO_REFUSAL, locate
 from ..sim.runtime.watchdog import watchdog
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..sim.execution.validation import list_properties_in
+from ..sim.execution import list_properties_in
 from ..sim.fault import FaultMix
 from ..sim.scenario import Scenario, ScenarioError
 

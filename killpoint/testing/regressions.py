@@ -12,7 +12,7 @@ from hypothesis import Phase
 from ..explore.catalog import refers_to
 from ..explore.regressions import SavedFailure, saved_failures
 from ..sim import codec
-from ..sim.fs.models import EXT4
+from ..sim.schedule import EXT4
 from ..sim.session import run
 from .config import Config
 from .errors import PropertyFailedError

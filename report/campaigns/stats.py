@@ -20,10 +20,9 @@ import msgspec
 from ...properties.history import Complete, Invoke, Observe, Outcome
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
-from ...sim.execution.read_back import READ_BACK
 from ...sim.record import Handling, KeyUse, Record
-from ...sim.recording.last_output import list_last_output
-from ...sim.schedule import UNLIMITED, Action, Inject, Trigger
+from ...sim.recording import list_last_output
+from ...sim.schedule import READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, describe_refusals, label_call_error, label_error
 from .checked import describe_idle, describe_unmet

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
-from ...sim.base.decisions import CodeUse
+from ...sim.record import CodeUse
 from ..formatting import clean
 
 __all__ = ["describe_unpreempted"]

@@ -28,7 +28,7 @@ from .capture import HostLogs, HostOutput, HostWarnings
 from .patching import Interposition
 
 if TYPE_CHECKING:
-    from .interface import ControlledWorld
+    from ..machine import MachineWorld
 
 __all__ = ["Drive"]
 
@@ -42,7 +42,7 @@ _BOOTSTRAP: dict[str, Any] = vars(sys.modules["_frozen_importlib"])
 class Drive:
     """A reentrant context manager, one per world."""
 
-    def __init__(self, world: ControlledWorld, trap: TaskTrap) -> None:
+    def __init__(self, world: MachineWorld, trap: TaskTrap) -> None:
         self._world = world
         self._trap = trap
         self._depth = 0

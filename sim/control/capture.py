@@ -26,7 +26,7 @@ from ..runtime.trio_driver import TrioEngine
 from ..threaded.context import here
 
 if TYPE_CHECKING:
-    from .interface import ControlledWorld
+    from ..machine import MachineWorld
 
 __all__ = ["HostLogs", "HostOutput", "HostWarnings"]
 
@@ -39,7 +39,7 @@ class HostOutput(io.TextIOBase):
 
     real: TextIO
 
-    def __init__(self, world: ControlledWorld, level: str) -> None:
+    def __init__(self, world: MachineWorld, level: str) -> None:
         self._world = world
         self._level = level
         self._unfinished: dict[str, tuple[int, str]] = {}
@@ -118,7 +118,7 @@ class _Bytes(io.BufferedIOBase):
 class HostLogs(logging.Handler):
     """The handler that captures the hosts' log records at the root logger."""
 
-    def __init__(self, world: ControlledWorld) -> None:
+    def __init__(self, world: MachineWorld) -> None:
         super().__init__()
         self._world = world
 
@@ -136,7 +136,7 @@ class HostLogs(logging.Handler):
 class HostWarnings:
     """A context manager that captures the hosts' warnings and passes other warnings on."""
 
-    def __init__(self, world: ControlledWorld) -> None:
+    def __init__(self, world: MachineWorld) -> None:
         self._world = world
         self._seen: set[tuple[str, int, type[Warning], str, str, int]] = set()
 

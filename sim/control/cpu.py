@@ -6,13 +6,12 @@ from math import inf
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
-    from ..machine import Machine
-    from .interface import ControlledWorld
+    from ..machine import Machine, MachineWorld
 
 __all__ = ["set_clock_rate", "stall_machine"]
 
 
-def stall_machine(world: ControlledWorld, machine: Machine) -> None:
+def stall_machine(world: MachineWorld, machine: Machine) -> None:
     """Pause a machine after a slice for the time that it spent blocked or starved of CPU.  Messages to it wait."""
     seconds = machine.clock.unblock() + machine.slow
     if not machine.paused:
@@ -26,7 +25,7 @@ def stall_machine(world: ControlledWorld, machine: Machine) -> None:
         world.schedule_timer(world.now + seconds, machine, resume_machine)
 
 
-def set_clock_rate(world: ControlledWorld, machine: Machine, rate: float) -> None:
+def set_clock_rate(world: MachineWorld, machine: Machine, rate: float) -> None:
     """Change the rate of a machine's clocks and reschedule its wake-up."""
     machine.clock.run_at(rate)
     machine.bound = -inf  # makes the world reschedule the machine after its slice

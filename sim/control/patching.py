@@ -37,7 +37,7 @@ from ..runtime.patches import Installer
 from ..sqlite import interception
 
 if TYPE_CHECKING:
-    from .interface import ControlledWorld
+    from ..machine import MachineWorld
 
 __all__ = ["Interposition", "rebind_imported_names"]
 
@@ -103,7 +103,7 @@ class Interposition:
 
     __slots__ = ("_handlers", "_settings", "_threads", "_world", "_zone")
 
-    def __init__(self, world: ControlledWorld) -> None:
+    def __init__(self, world: MachineWorld) -> None:
         self._world = world
         self._settings = interpreter.SharedSettings()
         self._threads: Installer | None = None

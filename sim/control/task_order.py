@@ -7,13 +7,13 @@ from typing import TYPE_CHECKING
 from ..recording.digest import Tag
 
 if TYPE_CHECKING:
+    from ..machine import MachineWorld
     from ..runtime.trio_driver import Batch
-    from .interface import ControlledWorld
 
 __all__ = ["arrange"]
 
 
-def arrange(world: ControlledWorld, batch: Batch) -> None:
+def arrange(world: MachineWorld, batch: Batch) -> None:
     """Reorder a batch of the running host's runnable tasks in place.  trio pops tasks from the end."""
     machine = world.running
     if machine is None:

@@ -17,22 +17,21 @@ from weakref import WeakSet
 
 from ..interpose import current as running
 from ..interpose.process import logs
-from ..machine import Machine
+from ..machine import Machine, MachineWorld
 from ..runtime import finalizers
 from ..runtime.process_state import forget_state
 from ..runtime.watchdog import NeverYieldsError, watchdog
 
 if TYPE_CHECKING:
     from ..runtime.engine import Engine
-    from .interface import ControlledWorld
 
 __all__ = ["collect", "open_worlds", "tear_down_programs"]
 
-open_worlds: WeakSet[ControlledWorld] = WeakSet()
+open_worlds: WeakSet[MachineWorld] = WeakSet()
 """The worlds that have not been torn down."""
 
 
-def tear_down_programs(world: ControlledWorld, dead: list[tuple[Machine, Engine]]) -> None:
+def tear_down_programs(world: MachineWorld, dead: list[tuple[Machine, Engine]]) -> None:
     """Tear down the programs in `dead`.  The list is emptied, because the last references must be dropped while everything is fenced."""
     if dead:
         with world.drive:
@@ -50,7 +49,7 @@ def tear_down_programs(world: ControlledWorld, dead: list[tuple[Machine, Engine]
     open_worlds.discard(world)
 
 
-def collect(world: ControlledWorld) -> None:
+def collect(world: MachineWorld) -> None:
     """Collect garbage during a run.  Finalizers run fenced, as code of a dead host."""
     with _fenced(world):
         gc.collect()
@@ -71,7 +70,7 @@ def _silenced() -> Iterator[None]:
 
 
 @contextmanager
-def _fenced(world: ControlledWorld) -> Iterator[None]:
+def _fenced(world: MachineWorld) -> Iterator[None]:
     """Run the block as a dead placeholder machine, so that its code has no effect and no output."""
     placeholder = Machine(world, "nobody", -1, "outsider", _nothing)
     before, world.running = world.running, placeholder
@@ -87,7 +86,7 @@ async def _nothing(_host: object) -> None:
     """Do nothing.  This is the placeholder machine's program."""
 
 
-def _tear_down(world: ControlledWorld, machine: Machine, engine: Engine) -> None:
+def _tear_down(world: MachineWorld, machine: Machine, engine: Engine) -> None:
     # Run the cleanup code as the dead host, so that its output is discarded.
     world.running = machine
     world.slices += 1

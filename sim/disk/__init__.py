@@ -11,11 +11,13 @@ import errno
 from collections.abc import Sequence
 
 from ..fs.filesystem import FileSystem
-from ..fs.nodes import BLOCK, SECTOR, Directory, Inode, Node, Symlink, walk
+from ..fs.journal import JournalEntry
+from ..fs.nodes import BLOCK, SECTOR, Directory, Inode, Node, Symlink, put, walk
 from ..fs.paths import fail, locate
-from ..fs.power_loss import parse_keep
+from ..fs.power_loss import Pending, Unit, parse_keep
 
-__all__ = ["BLOCK", "CAPACITY", "SECTOR", "DiskImage", "Inode", "parse_keep"]
+__all__ = ["BLOCK", "CAPACITY", "SECTOR", "Directory", "DiskImage", "Inode", "JournalEntry", "Node", "Pending", "Symlink", "Unit"]
+__all__ += ["parse_keep", "put", "walk"]
 
 CAPACITY = 128 * 2**20
 """The capacity of a disk in bytes.  A runaway program gets ENOSPC long before the simulator runs out of memory."""

@@ -1,1 +1,17 @@
 """The parts of a session: validation, operations, injected faults, and the check for hangs."""
+
+from .call_targets import ClientSendTrace
+from .duration import await_programs, find_returned, is_server
+from .hangs import find_silence
+from .hash_seed import require_hash_seed
+from .keys import is_pool, is_read, list_chosen_keys, list_pooled_keys, list_readers, list_writers
+from .reloading import find_stateful_packages, has_apps
+from .schedule_validation import find_unknown_names, find_unknown_names_in
+from .shared_state import shared_state_of
+from .stuck import CycleWatch, report_busy, report_stuck
+from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
+
+__all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "find_returned", "find_silence", "find_stateful_packages"]
+__all__ += ["find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "has_apps", "is_pool", "is_read", "is_server"]
+__all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
+__all__ += ["report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]

@@ -16,16 +16,13 @@ from typing import TYPE_CHECKING, NamedTuple
 from ...properties.history import OK, Complete, Event, Invoke, Observe, Outcome, Value
 from ..noise import keyed_integer
 from ..scenario import OperationSpec, any_key
-from ..schedule import Action, Call, Inject
+from ..schedule import Call
 from .keys import is_pool, list_chosen_keys, list_readers, list_writers, name_arguments
 
 if TYPE_CHECKING:
     from ..world import World
 
-__all__ = ["PAUSE", "READ_BACK", "ReadBack", "follows_read_back", "list_written_keys", "read_keys_back"]
-
-READ_BACK = "read-back"
-"""The event of the boundary that is reached when all keys have been read."""
+__all__ = ["PAUSE", "ReadBack", "list_written_keys", "read_keys_back"]
 
 ATTEMPTS = 3
 """The most calls of one read."""
@@ -51,11 +48,6 @@ class Read(NamedTuple):
             assert is_pool(pool)
             arguments[name] = self.key if pool is any_key else pool[self.choice % len(pool)]
         return Call(at, client, self.spec.name, arguments)
-
-
-def follows_read_back(action: Action) -> bool:
-    """Return True for a fault that waits until the keys have been read back."""
-    return isinstance(action, Inject) and action.boundary is not None and action.boundary.event == READ_BACK
 
 
 def list_written_keys(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[Value]:

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING
 from ..fault import ANY
 from ..faults.scripted import Split
 from ..schedule import (
+    READ_BACK,
     Action,
     Call,
     CollectionNoise,
@@ -26,7 +27,6 @@ from ..schedule import (
     TcpNoise,
     Trigger,
 )
-from .read_back import READ_BACK
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario

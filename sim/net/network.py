@@ -20,7 +20,7 @@ from ...properties.history import Value
 from ..kernel.segment import DATAGRAM, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, UnknownHost
-from ..noise import LEAST_REORDERING, keyed_integer
+from ..noise import LATENCY, LEAST_REORDERING, keyed_integer
 from ..recording.digest import Tag
 from ..recording.payload import SEGMENT, encode
 from ..recording.trace import TRACED_BYTES, ServerSegment, TracedSegment
@@ -41,8 +41,6 @@ ARRIVAL = 2
 
 _BUS_OFFSET = 10_000
 """The distance from the port of a node of Redis Cluster to the port of its bus."""
-LATENCY = 0.001
-"""Base latency of every link, in seconds."""
 
 Link = tuple[str, str]
 

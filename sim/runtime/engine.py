@@ -14,6 +14,8 @@ from contextlib import AbstractAsyncContextManager
 from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
 
 if TYPE_CHECKING:
+    from types import TracebackType
+
     from ..base.decisions import PreemptionScope
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
@@ -192,6 +194,16 @@ class Driver(Protocol):
     @property
     def streams(self) -> Mapping[str, object]:
         """The objects that capture the hosts' output, by their name in `sys`."""
+
+    @property
+    def is_entered(self) -> bool:
+        """Whether a `with` block is open."""
+
+    def __enter__(self) -> None: ...
+    def __exit__(self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None) -> bool: ...
+
+    def check(self) -> bool:
+        """Return True if the watchdog interrupted the last slice."""
 
     def use_threads(self) -> None:
         """Install the patches for simulated threads."""

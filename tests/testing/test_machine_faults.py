@@ -25,7 +25,7 @@ from killpoint import (
 from killpoint.explore.options import ExploreOptions, use
 from killpoint.properties import KeyValue, Linearizable
 from killpoint.sim import codec
-from killpoint.sim.execution.read_back import follows_read_back
+from killpoint.sim.schedule import follows_read_back
 from killpoint.testing.progress import Progress
 
 

@@ -11,8 +11,7 @@ import trio
 from ....sim.cpython.operands import read_slot
 from ....sim.interpose.threaded import asyncio_api
 from ....sim.runtime import host_threads
-from ....sim.threaded.context import here
-from ....sim.threaded.thread import SimThread
+from ....sim.threaded import SimThread, here
 from ...objects.identities import Identities
 from .files import is_observed
 from .timeline import Actor, Timeline

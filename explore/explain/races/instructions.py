@@ -13,7 +13,7 @@ from types import CodeType, FrameType
 from typing import Any, Protocol
 
 from ....sim.runtime.host_threads import HostThread
-from ....sim.threaded.carriers import RealCarrier
+from ....sim.threaded import RealCarrier
 from .files import is_observed
 
 __all__ = ["Listener", "NoToolError", "watch_instructions"]

@@ -8,7 +8,7 @@ from types import FrameType
 
 from ....sim.cpython.operands import read_slot
 from ....sim.interpose.threaded import jobs
-from ....sim.runtime.trio_delays import DelayedDeadlines
+from ....sim.runtime import DelayedDeadlines
 from ...objects.identities import Identities
 from .timeline import Actor, Submission
 

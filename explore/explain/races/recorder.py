@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING, Any
 import trio
 
 from ....report.failures.races import DisturbanceKind
-from ....sim.base.decisions import Place
 from ....sim.base.frames import is_simulator
 from ....sim.base.thread_observer import ThreadObserver
 from ....sim.cpython.bytecode import Instruction, describe_code
@@ -19,7 +18,7 @@ from ....sim.cpython.switch_points import find_point_after
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
-from ....sim.schedule import CollectionNoise, DelayNoise, Override, PreemptNoise
+from ....sim.schedule import CollectionNoise, DelayNoise, Override, Place, PreemptNoise
 from .actors import Actors
 from .files import is_observed
 from .jobs import JobTracker

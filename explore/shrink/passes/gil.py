@@ -14,19 +14,18 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from ....sim.base.decisions import Place
 from ....sim.base.thread_observer import ThreadObserver, observe_threads
 from ....sim.cpython.switch_points import list_switching_calls
 from ....sim.faults import Preemption
-from ....sim.schedule import Action, Inject, Override, PreemptNoise, Schedule
-from ....sim.threaded.code_files import classify
+from ....sim.schedule import Action, Inject, Override, Place, PreemptNoise, Schedule
+from ....sim.threaded import classify
 from ..runner import CandidateRunner
 from ..simplify import replace_action
 
 if TYPE_CHECKING:
     from types import CodeType
 
-    from ....sim.threaded.thread import SimThread
+    from ....sim.threaded import SimThread
 
 __all__ = ["mark_free_threaded", "move_to_gil_switches"]
 

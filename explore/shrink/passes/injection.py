@@ -9,9 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 from ....sim.faults import Kill, PowerLoss
-from ....sim.injecting.targeting import UNSYNCED
 from ....sim.record import Record, Strike
-from ....sim.schedule import Boundary, Inject, Schedule
+from ....sim.schedule import UNSYNCED, Boundary, Inject, Schedule
 from ...calibration import InjectionPoint
 from ..denoise import without_noise
 from ..ordering import SHORT, has_noise

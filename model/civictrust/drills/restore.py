@@ -14,10 +14,9 @@ import msgspec
 
 from ....explore.drills import DrillError
 from ....properties.history import Observe
-from ....sim.devices.clock import UPTIME
 from ....sim.record import Record
 from ....sim.scenario import HOSTS
-from ....sim.schedule import Call, Schedule
+from ....sim.schedule import UPTIME, Call, Schedule
 from ...raft import Snapshot
 from ..checkpoint import DocumentCounts, check_documents, read_checkpoint
 from ..keys import KeyRing
