@@ -259,6 +259,7 @@ OUTSIDE = {
 }
 ALLOWED = {
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
+    ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
     ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
     **{
         (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"
@@ -373,7 +374,7 @@ def test_nothing_is_taken_in_the_order_of_a_set() -> None:
 
 def test_taking_in_the_order_of_a_set_is_seen() -> None:
     tree = ast.parse("for x in {1}: pass\n[y for y in {z for z in w}]\n(*set(a), )\nlist(frozenset(b))")
-    assert len([s for s in taken_in_order(tree) if isinstance(s, ast.Set | ast.SetComp) or called(s) in ("set", "frozenset")]) == 4
+    assert sum(map(is_set, taken_in_order(tree))) == 4
 
 
 # -- file contents ------------------------------------------------------------------------------------

@@ -77,7 +77,7 @@ def _is_acceptable(command: Command, variables: Collection[str], modules: Collec
     folders = {os.path.realpath(os.path.dirname(executable)) for executable in (command.executable, sys.executable)}
     if len(folders) > 1:  # another folder means other packages
         return False
-    for name in {*os.environ, *command.environment}:
+    for name in (*os.environ, *command.environment):
         is_equal = os.environ.get(name) == command.environment.get(name)
         if not is_equal and (name not in variables or name.startswith(_READ_AT_START)):
             return False
