@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
 from ...sim.recording.trace import ServerSegment, TraceEvent
 from .exchanges import Decoder, Exchange, Span
@@ -19,7 +19,12 @@ from .redis_peers import BusDecoder
 
 __all__ = ["Connection", "read_connections"]
 
-_PROTOCOLS = ("postgres", "redis", "redis-bus")
+_DECODERS: dict[str, Callable[[bool], Decoder]] = {
+    "postgres": lambda is_pooled: PostgresDecoder(is_pooled=is_pooled),
+    "redis": lambda _is_pooled: RedisDecoder(),
+    "redis-bus": lambda _is_pooled: BusDecoder(),
+}
+"""The function that creates a connection's decoder, by the server's `wire_protocol`."""
 _IN_FLIGHT = 0.05
 """The seconds for which a reply may travel before it counts as overdue."""
 
@@ -80,9 +85,7 @@ class Connection:
         self._drops_replies = False
 
     def _create_decoder(self) -> Decoder:
-        if self.first.protocol == "postgres":
-            return PostgresDecoder(is_pooled=self.is_pooled)
-        return RedisDecoder() if self.first.protocol == "redis" else BusDecoder()
+        return _DECODERS[self.first.protocol](self.is_pooled)
 
     @property
     def is_between_peers(self) -> bool:
@@ -189,7 +192,7 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
         if event.kind == "suspend":
             _record_suspension(current, hosts, event)
         segment = event.detail.get("segment")
-        if not isinstance(segment, ServerSegment) or segment.protocol not in _PROTOCOLS:
+        if not isinstance(segment, ServerSegment) or segment.protocol not in _DECODERS:
             continue
         if event.kind == "deliver" and event.cause in by_send:
             by_send[event.cause].deliver(event, segment)

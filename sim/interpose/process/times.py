@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 
 from ...base.subclasses import list_subclasses
 from ...cpython.objects import TypeMethods
-from ...runtime.patches import Toggle
+from ...runtime.patches import Patch, Toggle, for_hosts
 from ...threaded import blocking as threads
 from ...threaded.timeouts import check_timeout
 from .. import current as running
@@ -61,6 +61,10 @@ def _processor(machine: Machine, _real: Real) -> float:
 
 def _processor_ns(machine: Machine, _real: Real) -> int:
     return machine.clock.nanoseconds("processor", machine.clock.processor())
+
+
+def _times(machine: Machine) -> os.times_result:
+    return os.times_result((machine.clock.processor(), 0.0, 0.0, 0.0, machine.clock.monotonic()))
 
 
 def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
@@ -180,7 +184,7 @@ NATIVES = (
     *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),
 )
-PATCHES = tuple(Toggle(native.replace, native.restore) for native in NATIVES)
+PATCHES = (*(Toggle(native.replace, native.restore) for native in NATIVES), Patch(os, "times", _times, for_hosts))
 
 watch_travels(lambda: (*NATIVES, *_kept))
 

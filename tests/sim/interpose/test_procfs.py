@@ -64,6 +64,12 @@ def test_the_load_and_the_usage_do_not_depend_on_the_real_machine():
     assert resource.getrusage(resource.RUSAGE_SELF).ru_utime > 0
 
 
+def test_the_times_of_the_process_follow_the_hosts_clocks():
+    (first, _), (second, _) = run_in_host(lambda: os.times()), run_in_host(lambda: os.times())  # noqa: PLW0108  # looked up in the host
+    assert first == second
+    assert first.elapsed != os.times().elapsed
+
+
 def test_reading_is_not_a_disk_operation():
     result, world = run_in_host(lambda: (Path("/proc/self/comm").read_text(), [path.name for path in Path("/proc/self/fd").iterdir()]))
     assert result == ("python\n", ["0", "1", "2"])
