@@ -79,6 +79,22 @@ class SplitOutcome(Probe):
             self.is_reached = True
 
 
+# -- multi_paxos ------------------------------------------------------------------------------------
+
+
+class TwoChosen(Probe):
+    """Two commands have been executed for one slot."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._chosen: dict[int, Any] = {}
+
+    def before_execute(self, node: Node, command: Any) -> None:
+        """Compare the command with the first one of its slot."""
+        if self._chosen.setdefault(len(node.chosen), command) != command:
+            self.is_reached = True
+
+
 # -- quorum_register --------------------------------------------------------------------------------
 
 QUORUM = 3
@@ -350,9 +366,11 @@ class OpenFence(TwoHolders):
 
 PROBES: dict[tuple[str, str], type[Probe]] = {
     ("atomic_commit", "recovery-without-sync"): SplitOutcome,
+    ("multi_paxos", "unsynced-recovery"): TwoChosen,
     ("quorum_register", "majority-of-answers"): UnsettledRead,
     ("quorum_register", "reused-stamp"): AmbiguousStamp,
     ("quorum_register", "reused-round"): ForeignAnswer,
+    ("raft_tcp", "vote-by-length"): LostWrite,
     ("raft_tcp", "early-read"): StaleLeader,
     ("raft_tcp", "commits-old-term"): OverwrittenCommit,
     ("raft_tcp", "forgotten-vote"): DoubleVote,
