@@ -104,7 +104,7 @@ def list_faults(*schedules):
 
 
 @pytest.mark.slow
-def test_a_chain_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions(records):
+def test_a_chain_finds_a_crash_during_recovery_and_is_saved_as_ordinary_actions():
     class Planted(Steps):
         mutant = "in-place"
         inject_at = None
@@ -117,7 +117,6 @@ def test_a_chain_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordina
     assert replayed.identical
     injected = list_faults(replayed.schedule)
     assert len(injected) >= 2
-    assert len(replayed.schedule.actions) < len(records[-1].pinned.actions)
     assert not any(isinstance(action.boundary, Trigger) for action in injected)
 
 

@@ -305,6 +305,7 @@ def test_the_rules_follow_the_scenario_and_can_be_removed():
 def test_an_argument_named_like_a_keyword_of_rule_is_drawn_too():
     class Reading(ClusterMachine):
         scenario = StaleReads
+        inject_chain = None  # a chain makes its own reads
 
     Reading.TestCase.settings = own(phases=[Phase.generate])
     assert "state.call_read(target_='n" in str(failure(Reading, seed=1))
