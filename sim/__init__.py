@@ -25,7 +25,7 @@ they import only what its `__init__.py` exports.
 - To look inside it: `disk/`, `recording`, `state`, `runtime`, `runtime.debugging`, `runtime.stacks`, `runtime.host_threads`, `threaded`,
   `threaded.blocking`, `interpose/`.
 - Helpers: `base/`, `cpython/`.
-- Only for real/, which has a world of its own: `apps.imports`, `devices.memory`, `execution/`, `fs.filesystem`, `fs.paths`, `injecting/`,
+- Only for real/, which does not simulate: `apps.imports`, `devices.memory`, `execution/`, `fs.filesystem`, `fs.paths`, `injecting/`,
   `recording.payload`, `sqlite.library`, `threaded.waiter`, `threaded.wrappers`.
 
 They change a world, its machines and their engines only by calling methods.

@@ -326,7 +326,7 @@ class Machine:
         self.role = REMOVED
 
     def arm_everywhere(self, armed: dict[str, list[ArmedFault]]) -> None:
-        """Replace the waiting faults with a table whose `get` is asked at every boundary."""
+        """Replace the waiting faults with a table whose `get` each boundary calls."""
         self.armed = armed
 
     def disarm_all(self) -> None:

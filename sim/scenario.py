@@ -302,7 +302,7 @@ class Scenario:
                 continue  # they have none
             for name, member in vars(base).items():
                 mark = getattr(member, "__killpoint_operation__", None)
-                if mark is not None:
+                if mark is not None and getattr(cls, name) is not None:  # a subclass removes an operation with None
                     timeout, weight, final, arguments = mark
                     types = getattr(member, "__killpoint_types__", None)
                     if types is None:  # cached, because every run calls this method

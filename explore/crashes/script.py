@@ -220,7 +220,7 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
         _scenario_of(host).working = True
         if host.incarnation > 1 and functions[1] in on_trio:
             return trio_host(host)
-        calling_thread().engine.rule_out_trio()  # so that its locks are those of a threaded host
+        calling_thread().engine.rule_out_trio()  # so that it gets a threaded host's locks
         try:
             result = call(host)
             if inspect.isawaitable(result):

@@ -22,7 +22,7 @@ __all__ = ["LinePart", "split_line"]
 
 _SHARED_LOADS = frozenset(("LOAD_ATTR", "LOAD_METHOD", "LOAD_GLOBAL", "LOAD_DEREF"))
 _ENTERS = frozenset(("BEFORE_WITH", "LOAD_SPECIAL"))
-_ENDS = ENDS - {"JUMP_BACKWARD_NO_INTERRUPT"}  # the line goes on after the loop of an `await`
+_ENDS = ENDS - {"JUMP_BACKWARD_NO_INTERRUPT"}  # the line continues after the loop of an `await`
 
 _QUERIES = frozenset(("get", "keys", "values", "items", "copy", "index", "count", "is_set", "empty", "full", "qsize", "done", "locked"))
 """The methods that do not change their object.  Any other method of an attribute or a global is assumed to."""

@@ -283,6 +283,9 @@ def _check_operation(name: str, function: Callable[..., object], arguments: tupl
     if inspect.isgeneratorfunction(function) or inspect.isasyncgenfunction(function):
         yield f"operation {name} must return its result, and not yield it"
         return
+    if not callable(function):
+        yield f"a subclass replaces the operation {name} with {function!r}: override it with a method, or remove it with None"
+        return
     parameters = list(inspect.signature(function).parameters.values())[2:]
     takes = {parameter.name for parameter in parameters}
     needs = {parameter.name for parameter in parameters if parameter.default is parameter.empty}

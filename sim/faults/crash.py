@@ -78,7 +78,7 @@ class PowerLoss(_Stop, frozen=True):
 
 
 class KillChild(Fault, frozen=True):
-    """One child process of a host dies at once, as when the out-of-memory killer chooses a worker.  The first process goes on.
+    """One child process of a host dies at once, as when the out-of-memory killer chooses a worker.  The first process continues.
 
     It applies to hosts with real processes.  `child` selects among the live children, the oldest first, and wraps around.  The parent
     should replace the child, and work that was acknowledged must not be lost.  The host does not count as impaired.

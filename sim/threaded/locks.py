@@ -190,7 +190,7 @@ def _forward_to_lock(name: str) -> property:
 
 
 _FORWARDED = ("acquire", "release", "locked", "_release_save", "_acquire_restore", "_is_owned")
-"""A `Condition` stores these bound methods of its lock.  Those of one created at import are the real ones, so properties hide them."""
+"""A `Condition` stores these bound methods of its lock.  Properties hide them, because they are real in a `Condition` from an import."""
 
 PATCHES = (
     *patch_each(_thread.LockType, for_threads, LOCK_METHODS),

@@ -107,3 +107,13 @@ def test_a_disk_image_damages_a_numbered_place():
     assert disk.flip(48 + 25) == ("b", 1)
     assert disk.lose_tail(3) == ("b", 2)
     assert (disk.read("a"), disk.read("b")) == (bytes(3), b"\x02")
+
+
+def test_the_released_patch_tables_keep_their_shapes():
+    def load(name):
+        return resolve_name(f"killpoint.sim.interpose.{name}")
+
+    assert all(callable(load("posix:FUNCTIONS")[name]) for name in ("mkdir", "stat", "setuid"))
+    assert [function for _, _, function in load("polling:SELECTORS")][:2] == ["select", "poll"]
+    assert [name for _, name, _ in load("logs:REFUSED")] == ["shutdown"]
+    assert {type(native).__name__ for native in load("randomness:NATIVES")} == {"Native"}
