@@ -296,9 +296,17 @@ class Raft(LeaderRole):
         """Return the leader's commit index, capped at the last entry that `message` proves to match."""
         return min(message.commit, message.previous + len(message.entries))
 
+    def _reject_old_term(self, sender: str, index: int) -> None:
+        """Send the current term to the leader of an earlier one.
+
+        The reply does not echo the round.  The sender may have restarted and won the current term since, and then counts rounds from 1
+        again.  It would take the old round for an answer to heartbeats that it has not sent yet.
+        """
+        self._messages.append((sender, AppendReply(self.term, False, index, 0)))
+
     def _on_append(self, sender: str, message: Append) -> None:
         if message.term < self.term:
-            self._messages.append((sender, AppendReply(self.term, False, message.previous, message.round)))
+            self._reject_old_term(sender, message.previous)
             return
         if not self.accept_leader(sender, message.term):
             return
@@ -325,7 +333,7 @@ class Raft(LeaderRole):
 
     def _on_install_snapshot(self, sender: str, part: InstallSnapshot) -> None:
         if part.term < self.term:
-            self._messages.append((sender, AppendReply(self.term, False, part.index, part.round)))
+            self._reject_old_term(sender, part.index)
             return
         if not self.accept_leader(sender, part.term):
             return

@@ -39,7 +39,7 @@ class RaftMessage(msgspec.Struct, frozen=True, array_like=True):
 class Append(RaftMessage, frozen=True, array_like=True):
     """The leader's AppendEntries request: the entries after (`previous`, `previous_term`) and the commit index.
 
-    `round` numbers the leader's heartbeat rounds.  The reply echoes it, which lets the leader confirm reads.
+    `round` numbers the leader's heartbeat rounds.  A reply in the same term echoes it, which lets the leader confirm reads.
     """
 
     previous: int

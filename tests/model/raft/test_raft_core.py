@@ -234,7 +234,7 @@ def test_a_follower_commits_no_further_than_the_message_shows_it_to_agree():
 
 def test_a_deposed_leaders_append_is_refused_with_the_new_term():
     raft = member(term=5)
-    assert reply(raft, 0, "n2", Append(4, 0, 0, 0, 1)) == AppendReply(5, False, 0, 1)
+    assert reply(raft, 0, "n2", Append(4, 0, 0, 0, 1)) == AppendReply(5, False, 0, 0)
     assert raft.leader is None
 
 

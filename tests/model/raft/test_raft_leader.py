@@ -8,6 +8,7 @@ from killpoint.model.raft import (
     AppendReply,
     Config,
     Entry,
+    InstallSnapshot,
     Read,
     VoteReply,
 )
@@ -161,6 +162,22 @@ def test_a_read_waits_for_a_round_that_began_after_it():
     assert raft.take_effects() is None
     raft.receive(1.02, "n3", AppendReply(1, False, 1, 2, 0, 0))  # any reply in the current term confirms leadership, even a rejection
     assert raft.take_effects().reads == [Read(7, 1)]
+
+
+@pytest.mark.parametrize("late", [Append(1, 1, 1, 1, 50), InstallSnapshot(1, 1, 1, 50, 0, 0, b"")])
+def test_the_rejection_of_a_message_from_before_a_restart_confirms_no_read_and_accuses_no_follower(late):
+    raft = elect(member([1]))  # it has restarted since term 1, so its rounds count from 1 again
+    raft.receive(1.0, "n2", AppendReply(2, True, 2, 1))
+    raft.take_effects()
+    follower = member([1, 2])
+    follower.receive(1.0, "n2", late)
+    (rejection,) = replies(follower)
+    raft.receive(1.01, "n2", rejection)
+    assert replies(raft) == []
+    raft.read(1.02, 7)
+    raft.take_effects()
+    raft.receive(1.03, "n3", AppendReply(2, True, 2, 1))
+    assert raft.confirmed_round() == 1
 
 
 def test_a_read_waits_for_a_commit_in_the_current_term():
