@@ -11,9 +11,10 @@ from __future__ import annotations
 
 import shlex
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
+from types import MappingProxyType
 
 import msgspec
 
@@ -151,11 +152,12 @@ def shrink_and_save(
     name: str,
     saved: Callable[[Path], None] = lambda _path: None,
     original: Path | None = None,
+    notes: Mapping[str, str] = MappingProxyType({}),
 ) -> Finding:
     """Save a failure, shrink it within the time limit, save the result, and confirm it in a fresh process.
 
     `saved` is called with the path of the temporary file, which exists until the final file is written.  `original` is a file
-    that already has the failure, so that no copy is needed.
+    that already has the failure, so that no copy is needed.  `notes` are stored in the final file.
 
     Raises:
         OSError: The folder is not writable.
@@ -174,7 +176,7 @@ def shrink_and_save(
     if copy is not None and shrunk.schedule == first.schedule:
         copy.unlink()
         copy = None
-    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=copy)
+    path = save(shrunk.record, scenario, folder, name, upcoming=shrunk.next, original=copy, notes=notes)
     draft.path.unlink(missing_ok=True)
     original = original or copy
     if not shrinker.interrupted():

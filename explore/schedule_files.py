@@ -41,7 +41,16 @@ def file_name(name: str, record: Record | str, suffix: str = ".json") -> str:
     return f"{sanitize_name(name) or 'schedule'}-{digest[:8]}{suffix}"
 
 
-def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, upcoming: int = 0, original: Path | None = None) -> Path:
+def save(
+    record: Record,
+    scenario: type[Scenario],
+    folder: Path,
+    name: str,
+    *,
+    upcoming: int = 0,
+    original: Path | None = None,
+    notes: Mapping[str, str] = MappingProxyType({}),
+) -> Path:
     """Write the schedule and failure of a run to a file in `folder`, and return its path.
 
     `upcoming` is the step at which shrinking should resume.  `original` is the file of the run before it was shrunk.
@@ -50,7 +59,9 @@ def save(record: Record, scenario: type[Scenario], folder: Path, name: str, *, u
         OSError: The folder is not writable.
     """
     path = folder / file_name(name, record)
-    notes = {STEP: str(upcoming)} if upcoming else {}
+    notes = dict(notes)
+    if upcoming:
+        notes[STEP] = str(upcoming)
     if original is not None:
         notes[FIRST] = original.name
     write_failure(path, record, scenario, notes)

@@ -76,7 +76,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         AuthorError: a property, fault or nemesis raised an exception.  The message names the schedule.
     """
     config.options.notes["seed"] = str(config.seed)
-    progress = Progress(config, kind.expected())
+    progress = Progress(config, kind.expected(), kind._background_switch)
     tally = progress.tally
     found: StepsFailure | Record | None
     try:
@@ -91,7 +91,7 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
     if isinstance(found, StepsFailure):
-        return report_steps(reporter, found)
+        return report_steps(reporter, found, shrinks=config.has_phase(Phase.shrink))
     if found is not None:
         try:
             if config.has_phase(Phase.shrink):

@@ -13,8 +13,11 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
 
 from ..explore.generate import calibrate
+from ..explore.nemeses.base import BACKGROUND, Nemesis
+from ..explore.nemeses.chains import held_messages
 from ..explore.nemeses.context import fault_mix
 from ..explore.nemeses.keys import KeyDrawer
+from ..explore.nemeses.selection import is_built_in, select
 from ..explore.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
@@ -23,7 +26,7 @@ from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, any_key, unique
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
 from .cluster import Cluster
-from .cluster_strategies import FaultDrawer, Step, keys, measure
+from .cluster_strategies import FaultDrawer, Step, draw_noisy_header, keys, measure
 from .machine import BaseMachine
 from .schedule_strategy import uniform_integers
 
@@ -68,10 +71,12 @@ class ClusterMachine(BaseMachine):
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
     not apply does nothing here, so that Hypothesis can delete any step while it shrinks.
 
-    `inject_at` and `inject_chain` leave out the faults and calls of a rule that is overridden or removed.
+    `inject_at` and `inject_chain` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
+    `inject_background`, the machine injects only the kinds of fault in the mix.
     """
 
     _opening_rule = "start"
+    _background_switch = "`inject_background = None`"
 
     def __init_subclass__(cls) -> None:
         """Add the rules that fit the scenario."""
@@ -84,7 +89,9 @@ class ClusterMachine(BaseMachine):
     def __init__(self) -> None:
         super().__init__()
         self._stolen: list[str] = []
-        if currently_in_test_context() and (_is_generated(self.inject_at) or _is_generated(self.inject_chain)):
+        self._background_end = 0.0
+        drawn_rules = (self.inject_at, self.inject_chain, self.inject_background)
+        if currently_in_test_context() and any(map(_is_generated, drawn_rules)):
             measure(self.scenario)
 
     @cached_property
@@ -108,7 +115,14 @@ class ClusterMachine(BaseMachine):
                 tally.operations.pop(name, None)
         return tally
 
-    def start(self, budget: str = QUORUM_SAFE, noisy: bool = False, settings: Mapping[str, Value] | None = None, variant: int = 0) -> None:
+    def start(
+        self,
+        budget: str = QUORUM_SAFE,
+        noisy: bool = False,
+        settings: Mapping[str, Value] | None = None,
+        variant: int = 0,
+        noise_variant: int | None = None,
+    ) -> None:
         """Start the cluster.  Hypothesis calls this once, before the other rules.
 
         Args:
@@ -116,9 +130,21 @@ class ClusterMachine(BaseMachine):
             noisy: Add random delays, and lose, duplicate and reorder some messages.
             settings: Values for the scenario's `settings`.
             variant: The seed for the random choices of hosts and of the noise.
+            noise_variant: Draw the kinds and amounts of noise as `explore` does, including late timers and preemptions of threads.
+
+        Raises:
+            ScenarioError: both `noisy` and `noise_variant` are given, or there is no such budget.
         """
-        noise = NOISE if noisy else None
-        cluster = Cluster(self.scenario, seed=variant, mutant=self.mutant, settings=settings, noise=noise, budget=budget)
+        if noisy and noise_variant is not None:
+            raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
+        if noise_variant is None:
+            noise = NOISE if noisy else None
+            cluster = Cluster(self.scenario, seed=variant, mutant=self.mutant, settings=settings, noise=noise, budget=budget)
+        elif budget not in BUDGETS:
+            raise ScenarioError(f"budget {budget!r} is neither quorum-safe nor unlimited")
+        else:
+            header = draw_noisy_header(self.scenario, self.mutant, noise_variant)
+            cluster = Cluster.from_schedule(self.scenario, header.replace(seed=variant, settings=dict(settings or {}), budget=budget))
         self._open(cluster, simplest=not variant)
 
     def advance(self, seconds: float) -> None:
@@ -243,6 +269,17 @@ class ClusterMachine(BaseMachine):
             elif cluster._session.is_idle(action.client):
                 cluster._start(action.operation, action.client, dict(action.arguments))
 
+    def inject_background(self, background: Mapping[str, Fault]) -> None:
+        """Inject faults that last through the next steps, such as late messages and a slow disk.  Each ends after its duration.
+
+        Args:
+            background: The faults, by the name of the background nemesis that has drawn each.
+        """
+        self._nemeses = tuple(dict.fromkeys([*self._nemeses, *background]))
+        for fault in background.values():
+            self._background_end = max(self._background_end, self.cluster.now + fault.duration)
+            self.cluster.inject(fault)
+
 
 def _is_generated(member: object) -> bool:
     return getattr(member, _GENERATED, False)
@@ -275,8 +312,9 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     hosts = st.sampled_from([*scenario.hosts, *scenario.roles])
     budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
     settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in scenario.settings.items()})
+    noise_variants = st.booleans().flatmap(lambda noisy: uniform_integers() if noisy else st.none())
     rules = [
-        initialize(budget=budgets, noisy=st.booleans(), settings=settings, variant=uniform_integers())(base.start),
+        initialize(budget=budgets, noise_variant=noise_variants, settings=settings, variant=uniform_integers())(base.start),
         rule(seconds=st.sampled_from(DURATIONS))(base.advance),
         *(_call_rule(spec) for spec in scenario.mutant(cls.mutant).operations().values() if spec.weight > 0),
     ]
@@ -319,9 +357,19 @@ def _nemesis_rules(cls: type[ClusterMachine], mix: FaultMix, with_rules: Sequenc
             kinds.append(kind)
     if not kinds:
         return []
-    drawer = FaultDrawer(cls.scenario, cls.mutant, kinds)
-    rules = [rule(step=drawer.steps())(ClusterMachine.inject_at)]
     scenario = cls.scenario.mutant(cls.mutant)
+    backgrounds: list[Nemesis] = []
+    holds_messages = False
+    if _is_standard(cls, "inject_background") and not getattr(cls.scenario, "chosen_faults", False):
+        nemeses = select(scenario).named()
+        backgrounds = [each for name, each in nemeses.items() if each.part == BACKGROUND and is_built_in(name)]
+        holds_messages = held_messages.name in nemeses
+    drawer = FaultDrawer(cls.scenario, cls.mutant, kinds, holds_messages=holds_messages)
+    rules = [rule(step=drawer.steps())(ClusterMachine.inject_at)]
+    if backgrounds:
+        # Overlapping duplicates would multiply, and flood a protocol that answers every message.
+        after_the_last = precondition(lambda state: state.cluster.now >= state._background_end)
+        rules.append(after_the_last(rule(background=drawer.backgrounds(backgrounds))(ClusterMachine.inject_background)))
     if scenario._draws_calls() and scenario._duration() is None:
         operations = {name: spec for name, spec in scenario.operations().items() if _is_standard(cls, f"call_{name}")}
         chains = st.runner().flatmap(lambda state: drawer.chains(operations, state._key_drawer))

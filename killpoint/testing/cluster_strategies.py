@@ -1,4 +1,4 @@
-"""The strategies through which `ClusterMachine` draws faults and keys with the generator's own code."""
+"""The strategies through which `ClusterMachine` draws faults, noise and keys with the generator's own code."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ..explore.arguments import draw_argument
-from ..explore.generate import calibrate
-from ..explore.nemeses.chains import chains
+from ..explore.generate import calibrate, draw_schedule
+from ..explore.nemeses.base import Nemesis
+from ..explore.nemeses.chains import chains, held_messages
 from ..explore.nemeses.context import Context
 from ..explore.nemeses.evidence import read_again
 from ..explore.nemeses.keys import KeyDrawer
@@ -22,10 +23,10 @@ from ..explore.nemeses.poisson import poisson
 from ..properties.history import Value
 from ..sim.fault import Fault
 from ..sim.scenario import OperationSpec, Scenario, any_key, unique
-from ..sim.schedule import Action, Boundary, Call, Inject, Trigger
+from ..sim.schedule import Action, Boundary, Call, Inject, Schedule, Trigger
 from .hypothesis_adapter import WeightedStrategy
 
-__all__ = ["FaultDrawer", "Step", "keys", "measure"]
+__all__ = ["FaultDrawer", "Step", "draw_noisy_header", "keys", "measure"]
 
 Step: TypeAlias = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
@@ -37,12 +38,22 @@ MOST_CALLS = 40
 """The most calls during one chain."""
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
+HELD = 0.5
+"""The share of chains whose partitions may hold their messages instead of dropping them."""
+BACKGROUND_SHARE = 0.5
+"""The probability that a background nemesis takes part in one step of the rule `inject_background`."""
 
 
 def measure(scenario: type[Scenario]) -> None:
     """Take the measurements that drawing a fault needs.  They run the scenario, so take them before a cluster starts."""
     calibration = calibrate(scenario)
     _ = calibration.points, calibration.failover
+
+
+def draw_noisy_header(scenario: type[Scenario], mutant: str | None, seed: int) -> Schedule:
+    """Return a schedule without actions that has the noise and the planned preemptions of a generated one."""
+    drawn = draw_schedule(calibrate(scenario), seed, 0, mutant=mutant).schedule
+    return drawn.replace(actions=(), calm_at=0.0, until_return=False, servers=())
 
 
 def keys(drawer: KeyDrawer, spec: OperationSpec, name: str) -> st.SearchStrategy[Value]:
@@ -62,9 +73,10 @@ class _Built(WeightedStrategy[Any]):
 
 
 class FaultDrawer:
-    """Draws faults of these `kinds` from the nemeses."""
+    """Draws faults of these `kinds` from the nemeses.  If `holds_messages`, a chain may replace its partitions with `Hold`."""
 
-    def __init__(self, scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind]) -> None:
+    def __init__(self, scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind], *, holds_messages: bool) -> None:
+        self._holds_messages = holds_messages
         self._scenario = scenario
         self._mutant = mutant
         self._kinds = list(kinds)
@@ -76,6 +88,22 @@ class FaultDrawer:
     def chains(self, operations: Mapping[str, OperationSpec], drawer: KeyDrawer) -> st.SearchStrategy[list[Action]]:
         """Return a strategy for one chain of faults, and the calls of `operations` that cause its events.  Times count from 0."""
         return _Built(partial(self._draw_chain, operations, drawer))
+
+    def backgrounds(self, nemeses: Sequence[Nemesis]) -> st.SearchStrategy[dict[str, Fault]]:
+        """Return a strategy for the faults of some of these built-in background nemeses, by the name of each."""
+        return _Built(partial(self._draw_background, nemeses))
+
+    def _draw_background(
+        self, nemeses: Sequence[Nemesis], draw: Callable[..., Any], draw_boolean: Callable[[float], bool]
+    ) -> dict[str, Fault]:
+        ctx = self._make_context(draw(SEEDS))
+        background = {}
+        for nemesis in nemeses:
+            for action in nemesis(ctx) or ():
+                assert isinstance(action, Inject)
+                if draw_boolean(BACKGROUND_SHARE):
+                    background[nemesis.name] = action.fault
+        return background
 
     def _draw_step(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Step:
         ctx = self._make_context(draw(SEEDS))
@@ -93,6 +121,8 @@ class FaultDrawer:
     ) -> list[Action]:
         ctx = self._make_context(draw(SEEDS))
         actions = list(_take_first_chain(chains(ctx) or ()))
+        if self._holds_messages and draw_boolean(HELD):
+            actions = list(held_messages(ctx, actions) or actions)
         injections = [each for each in actions if isinstance(each, Inject) and draw_boolean(KEPT)]
         calls = [each for each in actions if isinstance(each, Call)]
         # One number for all calls shrinks in a few runs.  Deleting a single call would usually move the events that the faults wait for.

@@ -29,7 +29,8 @@ def events_of(record: Record) -> Iterator[str]:
 class Progress:
     """The runs of one test so far.  `tally` starts with the faults, operations and conditions that the scenario declares."""
 
-    def __init__(self, config: Config, tally: Tally) -> None:
+    def __init__(self, config: Config, tally: Tally, background_switch: str) -> None:
+        self._background_switch = background_switch
         self.config = config
         self.tally = tally
         self.statistics = Statistics()
@@ -76,7 +77,7 @@ class Progress:
             idle.append(self._describe_shortfall())
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
-        notes["background"] = tally.describe_background("the scenario's `nemesis` or --killpoint-nemesis NAMES")
+        notes["background"] = tally.describe_background(self._background_switch)
         notes["shared"] = "".join(describe_shared_state(tally.shared_state))
         if not failed:
             notes["checked"] = describe_judged(tally.judged)

@@ -18,7 +18,7 @@ from .config import Config
 from .errors import PropertyFailedError
 from .reports import Reporter
 from .stateful import STEPS, StepsFailure, replay_steps
-from .step_reports import report_steps
+from .step_reports import report_replayed_steps
 
 if TYPE_CHECKING:
     from .machine import BaseMachine
@@ -93,7 +93,7 @@ class Regressions:
         if STEPS in filed.made_by and kind.is_stateful():
             outcome = replay_steps(kind, self._config, filed.made_by[STEPS])
             if isinstance(outcome, StepsFailure):
-                return report_steps(self._reporter, outcome, saved.path)
+                return report_replayed_steps(self._reporter, outcome, saved)
             if outcome is not None and filed.failure is None:  # a rule or invariant failed, which the schedule alone cannot show
                 stale = f"its steps cannot be repeated, because {outcome}, so it no longer tests anything."
         if saved.record.failure is None:

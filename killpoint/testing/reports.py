@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from pathlib import Path
 
@@ -40,14 +40,15 @@ class Reporter:
     again: str = ""
     notes: list[str] = field(default_factory=list)
 
-    def shrink(self, record: Record, *, announce: bool = True) -> Finding:
+    def shrink(self, record: Record, *, announce: bool = True, file_notes: Mapping[str, str] | None = None) -> Finding:
         """Save, shrink, confirm and explain a failing run.  If `announce`, print a notice before shrinking."""
 
         def tell(path: Path) -> None:
             if announce:
                 self.options.tell(format_saved_notice(path, record))
 
-        return shrink_and_save(self.scenario, Shrinker(self.scenario, record), folder=self.options.folder, name=self.name, saved=tell)
+        shrinker = Shrinker(self.scenario, record)
+        return shrink_and_save(self.scenario, shrinker, folder=self.options.folder, name=self.name, saved=tell, notes=file_notes or {})
 
     def report_shrunk(self, record: Record) -> PropertyFailedError:
         """Shrink a failing run, and return its report."""

@@ -7,35 +7,65 @@ from pathlib import Path
 
 from ..explore.campaign.loop import pin_failure
 from ..explore.explain.failure import explain_failure
+from ..explore.regressions import SavedFailure
 from ..explore.schedule_files import file_name
 from ..report.text import conditions_text, failing_lines, schedule_lines
 from ..sim.record import Record
+from ..sim.schedule import Schedule
 from .errors import PropertyFailedError
 from .reports import Reporter
 from .scripts import save_script
 from .stateful import STEPS, StepsFailure
 
-__all__ = ["report_steps"]
+__all__ = ["report_replayed_steps", "report_steps"]
 
 
-def report_steps(reporter: Reporter, failure: StepsFailure, path: Path | None = None) -> BaseException:
-    """Describe a failing example, and save it unless it came from `path`.
+def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) -> BaseException:
+    """Save and describe a failing example.
 
-    A user's own exception keeps its type and traceback.  The schedule and the commands become a note on it.
+    Hypothesis cannot take a chain or the noise apart.  If `shrinks` and a property has failed, Killpoint's shrinker does that afterwards.
     """
-    error, run, options = failure.error, failure.run, reporter.options
-    if isinstance(run, Record):
+    error, run = failure.error, failure.run
+    notes = {STEPS: failure.steps} if failure.steps else {}
+    if not isinstance(run, Record):
+        name = file_name(reporter.name, f"{crc32(failure.steps.encode()):08x}")
+    else:
+        is_reducible = run.pinned is not None or bool(run.schedule.noise)
         run = pin_failure(run, reporter.scenario)
-    if path is None:
-        path = options.folder / file_name(reporter.name, run.digest if isinstance(run, Record) else f"{crc32(failure.steps.encode()):08x}")
-        save_script(path, run, reporter.scenario, {STEPS: failure.steps} if failure.steps else {})
+        if shrinks and is_reducible and isinstance(error, PropertyFailedError):
+            finding = reporter.shrink(run, file_notes=notes)
+            lines = [*_list_reason_and_steps(finding.record, error), *finding.summary_lines(evidence=False)]
+            return reporter.make_error(lines, finding.path, finding.record)
+        name = file_name(reporter.name, run)
+    path = reporter.options.folder / name
+    save_script(path, run, reporter.scenario, notes)
+    return _describe(reporter, error, run, path)
+
+
+def report_replayed_steps(reporter: Reporter, failure: StepsFailure, saved: SavedFailure) -> BaseException:
+    """Describe an example whose saved steps fail again.  Show the file's schedule if it fails alike, because it may be shorter."""
+    run = failure.run
+    if isinstance(run, Record):
+        verdict, filed = run.failure, saved.record.failure
+        is_alike = verdict is not None and filed is not None and verdict.signature == filed.signature
+        run = saved.record if is_alike else pin_failure(run, reporter.scenario)
+    return _describe(reporter, failure.error, run, saved.path)
+
+
+def _describe(reporter: Reporter, error: BaseException, run: Record | Schedule, path: Path) -> BaseException:
+    """Return the exception to raise.  A user's own one keeps its type and traceback, and gets the schedule and the commands as a note."""
     lines = []
     if isinstance(run, Record):
         lines = explain_failure(run, reporter.scenario).lines(f"Schedule ({conditions_text(run, seed=False)})", evidence=False)
         if isinstance(error, PropertyFailedError):
-            return reporter.make_error([*failing_lines(run), *getattr(error, "__notes__", ()), *lines], path, run)
+            return reporter.make_error([*_list_reason_and_steps(run, error), *lines], path, run)
     elif run.actions:
         lines = ["Schedule:", *schedule_lines(run)]
     error.add_note("\n".join([*lines, *reporter.list_commands(path)]))
-    options.notes.update(schedule=str(path), replay=options.replay_command(path))
+    reporter.options.notes.update(schedule=str(path), replay=reporter.options.replay_command(path))
     return error
+
+
+def _list_reason_and_steps(run: Record, error: PropertyFailedError) -> list[str]:
+    """Return the lines that explain the violation, and the steps that Hypothesis has noted on the error."""
+    return [*failing_lines(run), *getattr(error, "__notes__", ())]

@@ -1,11 +1,11 @@
-"""`ClusterMachine` gets the generator's faults and keys."""
+"""`ClusterMachine` gets the generator's faults, noise and keys."""
 
 from pathlib import Path
 
 import pytest
 from hypothesis import Phase, settings
 from hypothesis import strategies as st
-from hypothesis.stateful import invariant, rule
+from hypothesis.stateful import initialize, invariant, rule
 from small_systems import Correct
 
 import killpoint
@@ -15,15 +15,17 @@ from killpoint import (
     Inject,
     PropertyFailedError,
     Scenario,
+    ScenarioError,
     Trigger,
     any_key,
     faults,
+    nemeses,
     operation,
     planted,
     unique,
 )
 from killpoint.explore.options import ExploreOptions, use
-from killpoint.properties import KeyValue, Linearizable
+from killpoint.properties import KeyValue, Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.schedule import follows_read_back
 from killpoint.testing.progress import Progress
@@ -88,8 +90,10 @@ class Steps(ClusterMachine):
 def explore(kind, examples, *, steps=20, shrinks=False):
     phases = [Phase.generate, Phase.shrink] if shrinks else [Phase.generate]
     kind.TestCase.settings = settings(settings.get_profile("default"), database=None, stateful_step_count=steps, phases=phases)
-    with use(ExploreOptions(seed=1, examples=examples)):
+    options = ExploreOptions(seed=1, examples=examples)
+    with use(options):
         kind.TestCase("runTest").runTest()
+    return options.notes
 
 
 @pytest.fixture
@@ -116,8 +120,16 @@ def test_a_chain_finds_a_crash_during_recovery_and_is_saved_as_ordinary_actions(
     replayed = killpoint.load(caught.value.path)
     assert replayed.identical
     injected = list_faults(replayed.schedule)
-    assert len(injected) >= 2
+    assert len(injected) == 2
+    assert len(replayed.schedule.actions) <= 4
     assert not any(isinstance(action.boundary, Trigger) for action in injected)
+    assert "Shrunk from" in str(caught.value)
+
+    with pytest.raises(PropertyFailedError) as again:
+        explore(Planted, 500, steps=3, shrinks=True)
+    assert again.value.path.samefile(caught.value.path)
+    assert [line for line in str(again.value).splitlines() if line.startswith("state.")] == steps
+    assert again.value.record.digest == caught.value.record.digest
 
 
 @pytest.mark.slow
@@ -133,7 +145,7 @@ def test_faults_between_steps_miss_the_crash_during_recovery():
 def test_the_correct_store_passes_with_chains_and_both_kinds_of_keys_and_its_runs_replay(records):
     explore(Steps, 30)
     injected = list_faults(*(record.schedule for record in records))
-    assert {action.fault.kind() for action in injected} == {"kill"}
+    assert {action.fault.kind() for action in injected} == {"kill", "duplicate", "reorder", "slow-disk"}
     assert any(isinstance(action.boundary, Trigger) for action in injected)
     assert any(map(follows_read_back, injected))
     written = [[call.arguments["key"] for call in record.schedule.actions if getattr(call, "operation", "") == "put"] for record in records]
@@ -150,6 +162,7 @@ def test_chains_obey_the_budget(records):
     class Safe(Steps):
         scenario = type("Fragile", (Store,), {"tolerates": 0})
         budget = "quorum-safe"
+        inject_background = None
 
     explore(Safe, 9)
     effects = {strike.effect for record in records for strike in record.strikes}
@@ -160,7 +173,7 @@ def test_chains_obey_the_budget(records):
 def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
     class Gentle(ClusterMachine):
         scenario = Correct
-        call_write = None
+        call_write = inject_background = None
 
         @rule(host=st.just("n3"))
         def pause(self, host):
@@ -175,7 +188,7 @@ def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
 
 def test_a_failed_invariant_saves_the_faults_that_struck():
     class Watched(Steps):
-        inject_at = None
+        inject_at = inject_background = None
 
         @invariant()
         def no_chain_has_struck(self):
@@ -187,3 +200,84 @@ def test_a_failed_invariant_saves_the_faults_that_struck():
     injected = list_faults(codec.read(path, Store).schedule)
     assert injected
     assert not any(isinstance(action.boundary, Trigger) for action in injected)
+
+
+def list_kinds(records):
+    return {action.fault.kind() for action in list_faults(*(record.schedule for record in records))}
+
+
+def test_background_faults_and_held_messages_join_the_mix_and_the_summary_names_their_switch(records):
+    class Disturbed(ClusterMachine):
+        scenario = Correct
+
+    notes = explore(Disturbed, 27)
+    assert {"duplicate", "partial-broadcast", "hold"} <= list_kinds(records)
+    assert "`inject_background = None`" in notes["background"]
+
+
+@pytest.mark.parametrize(
+    "body", [{"inject_background": None}, {"scenario": type("Chosen", (Correct,), {"nemesis": nemeses.poisson})}], ids=["rule", "nemesis"]
+)
+def test_only_the_mix_is_injected_without_the_background_rule_or_with_another_nemesis(records, body):
+    notes = explore(type("Plain", (ClusterMachine,), {"scenario": Correct, **body}), 18)
+    assert list_kinds(records) <= {"pause", "resume", "partition", "heal"}
+    assert not notes.get("background")
+
+
+async def apply_every_request(host):
+    value = None
+    while True:
+        message = await host.receive()
+        if message.body[0] == "put":
+            value = message.body[1]
+        message.reply(value)
+
+
+class Repeating(Scenario):
+    """A duplicate of a write is applied again, which shows only if another write has come between."""
+
+    hosts = {"db": apply_every_request}  # noqa: RUF012
+    faults = faults.pauses()
+    properties = (Linearizable(Register()),)
+
+    @operation(value=unique)
+    async def write(self, client, value):
+        await client.request("db", ("put", value), timeout=1.0)
+
+    @operation()
+    async def read(self, client):
+        return await client.request("db", ("get",), timeout=1.0)
+
+
+@pytest.mark.slow
+def test_a_late_duplicate_exposes_a_write_that_is_not_idempotent():
+    class Quiet(ClusterMachine):
+        scenario = Repeating
+        inject_at = inject_chain = None
+
+        @initialize(variant=st.integers(1, 2**32))
+        def start(self, variant):
+            super().start(variant=variant)
+
+    explore(type("Undisturbed", (Quiet,), {"inject_background": None}), 100, steps=50)
+    with pytest.raises(PropertyFailedError, match="duplicate"):
+        explore(Quiet, 300, steps=50)
+
+
+def test_a_noise_variant_gives_the_noise_of_generated_schedules_and_the_run_replays():
+    noises = []
+    for seed in range(60):
+        state = Steps()
+        state.start(variant=5, noise_variant=seed)
+        state.cluster.start("put", key="x")
+        state.teardown()
+        schedule = state.cluster.schedule
+        assert Cluster.from_schedule(Store, schedule)._finish().digest == state.cluster._record.digest
+        noises.append(schedule.noise)
+    assert all(any(getattr(noise, kind) for noise in noises) for kind in ("latency", "loss", "tcp", "threads", "timers", "jobs"))
+
+
+@pytest.mark.parametrize(("arguments", "cause"), [({"noisy": True}, "leave out one"), ({"budget": "safe"}, "'safe' is neither")])
+def test_start_refuses_arguments_that_it_would_ignore(arguments, cause):
+    with pytest.raises(ScenarioError, match=cause):
+        Steps().start(noise_variant=1, **arguments)

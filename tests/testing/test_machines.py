@@ -297,8 +297,9 @@ def test_the_rules_follow_the_scenario_and_can_be_removed():
         scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks()})
         call_write = None
 
-    assert rules_of(Steps) == {"advance", "call_read", "call_write", "pause", "resume", "partition", "heal", "inject_at", "inject_chain"}
-    assert rules_of(Other) == {"advance", "call_read", "kill", "kill_at", "restart", "inject", "inject_at", "inject_chain"}
+    drawn = {"inject_at", "inject_background", "inject_chain"}
+    assert rules_of(Steps) == {"advance", "call_read", "call_write", "pause", "resume", "partition", "heal", *drawn}
+    assert rules_of(Other) == {"advance", "call_read", "kill", "kill_at", "restart", "inject", *drawn}
     assert "clock-" in run_test(Other, examples=10)["struck"]
 
 
