@@ -33,7 +33,7 @@ def run(options: Namespace) -> int:
         raise UsageError("--host names the host that the debugger stops in: add --break-at T or --pdb")
     if debugs and options.json:
         raise UsageError("--json cannot be combined with --break-at or --pdb, because the debugger writes to standard output")
-    options.heartbeat.begin("the run")
+    options.heartbeat.begin("replaying the schedule")
     # A prompt would break the JSON document.  With a debugger option, the second run is the one that stops.
     with ignoring_breakpoints() if debugs or options.json else host_breakpoints():
         replayed = load_variant(options.file, options)

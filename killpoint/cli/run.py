@@ -43,7 +43,7 @@ def run(options: Namespace) -> int:
     interrupted = False
     if options.real is None:
         drawn = options.html is not None
-        options.heartbeat.begin("the run")
+        options.heartbeat.begin("running the schedule")
         record = run_simulated(schedule, scenario, trace=drawn, trace_to=None if drawn else ClientSendTrace())
         report = explain_failure(record, scenario)
     else:
