@@ -9,6 +9,7 @@ import re
 import tempfile
 import unittest
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
+from contextlib import ExitStack
 from functools import cache, partial
 from pathlib import Path
 from types import SimpleNamespace
@@ -59,6 +60,7 @@ class MarkedItem:
     def __init__(self, item: pytest.Function) -> None:
         self._item = item
         self._fixtures: list[PerRunFixture] = []
+        self._until_done = ExitStack()
         self.originals: dict[pytest.FixtureDef[Any], tuple[Callable[..., Any], tuple[str, ...]]] = {}
         self.failure: PropertyFailedError | None = None
         self.suspicion: str | None = None
@@ -87,6 +89,10 @@ class MarkedItem:
 
     def run(self) -> None:
         """Explore the test, and raise its failure.  Under `--killpoint-all`, skip an unmarked test that cannot be explored."""
+        with self._until_done:
+            self._explore()
+
+    def _explore(self) -> None:
         item = self._item
         explicit = item.get_closest_marker("killpoint") is not None
         try:
@@ -169,7 +175,8 @@ class MarkedItem:
         if isinstance(instance, unittest.TestCase):
             function, arguments = partial(_run_case, instance), {}
         factory = PerRunFixture("tmp_path_factory", _move_temporary_folders, {"config": item.config})
-        fixtures = (factory, *copy_databases(item, self._fixtures), *self._fixtures)
+        databases = self._until_done.enter_context(copy_databases(item, self._fixtures))
+        fixtures = (factory, *databases, *self._fixtures)
         if instance is None:
             return Body(function, arguments, fixtures)
         return Body(function, arguments, fixtures, partial(_restore_attributes, instance, dict(vars(instance))))

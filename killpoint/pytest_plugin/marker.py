@@ -67,6 +67,10 @@ def pytest_remember_fixture(fixturedef: pytest.FixtureDef[Any], request: pytest.
 @pytest.hookimpl(tryfirst=True)
 def pytest_fixture_setup(fixturedef: pytest.FixtureDef[Any], request: Any) -> object:
     """Return a placeholder for a fixture that each run sets up itself, and None for any other."""
+    if fixturedef.argname == "django_db_setup" and request.config.pluginmanager.has_plugin("killpoint-loader"):
+        from .django_databases import use_private_files  # noqa: PLC0415  # heavy
+
+        use_private_files(request.config)
     marked = request.node.stash.get(MARKED, None)
     if marked is None:
         return None
