@@ -24,7 +24,7 @@ __all__ = ["copy_databases", "use_private_files"]
 
 __tracebackhide__ = True
 
-_FOLDER = "/tmp/django"  # noqa: S108  # on the host's disk
+_FOLDER = "/var/lib/django"  # on the host's disk
 
 
 def use_private_files(config: pytest.Config) -> None:
