@@ -143,19 +143,18 @@ def _collect_partial(pool: Pool, submitted: list[_Row]) -> Iterator[tuple[int, B
 class _Watch:
     """A reporter of the workers' progress while a result is overdue."""
 
-    def __init__(self, size: int, clock: Callable[[], float] = time.monotonic) -> None:
+    def __init__(self, size: int) -> None:
         self._size = size
-        self._clock = clock
         self._since: dict[int, float] = {}
 
     def wait_for(self, wanted: Sequence[_Row], submitted: Sequence[_Row], stop: Callable[[], bool]) -> bool:
         """Wait for one of the `wanted` batches.  Return True when it is done, or False if `stop` returns True first."""
         self._record_starts(submitted)
-        due = self._clock() + PATIENCE
+        due = time.monotonic() + PATIENCE
         while not wait([future for _, _, future in wanted], LOOK_EVERY, FIRST_COMPLETED).done:
             if stop():
                 return False
-            if self._clock() >= due:
+            if time.monotonic() >= due:
                 self._record_starts(submitted)
                 tell("; ".join(self._describe_workers(submitted)))
                 due += 2 * PATIENCE
@@ -164,11 +163,11 @@ class _Watch:
     def _record_starts(self, submitted: Sequence[_Row]) -> None:
         """Record the start times of running batches.  Batches start in order, so the first `size` unfinished ones are running."""
         being_run = [start for start, _end, future in submitted if not future.done()][: self._size]
-        now = self._clock()
+        now = time.monotonic()
         self._since = {start: self._since.get(start, now) for start in being_run}
 
     def _describe_workers(self, submitted: Sequence[_Row]) -> Iterator[str]:
-        now = self._clock()
+        now = time.monotonic()
         ends = {start: end for start, end, _ in submitted}
         for number, (start, since) in enumerate(self._since.items(), 1):
             yield f"process {number}: schedules {start} to {ends[start] - 1} for {now - since:.0f} s"

@@ -48,7 +48,6 @@ class Saturation:
         )
         """The first read of a value that was never written, or None."""
         self.writer = [INITIAL_WRITER if one.writes else writers.get((one.key, one.value), INITIAL_WRITER) for one in self.nodes]
-        self._initial = found.initial
         self.before = Arbitration(len(self.nodes))
         self._successors: list[list[int]] = [[] for _ in self.nodes]
         names: dict[str, int] = {}
