@@ -9,7 +9,7 @@ Failed operations and pending reads are dropped.  A pending write may take effec
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Hashable, Iterable, Sequence
 from typing import NamedTuple
 
 from .._support.time_format import format_intervals
@@ -20,8 +20,9 @@ from ..models.kv import KeyValue
 from ..models.registers import CasRegister, Register
 from ..models.user_model import guard_specification
 from ..specification import Specification, SpecificationError, UnknownFunctionError, overridden
+from ..verdict import Evidence
 
-__all__ = ["Access", "RegisterAccesses", "extract_accesses", "format_noted_operations"]
+__all__ = ["Access", "RegisterAccesses", "build_evidence", "extract_accesses", "format_noted_operations"]
 
 
 class Access(NamedTuple):
@@ -112,3 +113,9 @@ def format_noted_operations(*rows: tuple[Operation, str]) -> tuple[str, ...]:
     """Format (operation, note) pairs as aligned lines, such as `c1 read() -> 3   0.100 s .. 0.141 s   note`."""
     times = format_intervals([operation for operation, _note in rows])
     return (*align_columns([(operation.describe(), when, note) for (operation, note), when in zip(rows, times, strict=True)]),)
+
+
+def build_evidence(kind: str, lines: Iterable[str], operations: Sequence[Operation]) -> Evidence:
+    """Return evidence that cites `operations`, with their invocations and completions as its events."""
+    events = tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)
+    return Evidence(kind, tuple(lines), tuple(one.id for one in operations), events)

@@ -38,8 +38,8 @@ from ..linearizability.specialized.result import NEVER, returned
 from ..models.registers import Register
 from ..models.revealing import find_revealing
 from ..specification import Specification
-from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import Access, RegisterAccesses, extract_accesses, format_noted_operations
+from ..verdict import Monitor, Status, Verdict
+from .accesses import Access, RegisterAccesses, build_evidence, extract_accesses, format_noted_operations
 
 __all__ = ["Regular", "Safe"]
 
@@ -157,9 +157,8 @@ def _select_operations(operations: Iterable[Operation], functions: frozenset[str
 
 def _build_verdict(name: str, violation: RegisterViolation) -> Verdict:
     lines = format_noted_operations(*violation.rows)
-    shown = dict.fromkeys(operation.id for operation, _note in violation.rows)
-    events = [event for one, _note in violation.rows for event in (one.invoked, one.completed) if event is not None]
-    return Verdict(name, Status.INVALID, violation.why, Evidence(violation.kind, lines, tuple(shown), tuple(dict.fromkeys(events))))
+    shown = {operation.id: operation for operation, _note in violation.rows}
+    return Verdict(name, Status.INVALID, violation.why, build_evidence(violation.kind, lines, [*shown.values()]))
 
 
 # -- weak check: each read separately -----------------------------------------------------------------

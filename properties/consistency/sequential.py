@@ -37,7 +37,7 @@ from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
 from ..specification import Refusal, Specification, SpecificationError, State, call_of
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import extract_accesses, format_noted_operations
+from .accesses import build_evidence, extract_accesses, format_noted_operations
 from .interleavings import Awaiting, Interleavings, Required
 from .saturation import Saturation
 
@@ -172,8 +172,7 @@ class SequentiallyConsistent:
         lines.append("So each of them would have to come before itself, in any order that respects the processes.")
         reasons = "; ".join(map(saturation.explain_edge, edges[:3]))
         why = f"{len(edges)} operations would each have to come before the next, in a cycle: {reasons}"
-        evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _collect_event_indices(operations))
-        return Verdict(self.name, Status.INVALID, why, evidence)
+        return Verdict(self.name, Status.INVALID, why, build_evidence("no-order", lines, operations))
 
     def _dead_end_verdict(self, search: Interleavings) -> Verdict:
         rows = [(one, self._describe_refusal(one, state)) for one, state in search.blocked_operations()]
@@ -189,8 +188,7 @@ class SequentiallyConsistent:
         # The decisive operation goes last.
         operations = [*placed, *(one for one, _why in reversed(rows[:SHOWN]))]
         why = "no order of the operations explains every result and respects each process"
-        evidence = Evidence("no-order", tuple(lines), tuple(one.id for one in operations), _collect_event_indices(operations))
-        return Verdict(self.name, Status.INVALID, why, evidence)
+        return Verdict(self.name, Status.INVALID, why, build_evidence("no-order", lines, operations))
 
     def _describe_refusal(self, operation: Operation, state: State) -> str:
         following = self.specification.step(state, call_of(operation))
@@ -222,7 +220,3 @@ def _is_legal(specification: Specification, order: Sequence[Operation]) -> bool:
             return False
         states[part] = following
     return True
-
-
-def _collect_event_indices(operations: Iterable[Operation]) -> tuple[int, ...]:
-    return tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)

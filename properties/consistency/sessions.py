@@ -49,7 +49,7 @@ from ..models.registers import Register
 from ..models.revealing import READING_TRANSACTIONS, RevealingOperations, find_revealing
 from ..specification import Specification, SpecificationError
 from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import RegisterAccesses, extract_accesses, format_noted_operations
+from .accesses import RegisterAccesses, build_evidence, extract_accesses, format_noted_operations
 from .nodes import ListOrder, SessionNode, build_transaction_nodes, infer_list_orders, register_nodes
 
 __all__ = ["GUARANTEES", "SessionGuarantee"]
@@ -192,8 +192,7 @@ class SessionGuarantee:
         if self.workload:
             decisive, who = "a transaction missed a write that it had to see", format_legend(operations, self.places(operations))
         lines = (*who, *dict.fromkeys(map(sessions.explain_edge, steps)), "So each of these would have to come before itself.")
-        events = tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)
-        evidence = Evidence(self.guarantee, lines, tuple(one.id for one in operations), events)
+        evidence = build_evidence(self.guarantee, lines, operations)
         # Two of the guarantees include monotonic reads, so report if that is the part that failed.
         broken = self.guarantee if sessions.cycle_needs_guarantee(edges) else f"{self.guarantee} is broken, as monotonic-reads"
         return Verdict(self.name, Status.INVALID, f"{broken} is broken: {decisive}", evidence)

@@ -35,8 +35,8 @@ from ..models.registers import Register
 from ..models.revealing import find_revealing
 from ..models.user_model import guard_specification
 from ..specification import Call, Refusal, Specification, SpecificationError, State, call_of
-from ..verdict import Evidence, Monitor, Status, Verdict
-from .accesses import Access, RegisterAccesses, extract_accesses, format_noted_operations
+from ..verdict import Monitor, Status, Verdict
+from .accesses import Access, RegisterAccesses, build_evidence, extract_accesses, format_noted_operations
 
 __all__ = ["BoundedStaleness", "KAtomic"]
 
@@ -255,9 +255,7 @@ class KAtomic:
         newer = f"{self.versions} newer value{' had' if self.versions == 1 else 's had'}"
         why = f"{read.describe()}: at least {newer} been written before it was called"
         why = why if len(rows) > 1 else f"{read.describe()}: {rows[0][1]}"
-        lines = format_noted_operations(*rows)
-        operations = [one for one, _note in rows]
-        evidence = Evidence(kind, lines, tuple(one.id for one in operations), _collect_event_indices(operations))
+        evidence = build_evidence(kind, format_noted_operations(*rows), [one for one, _note in rows])
         return Verdict(self.name, Status.INVALID, why, evidence)
 
 
@@ -322,10 +320,5 @@ def _invalid_verdict(
     assert analysis.deepest is not None
     explanation = explain(analysis.specification or specification, analysis.deepest, analysis.reason)
     known = {one.id: one for one in operations}
-    events = _collect_event_indices(known[number] for number in explanation.operations)
-    evidence = Evidence(kind, (*explanation.lines, *note), explanation.operations, events)
+    evidence = build_evidence(kind, (*explanation.lines, *note), [known[number] for number in explanation.operations])
     return Verdict(name, Status.INVALID, explanation.reason, evidence)
-
-
-def _collect_event_indices(operations: Iterable[Operation]) -> tuple[int, ...]:
-    return tuple(event for one in operations for event in (one.invoked, one.completed) if event is not None)
