@@ -143,16 +143,20 @@ class ProofSearch:
             if one in self._numbers and other in self._numbers:
                 yield (self._commit_event(one), self._begin_event(other)), EdgeCause(WW, history.explain_edge(one, other, WW))
 
+    def _index_writers(self) -> dict[Value, list[int]]:
+        writers: dict[Value, list[int]] = {}
+        for number in self._numbers:
+            for key in self._commits.writes[number]:
+                writers.setdefault(key, []).append(number)
+        return writers
+
     def _order_constraints(self) -> Iterator[Constraint]:
         """Yield the ordering constraints (see `polygraph.py`).
 
         There is one for each pair of a read and another writer of its key.  If the level uses snapshots, there is also one for each pair of
         writers of a key.
         """
-        writers: dict[Value, list[int]] = {}
-        for number in self._numbers:
-            for key in self._commits.writes[number]:
-                writers.setdefault(key, []).append(number)
+        writers = self._index_writers()
         for reader in self._numbers:
             for key, writer in dict.fromkeys(self._commits.reads[reader]):
                 for other in writers.get(key, ()):
@@ -164,10 +168,7 @@ class ProofSearch:
 
     def _visibility_constraints(self) -> Iterator[Constraint]:
         """Yield the constraints of `visibility.py`, for levels that need only a partial order."""
-        writers: dict[Value, list[int]] = {}
-        for number in self._numbers:
-            for key in self._commits.writes[number]:
-                writers.setdefault(key, []).append(number)
+        writers = self._index_writers()
         for reader in self._numbers:
             for key, writer in dict.fromkeys(self._commits.reads[reader]):
                 updates = reader in writers.get(key, ())

@@ -87,7 +87,7 @@ class ListAppendHistory(Transactions):
         for key, log in self.logs.items():
             self._add_edges(key, log)
             if log.updates:
-                self._find_lost_updates(key, log)
+                self.record_lost_updates(key, log.updates, "appended to")
 
     # -- reading the operations -------------------------------------------------------------------------
 
@@ -267,14 +267,6 @@ class ListAppendHistory(Transactions):
     def _first_reader(self, log: ListKey, value: List) -> int:
         return next(number for number, read in zip(log.readers, log.values, strict=True) if read == value)
 
-    def _find_lost_updates(self, key: Value, log: ListKey) -> None:
-        first: dict[List, int] = {}
-        for number, value in log.updates:
-            other = first.setdefault(value, number)
-            if other != number:
-                told = "{0} and {1} both read {key} = {read}, and both appended to it"
-                self.record_anomaly("lost-update", [other, number], told, key=key, read=value)
-
     # -- edges ------------------------------------------------------------------------------------------
 
     def _add_edges(self, key: Value, log: ListKey) -> None:
@@ -358,7 +350,7 @@ class ListAppendHistory(Transactions):
     def _find_edge_explanations(self, source: int, target: int, kind: int) -> Iterator[tuple[int, EdgeExplanation]]:
         """Yield each explanation of an edge, with the distance between the list elements involved."""
         one, other = self.name(source), self.name(target)
-        for key in dict.fromkeys(self._accessed_keys(source)):
+        for key in self.accessed_keys(source, self.logs):
             log, name = self.logs[key], format_txn_value(key)
             place = {item: number for number, item in enumerate(log.order[: log.cut])}
             written = [item for item, number in log.appenders.items() if number == target]
@@ -414,10 +406,6 @@ class ListAppendHistory(Transactions):
         size = len(value)
         whole = next((one for one in reads if (one or ())[:size] == value and all(item in own for item in (one or ())[size:])), value)
         return f"{self.name(number)} read {format_txn_value(key)} = {format_txn_value(whole, *items)}"
-
-    def _accessed_keys(self, number: int) -> Iterator[Value]:
-        asked: Any = self.operations[number].argument
-        return (part[1] for part in asked if part[1] in self.logs)
 
     def _reads_by(self, log: ListKey, number: int) -> Iterator[List]:
         return (value for reader, value in zip(log.readers, log.values, strict=True) if reader == number)

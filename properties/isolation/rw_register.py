@@ -89,7 +89,7 @@ class RegisterHistory(Transactions):
                 log.after = [*dict.fromkeys(log.after)]
                 self._discard_cyclic_order(key, log)
             self._add_edges(key, log)
-            self._find_lost_updates(key, log)
+            self.record_lost_updates(key, log.updates, "wrote")
 
     # -- reading the operations -------------------------------------------------------------------------
 
@@ -208,14 +208,6 @@ class RegisterHistory(Transactions):
                     told = "{1} read {key} = {read}, but {0} wrote {final} there after that"
                     self.record_anomaly("G1b", [writer, reader], told, key=key, read=value, final=log.finals[writer])
 
-    def _find_lost_updates(self, key: Value, log: RegisterKey) -> None:
-        first: dict[Value, int] = {}
-        for number, value in log.updates:
-            other = first.setdefault(value, number)
-            if other != number:
-                told = "{0} and {1} both read {key} = {read}, and both wrote it"
-                self.record_anomaly("lost-update", [other, number], told, key=key, read=value)
-
     # -- the order of versions --------------------------------------------------------------------------
 
     def _version_spans(self, log: RegisterKey) -> list[tuple[int, Value, Value]]:
@@ -329,7 +321,7 @@ class RegisterHistory(Transactions):
 
     def _find_edge_explanations(self, source: int, target: int, kind: int) -> Iterator[EdgeExplanation]:
         one, other = self.name(source), self.name(target)
-        for key in dict.fromkeys(self._accessed_keys(source)):
+        for key in self.accessed_keys(source, self.logs):
             log, name = self.logs[key], format_txn_value(key)
             new = log.finals.get(target)
             if kind == WR:
@@ -376,10 +368,6 @@ class RegisterHistory(Transactions):
         if within:
             return f"{first} and then {format_txn_value(other)} in {then}, both of {self.operations[new].who}", shows
         return f"{first}, which ended before {then} began, where it was {format_txn_value(other)}", shows
-
-    def _accessed_keys(self, number: int) -> Iterator[Value]:
-        asked: Any = self.operations[number].argument
-        return (part[1] for part in asked if part[1] in self.logs)
 
 
 def _shortest_cycle(successors: list[list[int]], component: list[int]) -> list[int]:

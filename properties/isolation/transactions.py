@@ -11,7 +11,7 @@ A transaction is an operation with the function `txn`.  As in Jepsen, its argume
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -108,6 +108,11 @@ class Transactions(ABC):
         """
         return {}
 
+    def accessed_keys(self, number: int, among: Container[Value]) -> dict[Value, None]:
+        """Return the keys in `among` that a transaction read or wrote, as an ordered set."""
+        requested: Any = self.operations[number].argument
+        return {part[1]: None for part in requested if part[1] in among}
+
     def written_keys(self, number: int) -> dict[Value, None]:
         """Return the keys that a transaction wrote, as an ordered set."""
         requested: Any = self.operations[number].argument
@@ -134,6 +139,15 @@ class Transactions(ABC):
             self.findings.store_example(
                 Anomaly(kind, (f"{said}.",), tuple(self.operations[number].id for number in dict.fromkeys(numbers)))
             )
+
+    def record_lost_updates(self, key: Value, updates: Iterable[tuple[int, Value]], verb: str) -> None:
+        """Report transactions that read the same version of `key` and then changed it.  `updates` holds (transaction, version read)."""
+        first: dict[Value, int] = {}
+        for number, value in updates:
+            other = first.setdefault(value, number)
+            if other != number:
+                told = "{0} and {1} both read {key} = {read}, and both " + verb + " it"
+                self.record_anomaly("lost-update", [other, number], told, key=key, read=value)
 
     def refuse_ambiguous(self, keys: Iterable[Value]) -> dict[Value, dict[Value, list[int]]]:
         """Check that no repeated value of `keys` was read.  Return the writers of each value, by key.
