@@ -24,7 +24,7 @@ from .field_roles import Times, argument_in, layout_of, parse_outcome, role_of
 from .json_stream import value_of
 from .records import NEMESIS, NO_OPERATION, TRANSACTION, Recording
 
-__all__ = ["are_spans", "read_spans"]
+__all__ = ["RecordSource", "are_spans", "read_spans"]
 
 ROLES = "key, value, result or type"
 
@@ -56,8 +56,8 @@ def are_spans(records: Iterable[Mapping[str, object]]) -> bool:
     return bool(called) and (bool(returned) or "type" not in looked_at[0])
 
 
-class IntervalSource(Protocol):
-    """An iterable of records that tracks its position in the file."""
+class RecordSource(Protocol):
+    """An iterable of records, such as array elements or table rows, that tracks its position in the file."""
 
     @property
     def line(self) -> int:
@@ -69,6 +69,9 @@ class IntervalSource(Protocol):
         """Return a `ReadError` located at the last record."""
 
 
+IntervalSource = RecordSource  # `_moved.py` refers to this name
+
+
 def _get_record_type(record: Mapping[str, object]) -> object:
     """Return a record's type under any accepted field name, or None."""
     with suppress(ValueError):
@@ -77,7 +80,7 @@ def _get_record_type(record: Mapping[str, object]) -> object:
     return None
 
 
-def read_spans(elements: IntervalSource, path: str, *, ignored: Collection[str] = (), halt: int | None = None) -> History:
+def read_spans(elements: RecordSource, path: str, *, ignored: Collection[str] = (), halt: int | None = None) -> History:
     """Read a history from one-record operations.  See `read_history` for `ignored`, and `Recording` for `halt`.
 
     Raises:

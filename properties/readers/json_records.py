@@ -17,7 +17,7 @@ import re
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from itertools import chain
-from typing import Any, BinaryIO, Protocol
+from typing import Any, BinaryIO
 
 import msgspec
 
@@ -26,7 +26,7 @@ from .columns import FAIL, INFO, INVOKE, OK, OTHER
 from .errors import ReadError
 from .events import EventTranslator, is_usual
 from .field_names import SNIFF_BYTES, UnknownFields, refuse_other_keys, refuse_other_names
-from .intervals import are_spans, read_spans
+from .intervals import RecordSource, are_spans, read_spans
 from .jepsen import add_operation_map
 from .json_stream import LONGEST_LINE, Elements, first_elements
 from .jsonl import DEEPEST
@@ -44,19 +44,6 @@ MOST_OTHERS = 64
 """The most extra fields that the fast decoder is extended with."""
 
 ROLES = "key, value or type"
-
-
-class RecordSource(Protocol):
-    """An iterable of records, such as array elements or table rows, that tracks its position in the file."""
-
-    @property
-    def line(self) -> int:
-        """The one-based line on which the last record begins."""
-
-    def __iter__(self) -> Iterator[dict[str, object]]: ...
-
-    def error(self, what: str) -> ReadError:
-        """Return a `ReadError` located at the last record."""
 
 
 def read_json(file: io.BufferedReader, path: str, *, gaps: bool = False, ignored: Collection[str] = (), halt: int | None = None) -> History:
