@@ -13,7 +13,7 @@ from pathlib import Path
 
 import trio
 
-__all__ = ["RealDisk"]
+__all__ = ["RealDisk", "fsync_path"]
 
 
 class RealDisk:
@@ -67,7 +67,7 @@ class RealDisk:
 
     async def fsync(self, path: str) -> None:
         """Make a file's contents durable."""
-        await trio.to_thread.run_sync(_fsync_path, await self._begin_operation("fsync", path))
+        await trio.to_thread.run_sync(fsync_path, await self._begin_operation("fsync", path))
 
     async def fsync_directory(self, path: str = "") -> None:
         """Make the entries of a directory and of all its ancestors durable."""
@@ -75,7 +75,7 @@ class RealDisk:
         while not folder.is_dir():
             folder = folder.parent
         while True:
-            await trio.to_thread.run_sync(_fsync_path, folder)
+            await trio.to_thread.run_sync(fsync_path, folder)
             if folder == self._root:
                 return
             folder = folder.parent
@@ -112,7 +112,8 @@ class RealDisk:
         return sorted(entry.name for entry in folder.iterdir()) if folder.is_dir() else []
 
 
-def _fsync_path(path: Path) -> None:
+def fsync_path(path: Path) -> None:
+    """Sync a file or a folder."""
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)

@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 import trio
 
-from ..disk import RealDisk
+from ..disk import RealDisk, fsync_path
 from .status_log import StatusLog
 
 __all__ = ["MARKS", "FreshDisk", "LargeDisk", "ServiceDisk"]
@@ -42,9 +42,9 @@ class LargeDisk(RealDisk):
         folder = await self._begin_operation("fsync_directory", path)
         while not folder.is_dir():
             folder = folder.parent
-        await trio.to_thread.run_sync(_fsync_folder, folder)
+        await trio.to_thread.run_sync(fsync_path, folder)
         while folder != self._root and folder not in self._named:
-            await trio.to_thread.run_sync(_fsync_folder, folder.parent)
+            await trio.to_thread.run_sync(fsync_path, folder.parent)
             self._named.add(folder)  # only after the sync, because other tasks rely on it
             folder = folder.parent
 
@@ -140,11 +140,3 @@ class ServiceDisk(LargeDisk):
 
 def _ignore_injection_point(*_boundaries: str) -> None:
     """Ignore an injection point.  Services have no fault injection."""
-
-
-def _fsync_folder(folder: Path) -> None:
-    descriptor = os.open(folder, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
