@@ -75,7 +75,7 @@ class BaselineRun(Session):
     def watch(self) -> None:
         """Start calling `ask` at every injection point."""
         for name in self.hosts:
-            self.world.machines[name].arm_everywhere(_ArmedEverywhere(self, self.world.machines[name]))
+            self.world.machines[name].arm_everywhere(_ArmedEverywhere(self))
 
     def visit_point(self, machine: Machine, event: str) -> bool:
         """Handle a host reaching an injection point.  Return True if the host should crash there."""
@@ -162,10 +162,9 @@ class BaselineRun(Session):
 class _ArmedEverywhere(dict[str, Any]):
     """A replacement for `Machine.armed` that has a pending trigger at every injection point."""
 
-    def __init__(self, trunk: BaselineRun, machine: Machine) -> None:
+    def __init__(self, trunk: BaselineRun) -> None:
         super().__init__(trunk=())  # must not be empty, or the machine skips the lookup
         self._trunk = trunk
-        self._machine = machine
 
     def get(self, event: str, default: Any = None) -> Any:
         """Return the triggers that wait for this event."""
