@@ -21,7 +21,9 @@ from .findings import Findings, count_noun, describe_completion
 from .shapes import as_integer, malformed_error
 from .workload import Workload, events
 
-__all__ = ["CounterBounds"]
+__all__ = ["CounterBounds", "parse_amount", "parse_read"]
+
+_COUNTER = Counter()
 
 
 @dataclass(frozen=True)
@@ -51,14 +53,13 @@ class CounterBounds(Workload):
         if not any(one.function == "read" and one.outcome is OK for one in operations):
             return self._unknown_verdict("the counter was never read")
         findings = Findings(self.name, "below-bounds", "above-bounds")
-        counter = Counter()
         reads = 0
         # The acknowledged increments and decrements, and the highest and lowest possible values.
         up, down, most, least = 0, 0, self.initial, self.initial
         sure: dict[int, tuple[int, int]] = {}
         for beginning, one in events(operations):
             if one.function != "read":
-                amount = self._parse_amount(counter, one)
+                amount = parse_amount(self.name, one)
                 if beginning:
                     most, least = (most + amount, least) if amount > 0 else (most, least + amount)
                 else:
@@ -76,19 +77,27 @@ class CounterBounds(Workload):
 
     def _check_read_bounds(self, read: Operation, low: int, high: int, findings: Findings, *, taken: bool) -> None:
         """Record a violation if the read is outside the bounds.  `taken` is True if a decrement may have happened by then."""
-        value = as_integer(read.result)
-        if value is None:
-            raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
+        value = parse_read(self.name, read)
         if value < low:
             findings.record_violation("below-bounds", partial(_describe_too_low, read, low, taken=taken), read)
         elif value > high:
             findings.record_violation("above-bounds", partial(_describe_too_high, read, high), read)
 
-    def _parse_amount(self, counter: Counter, operation: Operation) -> int:
-        amount = as_integer(counter.amount(operation.function, operation.argument))
-        if amount is None:
-            raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")
-        return amount
+
+def parse_amount(name: str, change: Operation) -> int:
+    """Return the signed amount that `change` adds.  `name` is the checker's, for the error."""
+    amount = as_integer(_COUNTER.amount(change.function, change.argument))
+    if amount is None:
+        raise malformed_error(name, change, f"the argument of {change.function} is a whole number")
+    return amount
+
+
+def parse_read(name: str, read: Operation) -> int:
+    """Return the value that `read` saw.  `name` is the checker's, for the error."""
+    value = as_integer(read.result)
+    if value is None:
+        raise malformed_error(name, read, f"a read returns a whole number, not {render(read.result)}")
+    return value
 
 
 def _describe_too_low(read: Operation, low: int, *, taken: bool) -> str:

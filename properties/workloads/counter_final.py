@@ -14,10 +14,10 @@ from functools import partial
 from typing import ClassVar
 
 from ..history import FAIL, OK, Operation, render
-from ..models.counter import CHANGES, SIGNS, Counter
+from ..models.counter import CHANGES, SIGNS
 from ..verdict import Verdict
+from .counter_bounds import parse_amount, parse_read
 from .findings import Findings, count_noun, describe_completion
-from .shapes import as_integer, malformed_error
 from .workload import Workload
 
 __all__ = ["CounterFinal"]
@@ -51,8 +51,8 @@ class CounterFinal(Workload):
         reads = _final_reads(happened, changes)
         if not reads:
             return self._unknown_verdict("no process ended with a read that began after the last change")
-        total = self.initial + sum(self._parse_amount(one) for one in changes if one.outcome is OK)
-        uncertain = [self._parse_amount(one) for one in changes if one.pending]
+        total = self.initial + sum(parse_amount(self.name, one) for one in changes if one.outcome is OK)
+        uncertain = [parse_amount(self.name, one) for one in changes if one.pending]
         low = total + sum(min(amount, 0) for amount in uncertain)
         high = total + sum(max(amount, 0) for amount in uncertain)
         possible = -1  # bit n is set if `low + n` is a possible sum; in a range that is too wide, all bits are
@@ -62,20 +62,12 @@ class CounterFinal(Workload):
                 possible |= possible << abs(amount)
         findings = Findings(self.name, "wrong-sum")
         for read in reads:
-            value = as_integer(read.result)
-            if value is None:
-                raise malformed_error(self.name, read, f"a read returns a whole number, not {render(read.result)}")
+            value = parse_read(self.name, read)
             if not low <= value <= high or not possible >> (value - low) & 1:
                 findings.record_violation("wrong-sum", partial(_describe_wrong_sum, read, low, high), read)
         if findings:
             return findings.verdict()
         return self._valid_verdict(f"{count_noun(len(reads), 'read')} of the correct sum")
-
-    def _parse_amount(self, operation: Operation) -> int:
-        amount = as_integer(Counter().amount(operation.function, operation.argument))
-        if amount is None:
-            raise malformed_error(self.name, operation, f"the argument of {operation.function} is a whole number")
-        return amount
 
 
 def _final_reads(operations: Sequence[Operation], changes: Sequence[Operation]) -> list[Operation]:
