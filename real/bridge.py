@@ -22,7 +22,7 @@ from ..sim.threaded.waiter import RequestTimeoutError
 from .control_channel import ControlChannel
 from .host import RealClient, RealHost, RealHostConfig, RealMessage
 
-__all__ = ["ThreadedClient", "ThreadedHost", "TrioBridge", "in_trio"]
+__all__ = ["ThreadedClient", "ThreadedHost", "TrioBridge", "in_trio", "wait_until_done"]
 
 
 def in_trio() -> bool:
@@ -65,16 +65,9 @@ class TrioBridge:
 
     async def _await_in_trio(self, function: Callable[[], Awaitable[Any]]) -> Any:
         await trio.lowlevel.checkpoint_if_cancelled()
-        done, token = trio.Event(), trio.lowlevel.current_trio_token()
-
-        def wake(_: object) -> None:
-            with suppress(trio.RunFinishedError):
-                token.run_sync_soon(done.set)
-
         future = self._submit(function)
-        future.add_done_callback(wake)
         try:
-            await done.wait()
+            await wait_until_done(future)
         finally:
             future.cancel()  # does nothing if the call has finished
         return future.result()
@@ -186,3 +179,15 @@ class ThreadedHost(RealHost):
 
 class ThreadedClient(ThreadedHost, RealClient):
     """The host of a client whose operations are plain functions or run on asyncio."""
+
+
+async def wait_until_done(future: Future[Any]) -> None:
+    """Wait in trio until another thread completes `future`.  Cancelling the wait does not cancel the future."""
+    done, token = trio.Event(), trio.lowlevel.current_trio_token()
+
+    def wake(_: object) -> None:
+        with suppress(trio.RunFinishedError):
+            token.run_sync_soon(done.set)
+
+    future.add_done_callback(wake)
+    await done.wait()

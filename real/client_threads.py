@@ -16,6 +16,7 @@ import trio
 from ..properties.history import INFO, OK, Outcome, Value
 from ..sim.execution.operations import _EXPECTED, _classify, execute_operation
 from ..sim.scenario import OperationSpec, Scenario
+from .bridge import wait_until_done
 
 __all__ = ["ClientThreads", "needs_threads"]
 
@@ -48,15 +49,8 @@ class ClientThreads:
             future, timeout = Future(), spec.timeout
             call = partial(spec.function, scenario, client, **arguments)
             threading.Thread(target=_call_plain_function, args=(call, future), name=f"killpoint operation {spec.name}", daemon=True).start()
-        done, token = trio.Event(), trio.lowlevel.current_trio_token()
-
-        def wake(_: object) -> None:
-            with suppress(trio.RunFinishedError):
-                token.run_sync_soon(done.set)
-
-        future.add_done_callback(wake)
         with trio.move_on_after(timeout):
-            await done.wait()
+            await wait_until_done(future)
         return future.result() if future.done() else (INFO, None, "timed out")
 
     def _start_loop(self) -> asyncio.AbstractEventLoop:
