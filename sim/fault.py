@@ -26,7 +26,7 @@ if TYPE_CHECKING:
     from .world import World
 
 __all__ = ["ANY", "AT_ONCE", "EFFECTS", "Cast", "Draw", "Fault", "FaultError", "FaultMix", "FaultOutcome"]
-__all__ += ["downtime_of", "draw_from_mix", "duration_of", "target_of"]
+__all__ += ["downtime_of", "draw_from_mix", "duration_of", "log_uniform", "target_of"]
 
 EFFECTS = ("struck", "nothing", "over-budget")
 """The possible values of `FaultOutcome.effect`."""
@@ -197,9 +197,14 @@ def target_of(random: Random, cast: Cast) -> str:
     return random.choice(cast.hosts)
 
 
+def log_uniform(random: Random, least: float, most: float, digits: int) -> float:
+    """Draw a log-uniform number from `least` to `most`, rounded to `digits` decimal places."""
+    return round(float(least * (most / least) ** random.random()), digits)
+
+
 def duration_of(random: Random, *, least: float = 0.02, most: float = 2.0) -> float:
     """Draw a log-uniform duration in seconds, rounded to milliseconds."""
-    return round(float(least * (most / least) ** random.random()), 3)
+    return log_uniform(random, least, most, 3)
 
 
 def downtime_of(random: Random) -> float:

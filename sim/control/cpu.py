@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from functools import partial
 from math import inf
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
     from ..machine import Machine, MachineWorld
 
-__all__ = ["set_clock_rate", "stall_machine"]
+__all__ = ["resume_incarnation", "set_clock_rate", "stall_machine"]
 
 
 def stall_machine(world: MachineWorld, machine: Machine) -> None:
@@ -16,13 +17,13 @@ def stall_machine(world: MachineWorld, machine: Machine) -> None:
     seconds = machine.clock.unblock() + machine.slow
     if not machine.paused:
         machine.paused = True
-        incarnation = machine.incarnation
+        world.schedule_timer(world.now + seconds, machine, partial(resume_incarnation, world, machine, machine.incarnation))
 
-        def resume_machine() -> None:
-            if machine.incarnation == incarnation and machine.alive:
-                world.resume(machine)
 
-        world.schedule_timer(world.now + seconds, machine, resume_machine)
+def resume_incarnation(world: MachineWorld, machine: Machine, incarnation: int) -> None:
+    """Resume a machine, unless the incarnation that was paused has died."""
+    if machine.incarnation == incarnation and machine.alive:
+        world.resume(machine)
 
 
 def set_clock_rate(world: MachineWorld, machine: Machine, rate: float) -> None:

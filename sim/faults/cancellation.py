@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Self
 
 import msgspec
 
-from ..fault import Cast, Fault, FaultMix, FaultOutcome
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, log_uniform
 
 if TYPE_CHECKING:
     from ..world import World
@@ -38,7 +38,7 @@ class Cancellation(Fault, frozen=True):
     def draw(cls, random: Random, cast: Cast) -> Self:  # noqa: ARG003  # the interface of every kind
         """Draw mostly early awaits.  A delay lets the cancellation reach the awaits of child tasks."""
         awaits = 1 + int(random.expovariate(random.choice([0.5, 0.1])))
-        after = 0.0 if random.random() < 0.6 else round(0.0001 * 200 ** random.random(), 5)
+        after = 0.0 if random.random() < 0.6 else log_uniform(random, 0.0001, 0.02, 5)
         return cls(awaits=awaits, after=after)
 
     def strike(self, world: World) -> FaultOutcome:  # noqa: ARG002

@@ -7,12 +7,15 @@ Every safety property that does not depend on clocks must still hold.  These fau
 from __future__ import annotations
 
 from collections.abc import Callable
+from functools import partial
 from math import isfinite
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
 from ..control.cpu import set_clock_rate
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
+from .effects import watch_count
+from .parameters import check_interval
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -58,14 +61,9 @@ class ClockSkew(_Seconds, frozen=True):
 
     def disturb(self, world: World, machine: Machine) -> None:
         """Shift the clock, and shift it back after `duration`."""
-        machine.clock.offset += self.seconds
-        stop_watching = _watch_wall_clock(world, machine)
-
-        def end() -> None:
-            stop_watching()
-            _shift_wall_clock(machine, -self.seconds)
-
-        world.end_later(self.duration, end)
+        _shift_wall_clock(machine, self.seconds)
+        undo = partial(_shift_wall_clock, machine, -self.seconds)
+        world.end_later(self.duration, watch_count(world, lambda: machine.clock.wall_readings, undo))
 
 
 class ClockJump(_Seconds, frozen=True):
@@ -87,8 +85,7 @@ class ClockStrobe(_Seconds, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not 0.001 <= self.period < float("inf"):
-            raise ValueError(f"period is {self.period!r}: it must be at least 0.001, and finite")
+        check_interval("period", self.period)
 
     def disturb(self, world: World, machine: Machine) -> None:
         """Toggle the shift until the fault ends."""
@@ -118,13 +115,7 @@ class ClockFreeze(_Clock, frozen=True):
     def disturb(self, world: World, machine: Machine) -> None:
         """Freeze the wall clock for `duration`."""
         machine.clock.freeze()
-        stop_watching = _watch_wall_clock(world, machine)
-
-        def end() -> None:
-            stop_watching()
-            machine.clock.thaw()
-
-        world.end_later(self.duration, end)
+        world.end_later(self.duration, watch_count(world, lambda: machine.clock.wall_readings, machine.clock.thaw))
 
 
 class ClockDrift(_Clock, frozen=True):
@@ -172,16 +163,19 @@ def clocks() -> FaultMix:
         return ClockJump(target=target_of(random, cast), seconds=amount(random))
 
     def strobe(random: Random, cast: Cast) -> Fault:
-        period = round(0.001 * 500.0 ** random.random(), 4)
+        period = log_uniform(random, 0.001, 0.5, 4)
         return ClockStrobe(target=target_of(random, cast), seconds=amount(random), period=period, duration=duration_of(random))
-
-    def freeze(random: Random, cast: Cast) -> Fault:
-        return ClockFreeze(target=target_of(random, cast), duration=duration_of(random))
 
     def drifting(random: Random, cast: Cast) -> Fault:
         rate = random.choice([0.5, 0.8, 0.9, 0.99, 1.01, 1.1, 1.25, 2.0])
         return ClockDrift(target=target_of(random, cast), rate=rate, duration=duration_of(random))
 
     return FaultMix(
-        [("clock-skew", skew), ("clock-jump", jump), ("clock-strobe", strobe), ("clock-freeze", freeze), ("clock-drift", drifting)]
+        [
+            ("clock-skew", skew),
+            ("clock-jump", jump),
+            ("clock-strobe", strobe),
+            ("clock-freeze", ClockFreeze.draw),
+            ("clock-drift", drifting),
+        ]
     )

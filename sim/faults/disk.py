@@ -18,8 +18,9 @@ import msgspec
 from ..budget import affords, strike_hosts
 from ..disk import SECTOR, DiskImage
 from ..disk.errors import DiskEffect
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from .effects import watch_machine
+from .parameters import check_positive
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -106,8 +107,7 @@ class SlowDisk(_Disk, frozen=True):
     seconds: float = 0.1
 
     def __post_init__(self) -> None:
-        if not 0.0 < self.seconds < float("inf"):
-            raise ValueError(f"seconds is {self.seconds!r}: it must be above 0, and finite")
+        check_positive("seconds", self.seconds)
 
     def trouble(self) -> DiskEffect:
         """Return the added latency."""
@@ -240,7 +240,7 @@ def slow_disks() -> FaultMix:
     """Return a mix of `SlowDisk` faults that add up to a second per operation."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        seconds = round(0.001 * 1000.0 ** random.random(), 4)
+        seconds = log_uniform(random, 0.001, 1.0, 4)
         return SlowDisk(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
     return FaultMix([("slow-disk", draw)])
@@ -248,18 +248,12 @@ def slow_disks() -> FaultMix:
 
 def full_disks() -> FaultMix:
     """Return a mix of `DiskFull` faults."""
-    return FaultMix([("disk-full", lambda random, cast: DiskFull(target=target_of(random, cast), duration=duration_of(random)))])
+    return DiskFull.mix()
 
 
 def disk_errors() -> FaultMix:
     """Return a mix of `ReadError`, `WriteError` and `FsyncError` faults."""
-    return FaultMix(
-        [
-            ("read-error", lambda random, cast: ReadError(target=target_of(random, cast), duration=duration_of(random))),
-            ("write-error", lambda random, cast: WriteError(target=target_of(random, cast), duration=duration_of(random))),
-            ("fsync-error", lambda random, cast: FsyncError(target=target_of(random, cast), duration=duration_of(random))),
-        ]
-    )
+    return ReadError.mix() | WriteError.mix() | FsyncError.mix()
 
 
 def fsync_errors() -> FaultMix:
@@ -273,7 +267,7 @@ def fsync_errors() -> FaultMix:
 
 def lost_fsyncs() -> FaultMix:
     """Return a mix of `LostFsync` faults."""
-    return FaultMix([("lost-fsync", lambda random, cast: LostFsync(target=target_of(random, cast), duration=duration_of(random)))])
+    return LostFsync.mix()
 
 
 def bit_rot() -> FaultMix:
@@ -283,11 +277,7 @@ def bit_rot() -> FaultMix:
 
 def misdirected_writes() -> FaultMix:
     """Return a mix of `MisdirectedWrite` faults."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return MisdirectedWrite(target=target_of(random, cast), duration=duration_of(random))
-
-    return FaultMix([("misdirected-write", draw)])
+    return MisdirectedWrite.mix()
 
 
 def truncated_files() -> FaultMix:

@@ -1,33 +1,32 @@
-"""Find out whether a fault of one machine changed anything, from the counters in `Machine.affected`."""
+"""Find out whether a fault changed anything, from counters such as those in `Machine.affected`."""
 
 from __future__ import annotations
 
 from collections.abc import Callable, Collection
-from typing import Protocol
+from typing import TYPE_CHECKING
 
-__all__ = ["watch_machine"]
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..world import World
 
-
-class _Machine(Protocol):
-    def count_affected(self, names: Collection[str]) -> int: ...
-
-
-class _World(Protocol):
-    strike_action: int
-
-    def watch_effect(self, action: int, count: Callable[[], int]) -> Callable[[], None]: ...
+__all__ = ["watch_count", "watch_machine"]
 
 
-def watch_machine(world: _World, machine: _Machine, names: Collection[str], undo: Callable[[], None]) -> Callable[[], None]:
-    """Count the fault being injected as effective only if one of the named counters of `machine` grows.
+def watch_count(world: World, count: Callable[[], int], undo: Callable[[], None]) -> Callable[[], None]:
+    """Count the fault being injected as effective only if `count()` grows.
 
     Returns:
         The function that ends the fault.  It stops watching and calls `undo`.
     """
-    stop_watching = world.watch_effect(world.strike_action, lambda: machine.count_affected(names))
+    stop_watching = world.watch_effect(world.strike_action, count)
 
     def end() -> None:
         stop_watching()
         undo()
 
     return end
+
+
+def watch_machine(world: World, machine: Machine, names: Collection[str], undo: Callable[[], None]) -> Callable[[], None]:
+    """Call `watch_count` with the sum of the named counters of `machine`."""
+    return watch_count(world, lambda: machine.count_affected(names), undo)

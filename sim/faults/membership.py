@@ -7,12 +7,12 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 from functools import partial
-from math import inf
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import affords
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
+from .parameters import check_not_negative, check_positive
 from .shutdown import GRACE, restart_gracefully
 
 if TYPE_CHECKING:
@@ -83,11 +83,9 @@ class RollingRestart(Fault, frozen=True):
     if_not_stored: ClassVar[Mapping[str, object]] = {"grace": 0.0}
 
     def __post_init__(self) -> None:
-        for name in ("gap", "downtime"):
-            if not 0.0 < getattr(self, name) < inf:
-                raise ValueError(f"{name} is {getattr(self, name)!r}: it must be above 0, and finite")
-        if not 0.0 <= self.grace < inf:
-            raise ValueError(f"grace is {self.grace!r}: it must be finite and not negative")
+        check_positive("gap", self.gap)
+        check_positive("downtime", self.downtime)
+        check_not_negative("grace", self.grace)
 
     def describe(self) -> str:
         """Return a description such as `rolling-restart v2 0.5 0.1, SIGKILL after 10 s`."""
@@ -164,7 +162,7 @@ def rolling_restarts(grace: float = GRACE) -> FaultMix:
 
     def draw(random: Random, cast: Cast) -> Fault:
         version = random.choice(("", *cast.versions)) if cast.versions else ""
-        gap = round(0.05 * 20.0 ** random.random(), 3)
+        gap = log_uniform(random, 0.05, 1.0, 3)
         back = duration_of(random, least=0.5, most=3.0) if random.random() < 0.5 else 0.0
         return RollingRestart(version=version, gap=gap, downtime=duration_of(random, most=0.3), grace=grace, duration=back)
 

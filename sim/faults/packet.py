@@ -10,24 +10,22 @@ for other messages.  `PartialBroadcast` is an exception: it affects only broadca
 from __future__ import annotations
 
 from collections.abc import Collection
+from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from ..net.link_effects import LinkEffect
 from ..net.network import LATENCY, Link
 from ..schedule import Noise
+from .effects import watch_count
+from .parameters import check_not_negative, check_positive
 
 if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["Corrupt", "Delay", "Duplicate", "Hold", "Loss", "PartialBroadcast", "Reorder", "Throttle"]
 __all__ += ["corruptions", "delays", "duplicates", "holds", "losses", "packets", "partial_broadcasts", "reorderings", "throttles"]
-
-
-def _check_positive(name: str, value: float) -> None:
-    if not 0.0 < value < float("inf"):
-        raise ValueError(f"{name} is {value!r}: it must be above 0, and finite")
 
 
 class _Packets(Fault, frozen=True):
@@ -56,13 +54,8 @@ class _Packets(Fault, frozen=True):
             return FaultOutcome("nothing")
         links, trouble = self._links(world, targets), self.trouble()
         world.network.trouble(links, trouble)
-        stop_watching = world.watch_effect(world.strike_action, lambda: world.network.count_affected(self.affects, links))
-
-        def end() -> None:
-            stop_watching()
-            world.network.calm(links, trouble)
-
-        world.end_later(self.duration, end)
+        undo = partial(world.network.calm, links, trouble)
+        world.end_later(self.duration, watch_count(world, lambda: world.network.count_affected(self.affects, links), undo))
         return FaultOutcome("struck", tuple(targets))
 
     def _links(self, world: World, targets: list[str]) -> list[Link]:
@@ -81,9 +74,8 @@ class Delay(_Packets, frozen=True):
     jitter: float = 0.0
 
     def __post_init__(self) -> None:
-        _check_positive("seconds", self.seconds)
-        if not 0.0 <= self.jitter < float("inf"):
-            raise ValueError(f"jitter is {self.jitter!r}: it must be finite and not negative")
+        check_positive("seconds", self.seconds)
+        check_not_negative("jitter", self.jitter)
 
     def _describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
@@ -123,8 +115,7 @@ class _Late(_Share, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not 0.0 <= self.seconds < float("inf"):
-            raise ValueError(f"seconds is {self.seconds!r}: it must be finite and not negative")
+        check_not_negative("seconds", self.seconds)
 
     def _describe_parameters(self) -> str:
         return super()._describe_parameters() + (f", {self.seconds:g} s late" if self.seconds else "")
@@ -205,7 +196,7 @@ class Throttle(_Packets, frozen=True):
     bytes_per_second: float = 10_000.0
 
     def __post_init__(self) -> None:
-        _check_positive("bytes_per_second", self.bytes_per_second)
+        check_positive("bytes_per_second", self.bytes_per_second)
 
     def _describe_parameters(self) -> str:
         return f"{self.bytes_per_second:,.0f} bytes per second"
@@ -231,15 +222,18 @@ class Hold(_Packets, frozen=True):
 # -- mixes ------------------------------------------------------------------------------------------
 
 
-def _log_uniform(random: Random, least: float, most: float, digits: int) -> float:
-    return round(float(least * (most / least) ** random.random()), digits)
+def _mix_rates(kind: type[_Share]) -> FaultMix:
+    def draw(random: Random, cast: Cast) -> Fault:
+        return kind(target=target_of(random, cast), rate=log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
+
+    return FaultMix([(kind.kind(), draw)])
 
 
 def delays() -> FaultMix:
     """Return a mix of `Delay` faults of up to half a second, plus jitter."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        seconds, jitter = _log_uniform(random, 0.005, 0.5, 4), random.choice([0.0, 0.01, 0.1])
+        seconds, jitter = log_uniform(random, 0.005, 0.5, 4), random.choice([0.0, 0.01, 0.1])
         return Delay(target=target_of(random, cast), seconds=seconds, jitter=jitter, duration=duration_of(random))
 
     return FaultMix([("delay", draw)])
@@ -247,45 +241,29 @@ def delays() -> FaultMix:
 
 def losses() -> FaultMix:
     """Return a mix of `Loss` faults with rates from 5% to 100%."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return Loss(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
-
-    return FaultMix([("loss", draw)])
+    return _mix_rates(Loss)
 
 
 def duplicates() -> FaultMix:
     """Return a mix of `Duplicate` faults with rates from 5% to 100%."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return Duplicate(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
-
-    return FaultMix([("duplicate", draw)])
+    return _mix_rates(Duplicate)
 
 
 def corruptions() -> FaultMix:
     """Return a mix of `Corrupt` faults with rates from 5% to 100%."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return Corrupt(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
-
-    return FaultMix([("corrupt", draw)])
+    return _mix_rates(Corrupt)
 
 
 def reorderings() -> FaultMix:
     """Return a mix of `Reorder` faults with rates from 5% to 100%."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return Reorder(target=target_of(random, cast), rate=_log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
-
-    return FaultMix([("reorder", draw)])
+    return _mix_rates(Reorder)
 
 
 def partial_broadcasts() -> FaultMix:
     """Return a mix of `PartialBroadcast` faults on all hosts, with delays of up to 0.2 seconds."""
 
     def draw(random: Random, _cast: Cast) -> Fault:
-        return PartialBroadcast(target="all", seconds=_log_uniform(random, 0.01, 0.2, 3), duration=duration_of(random))
+        return PartialBroadcast(target="all", seconds=log_uniform(random, 0.01, 0.2, 3), duration=duration_of(random))
 
     return FaultMix([("partial-broadcast", draw)])
 
@@ -294,7 +272,7 @@ def throttles() -> FaultMix:
     """Return a mix of `Throttle` faults from 100 to 100,000 bytes per second."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        rate = _log_uniform(random, 100.0, 100_000.0, 0)
+        rate = log_uniform(random, 100.0, 100_000.0, 0)
         return Throttle(target=target_of(random, cast), bytes_per_second=rate, duration=duration_of(random))
 
     return FaultMix([("throttle", draw)])
@@ -302,7 +280,7 @@ def throttles() -> FaultMix:
 
 def holds() -> FaultMix:
     """Return a mix of `Hold` faults."""
-    return FaultMix([("hold", lambda random, cast: Hold(target=target_of(random, cast), duration=duration_of(random)))])
+    return Hold.mix()
 
 
 def packets() -> FaultMix:

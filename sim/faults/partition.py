@@ -13,15 +13,16 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
 import msgspec
 
 from ..budget import affords
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
+from ..net.network import Link
 from ..noise import keyed_integer
+from .parameters import check_interval
 
 if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["SHAPES", "Flap", "Partition", "Swizzle", "cut_off", "flaps", "partitions", "shapes", "swizzles"]
 
-Link = tuple[str, str]
 
 SHAPES = ("isolate", "inbound", "outbound", "halves", "bridge", "majorities-ring")
 GROUPS = ("system", "outsiders", "clients")
@@ -192,8 +193,7 @@ class Flap(_Cut, frozen=True):
 
     def __post_init__(self) -> None:
         super().__post_init__()
-        if not 0.001 <= self.period < float("inf"):
-            raise ValueError(f"period is {self.period!r}: it must be at least 0.001, and finite")
+        check_interval("period", self.period)
 
     def describe(self) -> str:
         """Return a description such as `flap n1 0.2`."""
@@ -244,8 +244,7 @@ class Swizzle(_Cut, frozen=True):
         super().__post_init__()
         if not self.targets:
             raise ValueError("targets is empty: a swizzle needs hosts")
-        if not 0.001 <= self.gap < float("inf"):
-            raise ValueError(f"gap is {self.gap!r}: it must be at least 0.001, and finite")
+        check_interval("gap", self.gap)
 
     def describe(self) -> str:
         """Return a description such as `swizzle n1 n3`."""
@@ -328,7 +327,7 @@ def flaps() -> FaultMix:
     """Return a mix of `Flap` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        period = round(0.005 * 100.0 ** random.random(), 4)
+        period = log_uniform(random, 0.005, 0.5, 4)
         return _draw_groups(Flap(target=target_of(random, cast), period=period, duration=duration_of(random, least=0.2)), cast)
 
     return FaultMix([("flap", draw)])
@@ -339,7 +338,7 @@ def swizzles() -> FaultMix:
 
     def draw(random: Random, cast: Cast) -> Fault:
         targets = tuple(random.sample(cast.hosts, random.randint(1, len(cast.hosts))))
-        gap = round(0.01 * 30.0 ** random.random(), 3)
+        gap = log_uniform(random, 0.01, 0.3, 3)
         return _draw_groups(Swizzle(targets=targets, gap=gap, duration=duration_of(random, least=0.2)), cast)
 
     return FaultMix([("swizzle", draw)])

@@ -7,7 +7,8 @@ from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import strike_hosts
-from ..fault import Fault, FaultMix, FaultOutcome, duration_of, target_of
+from ..control.cpu import resume_incarnation
+from ..fault import Fault, FaultMix, FaultOutcome
 from .effects import watch_machine
 
 if TYPE_CHECKING:
@@ -32,7 +33,7 @@ class Pause(Fault, frozen=True):
         """Pause for `duration` seconds."""
 
         def pause(machine: Machine) -> None:
-            end = watch_machine(world, machine, ["delayed"], partial(_resume, world, machine, machine.incarnation))
+            end = watch_machine(world, machine, ["delayed"], partial(resume_incarnation, world, machine, machine.incarnation))
             world.pause(machine, world.strike_index)
             world.end_later(self.duration, end)
 
@@ -40,11 +41,6 @@ class Pause(Fault, frozen=True):
         return strike_hosts(world, [machine for machine in machines if not machine.paused], pause)
 
 
-def _resume(world: World, machine: Machine, incarnation: int) -> None:
-    if machine.incarnation == incarnation and machine.alive:
-        world.resume(machine)
-
-
 def pauses() -> FaultMix:
     """Return a mix of `Pause` faults."""
-    return FaultMix([("pause", lambda random, cast: Pause(target=target_of(random, cast), duration=duration_of(random)))])
+    return Pause.mix()

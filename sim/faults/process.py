@@ -9,8 +9,9 @@ from typing import TYPE_CHECKING, ClassVar
 
 from ..budget import affords, strike_hosts
 from ..disk import DiskImage
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_of, log_uniform, target_of
 from .effects import watch_machine
+from .parameters import check_positive
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -88,8 +89,7 @@ class SlowCpu(Fault, frozen=True):
     seconds: float = 0.01
 
     def __post_init__(self) -> None:
-        if not 0.0 < self.seconds < float("inf"):
-            raise ValueError(f"seconds is {self.seconds!r}: it must be above 0, and finite")
+        check_positive("seconds", self.seconds)
 
     def strike(self, world: World) -> FaultOutcome:
         """Slow the target down for `duration` seconds.  The effect outlasts a restart of its program."""
@@ -153,9 +153,8 @@ class OutOfMemory(Fault, frozen=True):
     def __post_init__(self) -> None:
         if not 1 <= self.times <= 1000:
             raise ValueError(f"times is {self.times!r}: it must be from 1 to 1000")
-        for name in ("uptime", "delay"):
-            if not 0.0 < getattr(self, name) < float("inf"):
-                raise ValueError(f"{name} is {getattr(self, name)!r}: it must be above 0, and finite")
+        check_positive("uptime", self.uptime)
+        check_positive("delay", self.delay)
 
     def strike(self, world: World) -> FaultOutcome:
         """Kill the target now and schedule the remaining kills."""
@@ -199,7 +198,7 @@ def slow_cpus() -> FaultMix:
     """Return a mix of `SlowCpu` faults."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        seconds = round(0.001 * 200.0 ** random.random(), 4)
+        seconds = log_uniform(random, 0.001, 0.2, 4)
         return SlowCpu(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
     return FaultMix([("slow-cpu", draw)])
