@@ -16,7 +16,7 @@ import weakref
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
 
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from ..properties.history import INFO, OK, Complete, History, Invoke, Outcome, Value
 from ..properties.invariants.safety import add_no_crash
@@ -255,26 +255,9 @@ class Session:
     ) -> Session:
         """Create a session with the parameters of `schedule`, without applying its actions."""
         warm_up(schedule, scenario, run)
-        return cls(
-            scenario,
-            seed=schedule.seed,
-            noise=schedule.noise,
-            overrides=schedule.overrides,
-            settings=schedule.settings,
-            mutant=schedule.mutant,
-            budget=schedule.budget,
-            uptime=schedule.uptime,
-            calm_at=schedule.calm_at,
-            persistence=schedule.persistence,
-            repeatable=schedule.repeatable,
-            until_return=schedule.until_return,
-            servers=schedule.servers,
-            reload=schedule.reload,
-            reference=reference or schedule.scenario,
-            trace=trace,
-            keep_noise=keep_noise,
-            judge=judge,
-        )
+        header = asdict(schedule)  # every other field is an argument of the same name
+        del header["scenario"], header["actions"]
+        return cls(scenario, **header, reference=reference or schedule.scenario, trace=trace, keep_noise=keep_noise, judge=judge)
 
     # -- applying ---------------------------------------------------------------------------------
 

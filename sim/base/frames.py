@@ -17,7 +17,16 @@ from types import CodeType, FrameType
 from typing import Any, TypeVar
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
-__all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "locate_own_code", "locate_own_line", "part_of_importlib"]
+__all__ += [
+    "is_checker",
+    "is_installed",
+    "is_program",
+    "is_simulator",
+    "list_frames",
+    "locate_own_code",
+    "locate_own_line",
+    "part_of_importlib",
+]
 
 ADVICE = "_killpoint_advice"
 """The attribute of an exception that holds advice for the crash report."""
@@ -117,6 +126,12 @@ def await_chain(coroutine: Any) -> list[Any]:
         found.append(coroutine)
         coroutine = awaited_object(coroutine)
     return found
+
+
+def list_frames(coroutine: object) -> list[FrameType]:
+    """Return the frames of a suspended coroutine and of those that it awaits, the outermost first."""
+    frames = (getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(coroutine))
+    return [frame for frame in frames if frame is not None]
 
 
 def innermost_location(coroutine: object) -> str:

@@ -16,13 +16,13 @@ from typing import Any
 import msgspec
 import trio
 
-from ..base.frames import is_program
+from ..base.frames import is_program, list_frames
 from ..fault import FaultOutcome
 from ..faults.cancellation import Cancellation
 from ..machine import Delivery
 from ..recording.outcomes import CancelledAwait
 from ..recording.payload import REQUEST
-from ..runtime.cancellations import Countdown, Countdowns, HandlerCancellations, list_frames
+from ..runtime.cancellations import Countdown, Countdowns, HandlerCancellations
 from ..scenario import OperationSpec, Unknown
 from ..world import World
 

@@ -12,21 +12,7 @@ from typing import TYPE_CHECKING
 
 from ..fault import ANY
 from ..faults.scripted import Split
-from ..schedule import (
-    READ_BACK,
-    Action,
-    Call,
-    CollectionNoise,
-    DelayNoise,
-    DiskNoise,
-    MessageNoise,
-    Override,
-    PreemptNoise,
-    Schedule,
-    TaskNoise,
-    TcpNoise,
-    Trigger,
-)
+from ..schedule import READ_BACK, Action, Call, CollectionNoise, MessageNoise, Override, Schedule, TcpNoise, Trigger
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario
@@ -108,11 +94,9 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
 
 
 def _hosts_of(override: Override) -> tuple[str, ...]:
-    match override:
-        case MessageNoise() | TcpNoise():
-            return (override.sender, override.to)
-        case TaskNoise() | DiskNoise() | PreemptNoise() | DelayNoise() | CollectionNoise():
-            return (override.host,)
+    if isinstance(override, MessageNoise | TcpNoise):
+        return (override.sender, override.to)
+    return (override.host,)
 
 
 def _list_choices(names: Mapping[str, object]) -> str:

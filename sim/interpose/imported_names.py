@@ -18,6 +18,7 @@ from collections.abc import Iterable, Mapping
 from types import ModuleType
 from typing import Any
 
+from ..state.holders import attributes_of, globals_of
 from . import current as running
 
 __all__ = ["Replacements", "restore_originals", "search_modules"]
@@ -61,7 +62,7 @@ class Replacements:
                 self._by_original[id(original)] = replacement
                 _wanted.add(id(original))
         # The new originals can be in modules that were searched already.
-        for name in [name for name, module in _searched.items() if not _is_standard(name, _namespace(module))]:
+        for name in [name for name, module in _searched.items() if not _is_standard(name, globals_of(module))]:
             del _searched[name]
         _last_state.clear()
 
@@ -94,7 +95,7 @@ def _assign(owner: Any, name: str, value: object) -> None:
 def search_modules() -> None:
     """Find the references in the modules that were imported since the last call."""
     modules = sys.modules
-    main = _namespace(modules.get("__main__"))
+    main = globals_of(modules.get("__main__"))
     state = [len(modules), next(reversed(modules.values())), len(main)]
     if state == _last_state:
         return
@@ -103,7 +104,7 @@ def search_modules() -> None:
     for name, module in list(modules.items()):
         if _searched.get(name) is not module:
             _searched[name] = module
-            _search_module(name, _namespace(module))
+            _search_module(name, globals_of(module))
 
 
 @atexit.register
@@ -112,11 +113,6 @@ def _release_modules() -> None:
     _searched.clear()
     _references.clear()
     _last_state.clear()
-
-
-def _namespace(module: object) -> dict[str, Any]:
-    """Return the globals of a module without triggering a lazy one."""
-    return object.__getattribute__(module, "__dict__") if issubclass(type(module), ModuleType) else {}
 
 
 def _packages(name: str, namespace: dict[str, Any]) -> set[str]:
@@ -140,12 +136,7 @@ def _search_module(name: str, namespace: dict[str, Any]) -> None:
         wanted = _originals.keys()  # it was imported during a run, so it may have taken replacements
     _search(namespace, namespace, wanted)
     for kind in _list_classes(name, namespace):
-        _search(kind, _attributes(kind), wanted)
-
-
-def _attributes(kind: type) -> Mapping[str, Any]:
-    """Return the namespace of a class without calling its metaclass."""
-    return type.__getattribute__(kind, "__dict__")  # type: ignore[no-any-return]
+        _search(kind, attributes_of(kind), wanted)
 
 
 def _list_classes(module: str, namespace: Mapping[str, Any]) -> list[type]:
@@ -154,9 +145,9 @@ def _list_classes(module: str, namespace: Mapping[str, Any]) -> list[type]:
     namespaces = [namespace]
     for names in namespaces:
         for value in list(names.values()):
-            if issubclass(type(value), type) and id(value) not in found and _attributes(value).get("__module__") == module:
+            if issubclass(type(value), type) and id(value) not in found and attributes_of(value).get("__module__") == module:
                 found[id(value)] = value
-                namespaces.append(_attributes(value))
+                namespaces.append(attributes_of(value))
     return list(found.values())
 
 

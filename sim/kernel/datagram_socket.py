@@ -40,7 +40,6 @@ class DatagramSocket(SimSocket):
         super().__init__(stack, family, stdlib.SOCK_DGRAM, proto)
         self._datagrams: deque[tuple[Endpoint, bytes]] = deque()
         self._charged = 0
-        self._error = 0
         self._reads = self._writes = True
         """False after `shutdown`."""
 
@@ -87,11 +86,6 @@ class DatagramSocket(SimSocket):
         if self.bound is not None:
             self.stack.datagrams[self.bound[1]].remove(self)
             del self.stack.bound[self]
-
-    def take_error(self) -> int:
-        """Return and clear the pending errno, or return 0."""
-        error, self._error = self._error, 0
-        return error
 
     # -- data -------------------------------------------------------------------------------------
 

@@ -50,6 +50,7 @@ class SimSocket(Description):
         self.bound: Endpoint | None = None
         self.peer: Endpoint | None = None
         self.options = SocketOptions(family, type, proto)
+        self._error = 0
 
     # -- addresses --------------------------------------------------------------------------------
 
@@ -111,7 +112,8 @@ class SimSocket(Description):
 
     def take_error(self) -> int:
         """Return and clear the pending errno, or return 0."""
-        return 0
+        error, self._error = self._error, 0
+        return error
 
     # -- connections ------------------------------------------------------------------------------
 

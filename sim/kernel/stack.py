@@ -384,8 +384,3 @@ class NetworkStack:
         self.limits.clear()
         self.descriptors.clear()
         self.default_timeout = getdefaulttimeout()
-
-    @staticmethod
-    def raise_error(error: int) -> None:
-        """Raise an OSError with this errno."""
-        raise_errno(error)

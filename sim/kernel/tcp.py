@@ -29,6 +29,7 @@ from math import inf
 from typing import TYPE_CHECKING
 
 from .address import Endpoint, machine_at
+from .errors import raise_errno
 from .segment import ACK, DATA, FIN, RST, SYN, SYN_ACK, Segment
 
 if TYPE_CHECKING:
@@ -253,7 +254,7 @@ class TcpConnection:
         """Raise and clear the pending error, if there is one."""
         if self.error:
             error, self.error = self.error, 0
-            self.stack.raise_error(error)
+            raise_errno(error)
 
     # -- incoming segments ------------------------------------------------------------------------
 

@@ -19,7 +19,7 @@ from weakref import proxy
 from ...properties.history import Value
 from ..kernel.segment import DATAGRAM, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
-from ..machine import Delivery, UnknownHost
+from ..machine import Delivery, MachineWorld, UnknownHost
 from ..noise import LATENCY, LEAST_REORDERING, keyed_integer
 from ..recording.digest import Tag
 from ..recording.payload import SEGMENT, encode
@@ -29,10 +29,7 @@ from .corruption import corrupt_value
 from .link_effects import ActiveLinkEffects, LinkEffect
 
 if TYPE_CHECKING:
-    from ..injecting.targeting import Targeting
     from ..machine import Machine
-    from ..noise import NoiseSource
-    from ..recording.event_log import EventLog
 
 __all__ = ["ARRIVAL", "LATENCY", "Network"]
 
@@ -45,18 +42,11 @@ _BUS_OFFSET = 10_000
 Link = tuple[str, str]
 
 
-class _World(Protocol):
-    now: float
-    seed: int
+class _World(MachineWorld, Protocol):
     heap: list[Any]
-    machines: dict[str, Machine]
-    noise: NoiseSource
-    event_log: EventLog
-    targeting: Targeting[Machine]
 
     @property
     def note(self) -> Callable[[tuple[object, ...]], None]: ...
-    def run(self, machine: Machine) -> None: ...
     def schedule_delivery(self, time: float, source: int, sequence: float, message: Delivery, target: Machine) -> None: ...
 
 

@@ -11,11 +11,11 @@ from dataclasses import dataclass
 from types import FrameType, MethodType
 from typing import Any
 
-from ..base.frames import await_chain, is_installed, is_program
+from ..base.frames import is_installed, is_program, list_frames
 from ..recording.outcomes import CancelledAwait
 
 __all__ = ["Countdown", "Countdowns", "HandlerCancellations", "find_anyio_handle", "find_connection"]
-__all__ += ["is_accept_loop", "list_arguments", "list_frames", "locate_await", "waits_for_connection"]
+__all__ += ["is_accept_loop", "list_arguments", "locate_await", "waits_for_connection"]
 
 
 @dataclass(eq=False)
@@ -70,12 +70,6 @@ class HandlerCancellations(Countdowns):
     def retry(fault: Countdown) -> None:
         """Let a fault whose handler has ended during its delay take the next await, at once."""
         fault.due, fault.after = False, 0.0
-
-
-def list_frames(coroutine: object) -> list[FrameType]:
-    """Return the frames of a suspended coroutine and of those that it awaits, the outermost first."""
-    frames = (getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(coroutine))
-    return [frame for frame in frames if frame is not None]
 
 
 def locate_await(task: str, coroutine: object) -> CancelledAwait | None:

@@ -24,7 +24,10 @@ from typing import Any, NamedTuple, TypeAlias
 from ..cpython.objects import TypeMethods, is_immutable
 from . import driving
 
-__all__ = ["Installer", "Patch", "Toggle", "for_everyone", "for_hosts", "for_hosts_class", "for_hosts_with_real", "patch_each"]
+__all__ = ["Installer", "Patch", "Real", "Toggle", "for_everyone", "for_hosts", "for_hosts_class", "for_hosts_with_real", "patch_each"]
+
+Real: TypeAlias = Callable[..., Any]
+"""The function that a patch replaces."""
 
 Kind: TypeAlias = Callable[[Any, Any], Any]
 """Takes the real attribute and a patch's function, and returns the replacement."""

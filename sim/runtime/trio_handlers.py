@@ -17,12 +17,12 @@ import trio
 from trio._core._run import GLOBAL_RUN_CONTEXT, CancelStatus, Task
 from trio._highlevel_serve_listeners import _run_handler
 
+from ..base.frames import list_frames
 from .cancellations import (
     Countdown,
     HandlerCancellations,
     find_connection,
     is_accept_loop,
-    list_frames,
     locate_await,
     waits_for_connection,
 )

@@ -15,7 +15,7 @@ from math import inf
 from typing import TYPE_CHECKING, Any
 from weakref import WeakSet, WeakValueDictionary
 
-from ..base.frames import await_chain, is_program
+from ..base.frames import is_program, list_frames
 from ..runtime.engine import AppProcess, LivelockError, TimeLimiter
 from ..runtime.process_state import state_of
 from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
@@ -337,7 +337,7 @@ class ThreadEngine:
                 stacks.append(TaskStack(thread.name if named else entries[0].frame.f_code.co_qualname, entries, "thread"))
         for task in list(self.asyncio_tasks.values()):
             if not task.done() and not getattr(task.get_coro(), "cr_running", False):
-                frames = [getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(task.get_coro())]
+                frames = list_frames(task.get_coro())
                 if entries := list_program_entries(frames):
                     stacks.append(TaskStack(task.get_name(), entries))
         return stacks

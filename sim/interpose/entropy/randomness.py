@@ -15,9 +15,9 @@ import sys
 import uuid
 from collections.abc import Callable
 from functools import partial, wraps
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
-from ...runtime.patches import Patch, for_hosts, patch_each
+from ...runtime.patches import Patch, Real, for_hosts, patch_each
 from ...runtime.process_state import state_of
 from .. import current as running
 from ..escapes import is_importing_package
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 __all__ = ["FUNCTIONS", "PATCHES", "getnode", "uuid1"]
 
-Real: TypeAlias = Callable[..., Any]
 
 _HIDDEN: random.Random = random._inst
 

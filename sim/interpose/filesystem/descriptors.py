@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING, Any
 
 from ...fs.paths import fail
-from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from .. import escapes
 from .files import as_bytes, is_real
 from .host_files import FIRST_DESCRIPTOR, files_of
@@ -21,7 +21,6 @@ if TYPE_CHECKING:
 
 __all__ = ["PATCHES", "file_of", "number_of"]
 
-Real = Callable[..., Any]
 
 _WRITE_FLAGS = {
     getattr(os, "RWF_SYNC", 4): getattr(os, "O_SYNC", 0),

@@ -8,12 +8,11 @@ import os
 import platform
 import struct
 import sys
-from collections.abc import Callable
 from math import inf
 from typing import TYPE_CHECKING, Any
 
 from ...fs.paths import fail
-from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from .descriptors import file_of, number_of
 from .lock_table import RecordLock
 from .open_file import OpenFile
@@ -22,8 +21,6 @@ if TYPE_CHECKING:
     from ...machine import Machine
 
 __all__ = ["PATCHES"]
-
-Real = Callable[..., Any]
 
 
 def _flags(*names: str) -> int:

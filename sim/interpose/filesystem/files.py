@@ -21,7 +21,7 @@ from typing import TYPE_CHECKING, Any
 from ...fs.filesystem import PRESENT
 from ...fs.nodes import BLOCK, Directory
 from ...fs.paths import fail
-from ...runtime.patches import Patch, Toggle, for_hosts_class, for_hosts_with_real
+from ...runtime.patches import Patch, Real, Toggle, for_hosts_class, for_hosts_with_real
 from ..packages.numpy_files import adapt_numpy, restore_numpy
 from .host_files import FIRST_DESCRIPTOR, HostFiles, files_of
 from .open_file import OpenFile
@@ -56,7 +56,6 @@ _FLAGS = {"r": os.O_RDONLY, "w": os.O_CREAT | os.O_TRUNC, "a": os.O_CREAT | os.O
 _BUFFER = BLOCK if sys.version_info < (3, 14) else io.DEFAULT_BUFFER_SIZE
 """The size that `open` chooses for a file with blocks of `BLOCK` bytes."""
 
-Real = Callable[..., Any]
 Opener = Callable[[Any, int], int]
 
 

@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import errno
 import os
-from collections.abc import Callable
 from typing import TYPE_CHECKING, Any, Self
 
 from ...fs.nodes import Directory, Inode, Node, Symlink
 from ...fs.paths import fail
-from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from ...threaded.context import as_real_thread
 from .. import current as running
 from ..process.system_info import is_metadata_search
@@ -22,8 +21,6 @@ if TYPE_CHECKING:
     from ...machine import Machine
 
 __all__ = ["PATCHES", "list_real"]
-
-Real = Callable[..., Any]
 
 
 def _read(files: HostFiles, path: Any) -> tuple[Directory, list[str]]:

@@ -8,7 +8,6 @@ from __future__ import annotations
 import errno
 import os
 import stat
-from collections.abc import Callable
 from functools import lru_cache
 from math import floor
 from operator import index
@@ -17,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from ... import disk
 from ...fs.nodes import BLOCK, Directory, Inode, Node, Symlink
 from ...fs.paths import NAME_MAX, PATH_MAX, decode, fail
-from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from .descriptors import file_of
 from .files import is_real
 from .host_files import files_of
@@ -27,7 +26,6 @@ if TYPE_CHECKING:
 
 __all__ = ["PATCHES", "status"]
 
-Real = Callable[..., Any]
 
 _NANO = 1_000_000_000
 _LIMITS = {"PC_NAME_MAX": NAME_MAX, "PC_PATH_MAX": PATH_MAX, "PC_LINK_MAX": 65_000, "PC_PIPE_BUF": 4096, "PC_FILESIZEBITS": 64}

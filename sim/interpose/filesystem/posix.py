@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...fs.nodes import Device, Directory, Inode, Node
 from ...fs.paths import PATH_MAX, Location, decode, fail
-from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from . import descriptors, listing
 from .host_files import HostFiles, files_of
 from .project_overlay import note_changed
@@ -25,8 +25,6 @@ if TYPE_CHECKING:
     from ...machine import Machine
 
 __all__ = ["PATCHES", "remove"]
-
-Real = Callable[..., Any]
 
 
 @contextmanager

@@ -14,12 +14,11 @@ from operator import index
 from typing import Any
 
 from ...fs.paths import fail
-from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from ...runtime.process_state import Ids, Incarnation, ProcessState, state_of
 
 __all__ = ["PATCHES"]
 
-Real = Callable[..., Any]
 
 _UNCHANGED = -1
 _LARGEST_ID = 2**32 - 2

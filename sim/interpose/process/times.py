@@ -15,11 +15,11 @@ from collections.abc import Callable
 from datetime import UTC, datetime, tzinfo
 from functools import partial
 from types import BuiltinFunctionType
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from ...base.subclasses import list_subclasses
 from ...cpython.objects import TypeMethods
-from ...runtime.patches import Patch, Toggle, for_hosts
+from ...runtime.patches import Patch, Real, Toggle, for_hosts
 from ...threaded import blocking as threads
 from ...threaded.timeouts import check_timeout
 from .. import current as running
@@ -31,7 +31,6 @@ if TYPE_CHECKING:
 
 __all__ = ["DATETIME", "NATIVES", "PATCHES", "Dates", "Zone", "rebind", "wall_clock"]
 
-Real: TypeAlias = Callable[..., Any]
 
 _NANO = 1_000_000_000
 _WALL = (time.CLOCK_REALTIME, *((5, 8, 11) if sys.platform == "linux" else ()))

@@ -16,6 +16,7 @@ from dataclasses import dataclass
 from functools import partial
 from typing import Any
 
+from ...base.frames import list_frames
 from ...runtime.cancellations import (
     Countdown,
     HandlerCancellations,
@@ -23,7 +24,6 @@ from ...runtime.cancellations import (
     find_connection,
     is_accept_loop,
     list_arguments,
-    list_frames,
     locate_await,
     waits_for_connection,
 )

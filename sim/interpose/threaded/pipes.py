@@ -150,7 +150,6 @@ class PairSocket(SimSocket):
 
     def __init__(self, stack: NetworkStack) -> None:
         super().__init__(stack, socket.AF_UNIX, socket.SOCK_STREAM, 0)
-        self._error = 0
 
     def getsockname(self) -> str:
         """Return the empty address of an unnamed socket."""
@@ -163,11 +162,6 @@ class PairSocket(SimSocket):
         raise_errno(EISCONN)
 
     connect = parse_address
-
-    def take_error(self) -> int:
-        """Return and clear the pending errno, or return 0."""
-        error, self._error = self._error, 0
-        return error
 
     def receive_now(self, size: int, flags: int = 0) -> bytes | None:
         """Return at most `size` bytes, empty bytes at the end of the stream, or None if the call would block."""
