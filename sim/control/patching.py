@@ -15,7 +15,7 @@ from ..interpose.filesystem import descriptors, file_locks, files, listing, memo
 from ..interpose.filesystem.os_aliases import list_aliases
 from ..interpose.imported_names import Replacements, restore_originals, search_modules
 from ..interpose.network import dns, polling, socket_class, socket_descriptors
-from ..interpose.packages import libpq, psutil_calls
+from ..interpose.packages import cffi_functions, libpq, psutil_calls
 from ..interpose.process import (
     credentials,
     exit_hooks,
@@ -91,7 +91,7 @@ def rebind_imported_names() -> None:
         if type(names) is dict:
             dated = dated or any(value is times.DATETIME or value is times.DATETIME.datetime for value in names.values())
             foreign.guard_all(list(names.values()))
-            c_calls.guard_cffi(names)
+            cffi_functions.guard_cffi(names)
     if dated:
         times.rebind()
     if has_programs:

@@ -34,7 +34,7 @@ from . import elf
 if TYPE_CHECKING:
     from ...machine import Machine
 
-__all__ = ["HOOKS", "PATCHES", "VARIABLE", "guard_cffi"]
+__all__ = ["HOOKS", "PATCHES", "VARIABLE", "hook_for_cffi"]
 
 VARIABLE = "KILLPOINT_C_HOOKS"
 """The environment variable that turns the hooks off if it is 0."""
@@ -160,7 +160,7 @@ def _make_hook(library: str, name: str) -> int:
     return _make_callback(partial(_look_up, real) if name == "dlsym" else partial(_call, library, name, real))
 
 
-def _hook_for_cffi(address: int) -> int:
+def hook_for_cffi(address: int) -> int:
     """Return the hook for the function at `address`, or `address` if that function is not guarded."""
     names = (name for name, real in _real_functions().items() if real == address and name in _GUARDED)
     return next((_make_hook("cffi", name) for name in names), address)
@@ -169,21 +169,7 @@ def _hook_for_cffi(address: int) -> int:
 def _look_up(dlsym: Callable[..., int], *arguments: int) -> int:
     """Replace `dlsym` for cffi, which may just have loaded a library."""
     HOOKS.add_new_libraries()
-    return _hook_for_cffi(dlsym(*arguments))
-
-
-def guard_cffi(namespace: dict[str, Any]) -> None:
-    """Hook the functions that cffi has looked up before the run, in a module's globals and in its `ffi.dlopen` libraries."""
-    cffi = sys.modules.get("_cffi_backend")
-    if cffi is None or not HOOKS.enabled:
-        return
-    for name, value in list(namespace.items()):
-        if type(value).__module__ == "cffi.api" and type(value).__name__ == "FFILibrary":
-            guard_cffi(vars(value))
-        elif issubclass(type(value), cffi._CDataBase) and cffi.typeof(value).kind == "function":
-            address = int(cffi.cast(cffi.new_primitive_type("uintptr_t"), value))
-            if (hook := _hook_for_cffi(address)) != address:
-                namespace[name] = cffi.cast(cffi.typeof(value), hook)
+    return hook_for_cffi(dlsym(*arguments))
 
 
 def _name_library(path: str) -> str:

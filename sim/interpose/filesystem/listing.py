@@ -11,7 +11,7 @@ from ...fs.paths import fail
 from ...runtime.patches import Real, for_hosts_with_real, patch_each
 from ...threaded.context import as_real_thread
 from .. import current as running
-from ..process.system_info import is_metadata_search
+from ..packages.metadata_backport import is_metadata_search
 from .files import is_real
 from .host_files import HostFiles, files_of
 from .metadata import status

@@ -1,1 +1,1 @@
-"""The special cases for named packages: psycopg, NumPy, psutil, time-machine and uvloop, and the advice for servers that fork."""
+"""The special cases for named packages, such as psycopg, NumPy and anyio, and the advice for servers that fork."""

@@ -9,18 +9,15 @@ from __future__ import annotations
 import ctypes.util
 import importlib.metadata
 import platform
-import sys
 from collections.abc import Callable
 from functools import cache
-from types import FrameType
 from typing import Any
 
-from ...base.frames import is_simulator
 from ...runtime.patches import Patch, for_hosts
 from ...threaded.context import as_real_thread
 from .. import current as running
 
-__all__ = ["PATCHES", "is_metadata_search"]
+__all__ = ["PATCHES"]
 
 
 def _from_outside(real: Callable[..., Any], *, cached: bool = True) -> Callable[..., Any]:
@@ -34,17 +31,6 @@ def _from_outside(real: Callable[..., Any], *, cached: bool = True) -> Callable[
             return for_hosts(*args, **kwargs)
 
     return either
-
-
-def is_metadata_search() -> bool:
-    """Return True if the simulator's caller is the package `importlib_metadata`.
-
-    It is the backport of `importlib.metadata`, and has the same cache.  Each app may have its own copy, so it cannot be patched once.
-    """
-    frame: FrameType | None = sys._getframe()
-    while frame is not None and is_simulator(frame.f_code.co_filename):
-        frame = frame.f_back
-    return frame is not None and frame.f_globals.get("__name__") == "importlib_metadata"
 
 
 _PROCESSOR = platform._Processor  # type: ignore[attr-defined]

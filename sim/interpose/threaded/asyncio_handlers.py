@@ -28,6 +28,7 @@ from ...runtime.cancellations import (
     waits_for_connection,
 )
 from ...runtime.engine import EngineHost
+from ..packages.anyio_backend import is_protected_by_anyio
 
 __all__ = ["note_new_task", "run_turn_and_cancel"]
 
@@ -103,7 +104,7 @@ def _find_target(task: Any) -> _Handler | None:
     coroutine = task.get_coro()
     if task.done() or task.cancelling() or not getattr(coroutine, "cr_suspended", False) or locate_await("", coroutine) is None:
         return None
-    if _is_protected_by_anyio(task):
+    if is_protected_by_anyio(task):
         return None
     handler: _Handler | None = getattr(task, "_killpoint_handler", None)
     if handler is not None:
@@ -117,24 +118,6 @@ def _find_target(task: Any) -> _Handler | None:
         # The application's background tasks run after the response.  A websocket has no such attribute.
         return None if getattr(cycle, "response_complete", True) else _describe_http(cycle.transport)
     return _describe_stream_handler(task)
-
-
-def _is_protected_by_anyio(task: Any) -> bool:
-    """Return True in a scope that is shielded or already cancelled, and for a task of a group that cannot be cancelled alone."""
-    handle = find_anyio_handle(task.get_coro())
-    if handle is None:
-        callbacks = [getattr(callback, "__qualname__", "") for callback, _context in task._callbacks or ()]
-        if "TaskGroup._spawn.<locals>.task_done" in callbacks:  # older versions have no handles
-            return True
-    elif handle._finished_event.statistics().tasks_waiting:
-        return True
-    states = getattr(sys.modules.get("anyio._backends._asyncio"), "_task_states", {})
-    scope = getattr(states.get(task), "cancel_scope", None)
-    while scope is not None and scope._host_task is task:
-        if scope.shield or scope.cancel_called:
-            return True
-        scope = scope._parent_scope
-    return False
 
 
 def _describe_http(transport: asyncio.Transport | None) -> _Handler | None:

@@ -11,7 +11,6 @@ from collections.abc import Callable
 from concurrent.futures import _base
 from functools import partial
 from math import inf
-from queue import Queue
 from typing import Any
 
 from ...runtime.deadlines import Deadline, describe_deadline, locate_caller
@@ -19,7 +18,7 @@ from ...threaded.context import here
 from ...threaded.thread import SimThread
 from .asyncio_delays import list_loop_deadlines, list_main_sleep, wait_out
 
-__all__ = ["slow_anyio_worker", "slow_job"]
+__all__ = ["slow_job"]
 
 
 def slow_job(submitter: SimThread, function: Callable[..., Any]) -> Callable[..., Any]:
@@ -59,19 +58,3 @@ def _list_future_timeout(thread: SimThread) -> list[Deadline]:
             end = engine.clock.monotonic() + thread.deadline - engine.now()
             return [describe_deadline("timeout", end - seconds, end, frame, in_main=thread is engine.main, turn=0)]
     return []
-
-
-class _AnyioQueue(Queue[Any]):
-    """The queue of one of anyio's workers.  An item is None, or a tuple of a context, a function and more."""
-
-    def _put(self, item: Any) -> None:
-        if here.thread is not None and isinstance(item, tuple) and callable(item[1]):
-            item = (item[0], slow_job(here.thread, item[1]), *item[2:])
-        super()._put(item)
-
-
-def slow_anyio_worker(public: object) -> None:
-    """Delay the jobs of a new thread, if it is one of the workers that anyio has on asyncio in place of an executor."""
-    queue = vars(public).get("queue")
-    if type(public).__module__ == "anyio._backends._asyncio" and type(queue) is Queue:
-        queue.__class__ = _AnyioQueue

@@ -17,7 +17,8 @@ from ...runtime.patches import Patch, patch_each
 from ...threaded.context import for_threads, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
-from .jobs import slow_anyio_worker, slow_job
+from ..packages.anyio_backend import slow_anyio_worker
+from .jobs import slow_job
 
 __all__ = ["IDENTITY", "PATCHES", "hash_by_age"]
 

@@ -1,0 +1,45 @@
+"""Adapt to anyio on asyncio, which has its own worker threads and cancel scopes."""
+
+import sys
+from queue import Queue
+from typing import Any
+
+from ...runtime.cancellations import find_anyio_handle
+from ...threaded.context import here
+from ..threaded.jobs import slow_job
+
+__all__ = ["is_protected_by_anyio", "slow_anyio_worker"]
+
+
+class _AnyioQueue(Queue[Any]):
+    """The queue of one of anyio's workers.  An item is None, or a tuple of a context, a function and more."""
+
+    def _put(self, item: Any) -> None:
+        if here.thread is not None and isinstance(item, tuple) and callable(item[1]):
+            item = (item[0], slow_job(here.thread, item[1]), *item[2:])
+        super()._put(item)
+
+
+def slow_anyio_worker(public: object) -> None:
+    """Delay the jobs of a new thread, if it is one of the workers that anyio has on asyncio in place of an executor."""
+    queue = vars(public).get("queue")
+    if type(public).__module__ == "anyio._backends._asyncio" and type(queue) is Queue:
+        queue.__class__ = _AnyioQueue
+
+
+def is_protected_by_anyio(task: Any) -> bool:
+    """Return True in a scope that is shielded or already cancelled, and for a task of a group that cannot be cancelled alone."""
+    handle = find_anyio_handle(task.get_coro())
+    if handle is None:
+        callbacks = [getattr(callback, "__qualname__", "") for callback, _context in task._callbacks or ()]
+        if "TaskGroup._spawn.<locals>.task_done" in callbacks:  # older versions have no handles
+            return True
+    elif handle._finished_event.statistics().tasks_waiting:
+        return True
+    states = getattr(sys.modules.get("anyio._backends._asyncio"), "_task_states", {})
+    scope = getattr(states.get(task), "cancel_scope", None)
+    while scope is not None and scope._host_task is task:
+        if scope.shield or scope.cancel_called:
+            return True
+        scope = scope._parent_scope
+    return False
