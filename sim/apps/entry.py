@@ -60,7 +60,8 @@ def app(
             the path of a `.py` script.  An `async def` function runs on the scenario's `loop`.  A relative path starts at the folder of the
             calling file, or else at the working directory.  With `process`, it may also be a `.sh` script, or the name of a command on `PATH`.
         args: The command-line arguments, `sys.argv[1:]`.
-        env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  The real environment is not inherited.
+        env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  Of the real environment, only
+            `KILLPOINT_*` and `PYTHONBREAKPOINT` are inherited.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
             `/` is an empty directory.
         reload: More installed top-level packages to execute again at each start.  The package of the target always is.

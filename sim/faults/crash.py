@@ -57,13 +57,15 @@ class Kill(_Stop, frozen=True):
 class PowerLoss(_Stop, frozen=True):
     """The machine loses power: the process dies, and unsynced disk changes may be lost.
 
-    Unsynced changes are counted in units.  A unit is a 512-byte sector or a directory operation.  `keep` selects the units that survive:
+    Unsynced changes are counted in units.  A unit is one 512-byte sector of a write, one truncation, or one change of a name or a mode.
+    Under `ext4`, appended data count in blocks.  `keep` selects the units that survive:
 
     - `none` or `all`.
     - `prefix:N`: the first N units.
     - `subset:N`: a pseudo-random half, chosen by the seed N.
     - `units:N,N,...`: the listed units.
-    - `zeros`: names and lengths survive, but appended data reads as zeros.  With `zeros:N`, only the last N data units do.
+    - `zeros`: names and lengths survive, but appended data reads as zeros, or is missing under `ext4`.
+    - `zeros:N`: the same, but only the last N units of data are lost.
 
     Everything that was acknowledged after an fsync must survive.
     """
