@@ -28,7 +28,7 @@ from .progress import Progress
 from .regressions import Regressions
 from .reports import Reporter
 from .stateful import StepsFailure, explore_stateful
-from .step_reports import report_steps
+from .step_reports import FirstFailure, report_steps
 
 if TYPE_CHECKING:
     from .machine import BaseMachine
@@ -78,9 +78,10 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     config.options.notes["seed"] = str(config.seed)
     progress = Progress(config, kind.expected(), kind._background_switch)
     tally = progress.tally
+    first = FirstFailure(kind.scenario, config.options, config.name)
     found: StepsFailure | Record | None
     try:
-        found = explore_stateful(kind, progress) if kind.is_stateful() else explore_numbered(kind, progress)
+        found = explore_stateful(kind, progress, first.announce) if kind.is_stateful() else explore_numbered(kind, progress)
     except AuthorError as error:
         again = config.again(max(tally.schedules + 1, progress.batch_end), progress.seconds)
         raise AuthorError(f"{error}.  This was schedule {tally.schedules + 1} of {config.name}; {again} reproduces it") from error
@@ -91,7 +92,9 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     kind.tally, kind.failing = tally, found if isinstance(found, Record) else None
     reporter = Reporter(kind.scenario, config.options, config.name, tried=format_count(tally.schedules, "schedule"), again=progress.again)
     if isinstance(found, StepsFailure):
-        return report_steps(reporter, found, shrinks=config.has_phase(Phase.shrink))
+        report = report_steps(reporter, found, shrinks=config.has_phase(Phase.shrink))
+        first.discard()
+        return report
     if found is not None:
         try:
             if config.has_phase(Phase.shrink):

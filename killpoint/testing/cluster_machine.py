@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import cached_property
 from random import Random
@@ -266,6 +266,8 @@ class ClusterMachine(BaseMachine):
             cluster.advance(max(start + action.at - cluster.now, 0.0))
             if isinstance(action, Inject):
                 cluster.inject(action.fault, action.boundary)
+                if isinstance(action.fault, faults.Hold):
+                    self._note_nemeses([held_messages.name])
             elif cluster._session.is_idle(action.client):
                 cluster._start(action.operation, action.client, dict(action.arguments))
 
@@ -275,10 +277,13 @@ class ClusterMachine(BaseMachine):
         Args:
             background: The faults, by the name of the background nemesis that has drawn each.
         """
-        self._nemeses = tuple(dict.fromkeys([*self._nemeses, *background]))
+        self._note_nemeses(background)
         for fault in background.values():
             self._background_end = max(self._background_end, self.cluster.now + fault.duration)
             self.cluster.inject(fault)
+
+    def _note_nemeses(self, names: Iterable[str]) -> None:
+        self._nemeses = tuple(dict.fromkeys([*self._nemeses, *names]))
 
 
 def _is_generated(member: object) -> bool:

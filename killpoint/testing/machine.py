@@ -176,10 +176,15 @@ class BaseMachine(RuleBasedStateMachine):
             return
         if state.progress is not None and state.failing is None and isinstance(run, Record):
             state.progress.add(run)
-        if error is not None:
-            first, state.failing = state.failing is None, run
-            if first and state.shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
-                raise UnshrunkFailure(run)
+        if error is None:
+            return
+        is_first, state.failing = state.failing is None, run
+        if not is_first:
+            return
+        if state.shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
+            raise UnshrunkFailure(run)
+        if state.before_shrinking is not None:
+            state.before_shrinking(run, error)
 
 
 @cache

@@ -6,9 +6,9 @@ examples in the same order.
 
 from __future__ import annotations
 
-import os
 from binascii import crc32
-from contextlib import AbstractContextManager, nullcontext
+from collections.abc import Callable
+from contextlib import AbstractContextManager
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
@@ -61,6 +61,8 @@ class MachineRun:
     """The latest failing run.  Hypothesis runs its smallest example last."""
     shrinks_itself: bool = False
     """True if Killpoint's shrinker takes over when a property fails."""
+    before_shrinking: Callable[[Record | Schedule, BaseException], None] | None = None
+    """Is called with the first failing run and its exception, if Hypothesis is going to shrink it."""
 
 
 @dataclass(frozen=True)
@@ -72,10 +74,14 @@ class StepsFailure:
     steps: str
 
 
-def explore_stateful(kind: type[BaseMachine], progress: Progress) -> StepsFailure | Record | None:
+def explore_stateful(
+    kind: type[BaseMachine], progress: Progress, before_shrinking: Callable[[Record | Schedule, BaseException], None]
+) -> StepsFailure | Record | None:
     """Run examples until the configuration is satisfied.  Return the shrunk failure, a failing run to shrink, or None."""
     config = progress.config
     state = MachineRun(progress, shrinks_itself=kind.shrinks_schedules)
+    if config.has_phase(Phase.shrink) and read_shrink_limit():
+        state.before_shrinking = before_shrinking
     while not config.is_enough(progress.tally.schedules, progress.seconds):
         done = progress.tally.schedules
         size = min(TARGETED_BATCH if progress.statistics.has_targets else BATCH, config.most - done)
@@ -155,7 +161,6 @@ def _run(kind: type[BaseMachine], state: MachineRun, chosen: settings) -> StepsF
 
 
 def _limit_shrinking() -> AbstractContextManager[None]:
-    """Apply `KILLPOINT_SHRINKING` to Hypothesis's shrinker if it is set."""
-    if not os.environ.get("KILLPOINT_SHRINKING"):
-        return nullcontext()
-    return limit_shrinking(read_shrink_limit(), f"Shrinking stopped after {read_shrink_limit():g} s, the limit in KILLPOINT_SHRINKING.")
+    """Apply Killpoint's time limit to Hypothesis's shrinker."""
+    limit = read_shrink_limit()
+    return limit_shrinking(limit, f"Shrinking stopped after {limit:g} s.  Set KILLPOINT_SHRINKING to allow more seconds.")

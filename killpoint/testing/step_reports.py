@@ -7,17 +7,46 @@ from pathlib import Path
 
 from ..explore.campaign.loop import pin_failure
 from ..explore.explain.failure import explain_failure
+from ..explore.finding import format_saved_notice
+from ..explore.options import ExploreOptions
 from ..explore.regressions import SavedFailure
-from ..explore.schedule_files import file_name
+from ..explore.schedule_files import UNSHRUNK, file_name, write_failure
+from ..report.formatting import clean
 from ..report.text import conditions_text, failing_lines, schedule_lines
 from ..sim.record import Record
+from ..sim.scenario import Scenario
 from ..sim.schedule import Schedule
 from .errors import PropertyFailedError
 from .reports import Reporter
 from .scripts import save_script
 from .stateful import STEPS, StepsFailure
 
-__all__ = ["report_replayed_steps", "report_steps"]
+__all__ = ["FirstFailure", "report_replayed_steps", "report_steps"]
+
+
+class FirstFailure:
+    """The failure that Hypothesis is shrinking.  Its file outlives a test that is interrupted or killed meanwhile."""
+
+    def __init__(self, scenario: type[Scenario], options: ExploreOptions, name: str) -> None:
+        self._scenario = scenario
+        self._options = options
+        self._name = name
+        self._path: Path | None = None
+
+    def announce(self, run: Record | Schedule, error: BaseException) -> None:
+        """Print the failure, and save it if a property has failed.  A schedule alone cannot repeat the failure of a rule."""
+        if isinstance(run, Record) and isinstance(error, PropertyFailedError):
+            run = pin_failure(run, self._scenario)
+            self._path = self._options.folder / file_name(self._name, run, UNSHRUNK)
+            write_failure(self._path, run, self._scenario)
+            self._options.tell(format_saved_notice(self._path, run))
+        else:
+            self._options.tell(f"A failure was found and is being shrunk.\n    {type(error).__name__}: {clean(str(error), 300)}")
+
+    def discard(self) -> None:
+        """Remove the file, once the shrunk failure is saved."""
+        if self._path is not None:
+            self._path.unlink(missing_ok=True)
 
 
 def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) -> BaseException:

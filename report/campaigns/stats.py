@@ -42,8 +42,13 @@ FEW = 10
 _MESSAGES = 50
 """The most messages that are counted for one operation."""
 
-_BACKGROUND_KINDS = {"slow-disk": ("slow-disk",), "late-messages": ("duplicate", "reorder"), "partial-broadcasts": ("partial-broadcast",)}
-"""The fault kinds of each built-in background nemesis."""
+_BACKGROUND_KINDS = {
+    "slow-disk": ("slow-disk",),
+    "late-messages": ("duplicate", "reorder"),
+    "partial-broadcasts": ("partial-broadcast",),
+    "held-messages": ("hold",),
+}
+"""The fault kinds that each built-in nemesis adds to those of the scenario."""
 
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 

@@ -65,6 +65,51 @@ class Watched(machine(Correct)):
         assert self.cluster.now >= 0
 
 
+# -- shrinking --------------------------------------------------------------------------------------
+
+
+class StaleSteps(ClusterMachine):
+    scenario = StaleReads
+
+
+class InterruptedTestError(BaseException):
+    pass
+
+
+def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_replays_it():
+    def interrupt(line):
+        assert "while it is being shrunk" in line
+        raise InterruptedTestError
+
+    with pytest.raises(InterruptedTestError):
+        run_test(StaleSteps, seed=1, examples=100, tell=interrupt)
+    (path,) = Path(".killpoint").glob("*.unshrunk.json")
+    assert killpoint.load(path).record.failure is not None
+    assert "Tried:" not in text_of(failure(StaleSteps, seed=2, examples=1))
+    assert not path.exists()
+
+
+def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch, capsys):
+    monkeypatch.delenv("KILLPOINT_SHRINKING", raising=False)
+    monkeypatch.setattr("killpoint.explore.finding.LIMIT", 1e-9)
+    failure(StaleSteps, seed=1, examples=100)
+    assert "Set KILLPOINT_SHRINKING" in capsys.readouterr().out
+    assert list(Path(".killpoint").glob("*.json"))
+    assert not list(Path(".killpoint").glob("*.unshrunk.json"))
+
+
+def test_the_failure_of_an_invariant_is_announced_once():
+    class Impatient(Steps):
+        @invariant()
+        def no_time_passes(self):
+            assert self.cluster.now < 1, "too late"
+
+    lines = []
+    failure(Impatient, AssertionError, seed=1, tell=lines.append)
+    (line,) = lines
+    assert line.startswith("A failure was found and is being shrunk.\n    AssertionError: too late")
+
+
 # -- distinct runs ----------------------------------------------------------------------------------
 
 
