@@ -14,5 +14,9 @@ def test_every_probe_passes_its_validation() -> None:
     done = subprocess.run([sys.executable, COMMAND, "--schedules", "1"], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stderr
     rows = done.stdout.splitlines()[2:]
-    assert len(rows) == 11
+    probed = {row.split("`")[1] for row in rows}
+    page = (COMMAND.parents[1] / "docs" / "benchmarks" / "track-record.md").read_text(encoding="utf-8")
+    missed = {line.split("`")[1] for line in page.splitlines() if "` | no |" in line}
+    assert missed
+    assert missed <= probed
     assert all(row.endswith("| held out |") for row in rows if row.startswith("| leases "))
