@@ -90,7 +90,7 @@ def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_rep
 
 
 def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch, capsys):
-    monkeypatch.delenv("KILLPOINT_SHRINKING", raising=False)
+    monkeypatch.delenv("KILLPOINT_SHRINKING")
     monkeypatch.setattr("killpoint.explore.finding.LIMIT", 1e-9)
     failure(StaleSteps, seed=1, examples=100)
     assert "Set KILLPOINT_SHRINKING" in capsys.readouterr().out
