@@ -76,11 +76,12 @@ class LockstepEngine:
         seed = keyed_integer(machine.world.seed, "server", machine.name, machine.incarnation) >> 1
         self._first_pid = _FIRST_PID + seed % _PID_RANGE
         self._origin = round(machine.clock.monotonic() - machine.world.now - machine.clock.ahead, 3)
-        group = self._group = HostGroup(server, instance.folder.root, machine.name, seed, instance.real_start, flags or Flag(0))
+        group = HostGroup(server, instance.folder.root, machine.name, seed, instance.real_start, flags or Flag(0))
         lockstep = self.lockstep = Lockstep(group, TurnWatch(program.find_time_limit(), self._keep_waiting))
         self.instance, instance.stop = instance, self._stop
         self.relay = Relay(machine, lockstep)
         self.notes = Notes(machine, instance)
+        self._group = group  # last, because a signal handler takes it as the sign that the attributes above exist
         if machine.world.event_log.trace is not None and program.is_app:
             self.relay.on_send = self._name_sender
         output, errors, notes = group.pipes

@@ -8,6 +8,7 @@ from process_runs import play, printed
 
 from killpoint.sim.processes import find_work
 from killpoint.sim.processes.fork_server import ForkServer
+from killpoint.sim.processes.stuck import TurnWatch
 
 pytestmark = pytest.mark.slow
 
@@ -103,3 +104,22 @@ def test_the_profile_of_a_slow_search_names_the_early_imports(script, monkeypatc
     play({"a": script("pass")})
     assert found[0] == "imports before the first start"
     assert "starts of processes" in found
+
+
+def test_the_profile_can_take_a_sample_in_the_middle_of_a_launch(script, monkeypatch):
+    initialize, found = TurnWatch.__init__, []
+
+    def sample(frame, event, _argument):
+        if event == "call" and frame.f_code is initialize.__code__:
+            found.append(find_work(frame))
+
+    def initialize_under_sampler(*arguments):
+        sys.setprofile(sample)
+        try:
+            initialize(*arguments)
+        finally:
+            sys.setprofile(None)
+
+    monkeypatch.setattr(TurnWatch, "__init__", initialize_under_sampler)
+    play({"a": script("pass")})
+    assert set(found) == {"starts of processes"}
