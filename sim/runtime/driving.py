@@ -99,7 +99,10 @@ def stopped_by_debugger(world: EngineWorld | None = None) -> bool:
     """Return True if a debugger is executing in a thread that works for `world`, or for any world.  Any thread may call this."""
     suspects = [(thread, probe) for owner, thread, probe in _driven[:] if world in (None, owner) and probe.depth.value != probe.idle]
     tops = [(sys._current_frames().get(thread), probe) for thread, probe in suspects]
-    return any(probe.is_active(top, own_callbacks=_is_preempting(top)) for top, probe in tops)
+    try:
+        return any(probe.is_active(top, own_callbacks=_is_preempting(top)) for top, probe in tops)
+    finally:
+        tops.clear()  # in the calling thread it holds this frame, and that cycle would keep the host's frames and their objects alive
 
 
 def _is_preempting(top: FrameType | None) -> bool:

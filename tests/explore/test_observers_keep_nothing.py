@@ -14,7 +14,8 @@ from killpoint import Scenario, faults, operation
 from killpoint.debugging.diff import _Checksums, _StackAt
 from killpoint.explore.explain.observer import CrashObserver
 from killpoint.sim.faults import Kill, PowerLoss
-from killpoint.sim.rerun import rerun
+from killpoint.sim.rerun import Observer, rerun
+from killpoint.sim.runtime.driving import stopped_by_debugger
 from killpoint.sim.schedule import Inject, Schedule
 from killpoint.sim.session import run
 
@@ -106,3 +107,19 @@ def test_objects_are_freed_at_the_same_moment(program):
     first_write = next(event.index for event in run(schedule, scenario, trace=True).trace if event.kind == "disk")
     for observer in (CrashObserver(), CrashObserver({}), _Checksums(), _StackAt(first_write)):
         assert rerun(schedule, scenario, observer).digest == plain.digest, observer
+
+
+def test_a_sample_of_the_timer_keeps_no_frame_of_an_observed_host():
+    def write_under_alarm(host):
+        witness = Witness(host)
+        witness.host.observe(written=True)
+        stopped_by_debugger()  # as the timer's signal handler does
+
+    async def program(host):
+        write_under_alarm(host)
+        host.observe(returned=True)
+        await trio.sleep_forever()
+
+    scenario = type("Freed", (Base,), {"hosts": {"a": program}})
+    record = rerun(Schedule("Freed", 0), scenario, Observer())
+    assert [name for event in record.history for name in getattr(event, "values", ())] == ["written", "freed", "returned"]
