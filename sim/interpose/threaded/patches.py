@@ -18,7 +18,7 @@ from ...runtime.patches import Patch, Toggle, patch_each
 from ...threaded import locks, task_waits
 from ...threaded.context import for_threads
 from ..packages import uvloop_guard
-from . import asyncio_api, background_errors, loggers, pipes, real_pollers, threading_api
+from . import asyncio_api, asyncio_dns, background_errors, loggers, pipes, real_pollers, threading_api
 from .epoll import ThreadEpoll
 from .tls import TlsSocket
 from .trio_run import run_trio
@@ -27,6 +27,7 @@ __all__ = ["PATCHES"]
 
 PATCHES: tuple[Patch | Toggle, ...] = (
     *threading_api.PATCHES,
+    *asyncio_dns.PATCHES,
     *locks.PATCHES,
     *task_waits.PATCHES,
     *pipes.PATCHES,

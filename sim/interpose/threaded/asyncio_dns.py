@@ -1,0 +1,86 @@
+"""Resolve names in the thread of an asyncio loop.
+
+asyncio would start an executor, and a search would then look for data races in a program that has no threads of its own.  A lookup still
+behaves like a job: it takes two turns of the loop, can be cancelled, and has a job's timing noise.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import socket
+import sys
+from collections.abc import Callable
+from typing import Any
+
+from ...runtime.deadlines import locate_caller
+from ...runtime.delays import DelaySource
+from ...runtime.patches import Patch
+from ...threaded.context import here
+from ...threaded.thread import SimThread
+from ..network import dns
+from .asyncio_delays import list_loop_deadlines, list_main_sleep
+
+__all__ = ["PATCHES"]
+
+_STOCK = dict(vars(asyncio.BaseEventLoop))
+_RESOLVERS = {patch.name: patch for patch in dns.PATCHES}
+
+
+async def _getaddrinfo(loop: Any, host: Any, port: Any, *, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0) -> Any:  # noqa: A002
+    thread = here.thread
+    if thread is None or _needs_executor(loop, "getaddrinfo"):
+        return await _STOCK["getaddrinfo"](loop, host, port, family=family, type=type, proto=proto, flags=flags)
+    resolve = loop._getaddrinfo_debug if loop._debug else socket.getaddrinfo
+    return await _look_up(thread, loop, resolve, host, port, family, type, proto, flags)
+
+
+async def _getnameinfo(loop: Any, sockaddr: Any, flags: int = 0) -> Any:
+    thread = here.thread
+    if thread is None or _needs_executor(loop, "getnameinfo"):
+        return await _STOCK["getnameinfo"](loop, sockaddr, flags)
+    return await _look_up(thread, loop, socket.getnameinfo, sockaddr, flags)
+
+
+def _needs_executor(loop: Any, name: str) -> bool:
+    """Return True if the program could notice that the lookup does not run in the executor."""
+    if loop._default_executor is not None or loop._executor_shutdown_called:  # a full pool delays lookups, and a closed one refuses them
+        return True
+    if getattr(loop.run_in_executor, "__func__", None) is not _STOCK["run_in_executor"]:
+        return True
+    return getattr(socket, name) is not _RESOLVERS[name].replacement  # the program's own resolver may block
+
+
+async def _look_up(thread: SimThread, loop: Any, resolve: Callable[..., Any], *arguments: object) -> Any:
+    delays = thread.engine.machine.delays
+    where = "" if delays is None else locate_caller(sys._getframe())
+    started = loop.create_future()
+    loop.call_soon(_wake, started)
+    await started
+    if delays is not None:
+        await _wait_out(loop, delays, delays.choose_duration(where))
+        overrun = delays.choose_overrun(loop.time(), lambda: list_loop_deadlines(loop) + list_main_sleep(thread))
+        await _wait_out(loop, delays, overrun)
+        await _wait_out(loop, delays, delays.choose_duration(where))
+    return resolve(*arguments)
+
+
+async def _wait_out(loop: Any, delays: DelaySource, seconds: float) -> None:
+    """Suspend the calling task for a delay.  `asyncio.sleep` would count as a margin of the program, which limits forced timeouts."""
+    now = loop.time()
+    end = now + seconds
+    while (step := delays.next_step(now, end)) is not None:
+        elapsed = loop.create_future()
+        timer = loop.call_at(step, _wake, elapsed)
+        try:
+            await elapsed
+        finally:
+            timer.cancel()
+        now = step
+
+
+def _wake(future: asyncio.Future[None]) -> None:
+    if not future.cancelled():
+        future.set_result(None)
+
+
+PATCHES = (Patch(asyncio.BaseEventLoop, "getaddrinfo", _getaddrinfo), Patch(asyncio.BaseEventLoop, "getnameinfo", _getnameinfo))
