@@ -21,7 +21,7 @@ from types import ModuleType
 from typing import NamedTuple
 
 from killpoint.explore.campaign import search
-from killpoint.explore.finding import LIMIT
+from killpoint.explore.findings.finding import LIMIT
 from killpoint.explore.shrink import Shrinker
 
 FOLDER = Path(__file__).resolve().parent / "protocols"

@@ -34,7 +34,7 @@ from rich.progress import Progress
 from killpoint.cli.scenarios import installed
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario, reference_to
-from killpoint.explore.finding import LIMIT
+from killpoint.explore.findings.finding import LIMIT
 from killpoint.explore.generate import calibrate, generate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.ordering import READABLE

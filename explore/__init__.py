@@ -2,14 +2,13 @@
 
 The parts form one pipeline.  Each imports only from those that are listed before it:
 
-1. Shared by all steps: `errors`, `options`, `cost`, `conditions`, `arguments`, `reloading`, `reasons`, `objects`.
-2. Files and processes: `sources`, `user_modules`, `stale`, `schedule_files`, `workers`.
-3. Measure the scenario: `calibration`.
-4. Draw a schedule: `nemeses`, `generate`.
-5. Other things to search, and their lookup by name: `states`, `marked`, `crashes`, `catalog`.
-6. Run schedules: `campaign`, `sweep_jobs`, `drills`, `determinism`.
-7. Shrink a failure: `shrink`.
-8. Report it: `ext4_check`, `graph_confirm`, `explain`, `regressions`, `finding`.
+1. Shared by all steps: `support`, `objects`, `storage`.
+2. Measure the scenario: `inspection`, `calibration`.
+3. Draw a schedule: `switches`, `nemeses`, `generate`.
+4. Other things to search, and their lookup by name: `states`, `marked`, `crashes`, `catalog`.
+5. Run schedules: `campaign`, `drills`, `determinism`.
+6. Shrink a failure: `shrink`.
+7. Report it: `explain`, `findings`.
 """
 
 import os

@@ -31,8 +31,8 @@ from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
 from ..sim.schedule import UNLIMITED, Inject, Place, Schedule
 from ..sim.session import Session, run
-from .cost import is_expensive
-from .reloading import find_reloaded
+from .inspection.cost import is_expensive
+from .inspection.reloading import find_reloaded
 
 __all__ = [
     "RUNS",

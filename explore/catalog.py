@@ -22,7 +22,7 @@ from ..sim.faults import chosen
 from ..sim.scenario import Scenario
 from .crashes.script import FUNCTIONS, is_script, load_script
 from .states import StateSpace
-from .user_modules import module_of
+from .support.user_modules import module_of
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint

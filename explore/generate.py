@@ -22,16 +22,16 @@ from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action, Inject, Schedule
 from ..sim.session import LINGER
-from .arguments import argument_drawer, draw_argument
 from .calibration import RUNS, Calibration, InjectionPoint, Target
-from .errors import NemesisRefusedError
+from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
 from .nemeses.default import DEFAULT
-from .nemeses.preemptions import SURVEY_RUNS, find_targets, plan_preemptions
 from .nemeses.selection import THEFT, is_built_in, requested, select
 from .nemeses.window import fit_to_duration, fit_to_programs
+from .support.errors import NemesisRefusedError
+from .switches.preemptions import SURVEY_RUNS, find_targets, plan_preemptions
 
 __all__ = [
     "MAX_ACTIONS",

@@ -122,7 +122,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     ),
     "explore.crashes.trunk": ("explore.crashes.baseline", {"Trunk": "BaselineRun"}),
     "explore.crashes.worker": (
-        "explore.sweep_jobs",
+        "explore.campaign.sweep_jobs",
         {
             "Asked": "SweepRequest",
             "Begun": "SweepStarted",
@@ -157,14 +157,14 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.episodes": ("explore.nemeses.fault_pairs", {"Episodes": "FaultPairs"}),
     "explore.exchange": ("explore.shrink.swap", {"redrawn": "redraw_action", "reorderings": "_retired_candidates:reorderings"}),
     "explore.finding": (
-        "explore.finding",
+        "explore.findings.finding",
         {
             "being_shrunk": "format_saved_notice",
             "found": "shrink_and_save",
             "limit": "read_shrink_limit",
             "expected": "explore.campaign.coverage:make_empty_tally",
-            "next_step": "explore.schedule_files:next_step",
-            "STEP": "explore.schedule_files:STEP",
+            "next_step": "explore.storage.schedule_files:next_step",
+            "STEP": "explore.storage.schedule_files:STEP",
             "UNSHRUNK": "UNSHRUNK",
             "file_name": "file_name",
             "save": "save",
@@ -193,7 +193,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.machine": ("testing.machine", {}),
     "explore.mutations": ("explore.shrink.mutations", {"denoised": "mutate_without_noise", "mutated": "mutate_schedule"}),
     "explore.novelty": ("explore.campaign.coverage", {}),
-    "explore.options": ("explore.options", {"Options": "ExploreOptions"}),
+    "explore.options": ("explore.support.options", {"Options": "ExploreOptions"}),
     "explore.patience": (
         "explore.campaign.check_timeout",
         {
@@ -204,7 +204,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     ),
     "explore.plans": ("explore.nemeses.plans", {"intents": "draw_intents", "ordered": "sort_steps"}),
     "explore.pointless": ("explore.campaign.preflight", {"pointless": "preflight_warnings"}),
-    "explore.pool": ("explore.arguments", {}),
+    "explore.pool": ("explore.inspection.arguments", {}),
     "explore.pools": ("explore.campaign.executors", {}),
     "explore.population": ("explore.shrink.evolve", {}),
     "explore.quorums": (
@@ -221,7 +221,7 @@ MOVED: Mapping[str, tuple[str, Mapping[str, object]]] = {
     "explore.retold": ("explore.explain.annotate", {"retold": "annotate_run"}),
     "explore.rivals": ("explore.nemeses.stale_leader", {"Rivals": "StaleLeader", "DEPOSING": ("partition", "pause", "kill", "power-loss")}),
     "explore.sampling": ("explore.campaign.profiler", {}),
-    "explore.saved": ("explore.regressions", {"Saved": "SavedFailure"}),
+    "explore.saved": ("explore.findings.regressions", {"Saved": "SavedFailure"}),
     "explore.simpler": (
         "explore.shrink.simplify",
         {
@@ -843,7 +843,7 @@ UNLISTED: Mapping[str, Mapping[str, object]] = {
     "checking.catalog": {"COUNTING": frozenset({"dec", "decr", "decrement", "inc", "incr", "increment", "read"})},
     "checking.earliest": {"LOOKS": "MAX_RECHECKED"},
     "checking.tested": {"READS": "properties.models.revealing:READS", "OBEYING": "BLIND_WRITES", "CHANGING": "UPDATES"},
-    "cli.crashes": {"LOOK_EVERY": "explore.workers:POLL"},
+    "cli.crashes": {"LOOK_EVERY": "explore.support.workers:POLL"},
     "cli.reading": {"PATIENCE": "BAR_DELAY"},
     "explore.census": {"PATIENCE": "FAILOVER_TIMEOUT"},
     "explore.crashes.left": {"PARTS": 32},

@@ -14,13 +14,13 @@ from trio.lowlevel import Abort, Task, current_task, wait_task_rescheduled
 
 from .explore.campaign.batch import Campaign, run_for_parent
 from .explore.campaign.executors import enter_folder
+from .explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, run_sweep
 from .explore.determinism.job import Request, run_schedules
 from .explore.nemeses.double_crash import DoubleCrash
 from .explore.nemeses.fault_pairs import FaultPairs
 from .explore.nemeses.leader_churn import LeaderChurn
 from .explore.nemeses.leader_pause import LeaderPause
 from .explore.nemeses.pause_race import PauseRace
-from .explore.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, run_sweep
 from .properties.batch_monitor import BatchProperty, add_scenario_advice
 from .properties.readers.errors import ReadError
 from .properties.readers.field_names import TIMES, UnknownFields, normalize_field_name

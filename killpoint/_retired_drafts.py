@@ -6,9 +6,9 @@ from collections.abc import Callable, Iterator, Sequence
 from random import Random
 from typing import NamedTuple
 
-from .explore.arguments import draw_argument
 from .explore.calibration import FailoverMeasurement, InjectionPoint, merge_points
 from .explore.generate import apply_nemesis, calibrate
+from .explore.inspection.arguments import draw_argument
 from .explore.nemeses.calls import Arguments
 from .explore.nemeses.context import Context
 from .explore.nemeses.default import DEFAULT_WITHOUT_REWRITES, ONE_IN

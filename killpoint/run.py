@@ -20,10 +20,10 @@ from .debugging.moment import FileState, HostState, Moment, UnknownHostError, ca
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.explain.annotate import annotate_run
 from .explore.explain.failure import FailureReport, explain_failure
+from .explore.explain.graph_confirm import confirm_on_graph
 from .explore.explain.races import explain_races
-from .explore.graph_confirm import confirm_on_graph
-from .explore.schedule_files import encode_run
-from .explore.stale import list_server_changes, stale_warning, variant_warning
+from .explore.storage.schedule_files import encode_run
+from .explore.storage.stale import list_server_changes, stale_warning, variant_warning
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck

@@ -17,8 +17,8 @@ from ...report.campaigns.stats import Tally
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ..catalog import find_scenario, with_faults, with_persistence
-from ..schedule_files import encode_run
-from ..sources import LoadedSources, ModuleSource
+from ..storage.schedule_files import encode_run
+from ..support.sources import LoadedSources, ModuleSource
 from .check_timeout import LONGEST, CheckTimer, check_time_limit, monitor_checks
 from .coverage import make_empty_tally
 from .loop import search

@@ -20,7 +20,7 @@ from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
 from ...sim.fault import draw_from_mix
 from ...sim.scenario import Scenario
-from ..conditions import declared_conditions
+from ..inspection.conditions import declared_conditions
 from ..nemeses.base import NemesisLike
 from ..nemeses.selection import requested
 

@@ -21,8 +21,8 @@ import msgspec
 
 from ...sim.interpose.escapes import VARIABLE as ESCAPES
 from ..catalog import find_scenario
-from ..sources import LocalSources, killpoint_digest
-from ..workers import Worker, WorkerDiedError, WorkerPool, answer_calls
+from ..support.sources import LocalSources, killpoint_digest
+from ..support.workers import Worker, WorkerDiedError, WorkerPool, answer_calls
 from .batch import Batch, Campaign, run_for_parent
 
 __all__ = ["Pool", "PoolError", "cluster", "processes"]

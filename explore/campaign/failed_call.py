@@ -14,7 +14,7 @@ from ...sim.base.user_errors import AuthorError
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import Call, Noise, Schedule
 from ...sim.session import run
-from ..schedule_files import encode_run, sanitize_name
+from ..storage.schedule_files import encode_run, sanitize_name
 
 __all__ = ["save_failed_call"]
 

@@ -8,7 +8,7 @@ Several processes may write to one file.  Version 1 has these tables:
 - `counts`: the merged `Tally` of each seed, as JSON
 - `done`: the ranges of schedules that were run for each seed
 - `failures`: the property, kind of evidence, reason, number of actions and schedule file of each failure
-- `sources`: the file and digest of each module that produced the results (see `explore/sources.py`), absent in older files
+- `sources`: the file and digest of each module that produced the results (see `explore/support/sources.py`), absent in older files
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ import msgspec
 
 from ...report.campaigns.campaign import CampaignReport, FailureGroup
 from ...report.campaigns.stats import Tally
-from ..sources import LocalSources, ModuleSource, edited_since
+from ..support.sources import LocalSources, ModuleSource, edited_since
 from .batch import Batch, Campaign, CampaignFailure
 
 __all__ = ["Results", "ResultsError"]

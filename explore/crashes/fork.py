@@ -21,7 +21,7 @@ from ...sim import sqlite
 from ...sim.base.user_errors import describe_user_error
 from ...sim.threaded import ThreadEngine
 from ...sim.world import open_worlds
-from ..workers import ForkError, Worker, WorkerDiedError, wait_for_any
+from ..support.workers import ForkError, Worker, WorkerDiedError, wait_for_any
 
 __all__ = ["ForkPool", "fork_is_safe", "within_sqlite"]
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 
 from ...sim.interpose import current as running
-from ..sources import is_user_module
+from ..support.sources import is_user_module
 
 __all__ = ["script_imports"]
 

@@ -9,7 +9,7 @@ import msgspec
 
 from ...report.campaigns.crashes import DiskStateCoverage
 from ...sim.disk.states import COUNTLESS
-from ..sources import ModuleSource
+from ..support.sources import ModuleSource
 from .dedupe import CoveredStates, Sampling
 from .points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome, Point
 

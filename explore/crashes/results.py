@@ -13,8 +13,8 @@ import msgspec
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.crashes import Row
-from ..reasons import reason_pattern
-from ..sources import LocalSources, ModuleSource
+from ..support.reasons import reason_pattern
+from ..support.sources import LocalSources, ModuleSource
 from .points import KILL, KINDS, Crash, CrashOutcome
 from .sweep import BoundaryCount
 

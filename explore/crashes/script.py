@@ -28,8 +28,8 @@ from ...sim.base.frames import innermost_user_frame
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
-from ..errors import NemesisRefusedError
-from ..reasons import CheckEvidence, pattern_of
+from ..support.errors import NemesisRefusedError
+from ..support.reasons import CheckEvidence, pattern_of
 from .imports import script_imports
 from .script_engine import advance_while, async_functions, join_threads, uses_asyncio
 from .script_schedules import ENDED, draw_schedule, find_points

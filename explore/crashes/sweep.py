@@ -28,9 +28,9 @@ from ...sim.record import Record
 from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
-from ..reasons import place_of
-from ..sources import LoadedSources
-from ..workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
+from ..support.reasons import place_of
+from ..support.sources import LoadedSources
+from ..support.workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
 from .baseline import BaselineRun
 from .fork import ForkPool, fork_is_safe
 from .plan import BoundaryCount, BoundaryStep, CrashChooser, SweepPlan

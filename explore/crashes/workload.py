@@ -17,7 +17,7 @@ from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key, unique
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument
-from ..reloading import find_reloaded
+from ..inspection.reloading import find_reloaded
 from .baseline import BaselineRun
 from .fork import within_sqlite
 from .points import Point

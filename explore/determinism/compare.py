@@ -29,7 +29,7 @@ from ..calibration import InjectionPoint
 from ..campaign.coverage import make_empty_tally
 from ..catalog import find_scenario, with_faults
 from ..generate import calibrate
-from ..workers import Worker, WorkerDiedError, WorkerError, messages
+from ..support.workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
 from .job import Event, Request, ScheduleResult, run_schedules
 

@@ -22,7 +22,7 @@ from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, unique
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
 from ..generate import draw_argument
-from ..reloading import find_reloaded
+from ..inspection.reloading import find_reloaded
 from .drill import Drill, DrillError, resolve_drill_scenario
 
 __all__ = ["main_operation", "planned"]

@@ -22,10 +22,10 @@ from ...report.wire import build_statement_report
 from ...sim.base.user_errors import describe_user_error
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ..ext4_check import Ext4Check, check_on_ext4, ext4_lines
-from ..graph_confirm import confirm_on_graph, graph_lines
 from .annotate import annotate_run
 from .crashes import explain_crashes
+from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
+from .graph_confirm import confirm_on_graph, graph_lines
 from .races import explain_races
 from .shared_state import explain_shared_state
 

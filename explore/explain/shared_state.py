@@ -21,7 +21,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.state import Change, Holder
 from ...sim.world import World
-from ..reloading import find_reloaded
+from ..inspection.reloading import find_reloaded
 
 __all__ = ["explain_shared_state"]
 

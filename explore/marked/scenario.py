@@ -19,7 +19,7 @@ from ...sim.runtime.watchdog import NeverYieldsError
 from ...sim.scenario import Scenario, ScenarioHooks
 from ...sim.schedule import Schedule
 from ...sim.threaded import calling_thread
-from ..errors import NemesisRefusedError
+from ..support.errors import NemesisRefusedError
 from .body import Body, BodyRun, is_async
 from .mocks import suspending_mocks
 from .overlap import OverlapWatch, TrioSteps

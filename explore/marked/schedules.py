@@ -30,10 +30,10 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import UPTIME, MessageNoise, Noise, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
-from ..nemeses.preemptions import add_preemptions
-from ..nemeses.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed_start
-from ..nemeses.thread_survey import Survey, SurveyedThread
 from ..nemeses.timing import add_timing_noise
+from ..switches.preemptions import add_preemptions
+from ..switches.switch_plans import Plan, Planner, plan_deadlocks, plan_reversed_start
+from ..switches.thread_survey import Survey, SurveyedThread
 from .garbage_plans import CollectionPlanner, plan_collections
 from .server_plans import draw_server_noise, plan_late_messages
 

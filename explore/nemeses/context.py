@@ -15,13 +15,13 @@ from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
 from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
-from ..reloading import find_reloaded
+from ..inspection.reloading import find_reloaded
+from ..switches.preemptions import add_preemptions
 from .calls import NO_OPERATION, Arguments, CallDrawer
 from .keys import KeyDrawer
 from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
-from .preemptions import add_preemptions
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
 from .timing import WITH_CLIENTS, add_timing_noise
 

@@ -5,7 +5,7 @@ Each key of `ONE_IN` is part of a hash.  Changing one changes which numbered sch
 
 from __future__ import annotations
 
-from ..cost import is_expensive
+from ..inspection.cost import is_expensive
 from .base import Nemesis, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart
 from .bursts import bursts

@@ -20,7 +20,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.session import Session, run
 from ..calibration import InjectionPoint, injection_point_hits
-from ..reasons import same_reason
+from ..support.reasons import same_reason
 from .ordering import size
 
 __all__ = ["BudgetSpent", "CandidateRunner", "Pass"]

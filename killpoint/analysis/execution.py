@@ -22,7 +22,7 @@ from types import FrameType
 
 from ..explore.campaign.check_timeout import CheckTimer, check_time_limit, monitor_checks
 from ..explore.campaign.sampling_timer import sample_main_thread
-from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
+from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.gc_control import gc_frozen
 from ..properties._support.interruption import check_watcher
 from ..sim.base.user_errors import AuthorError

@@ -12,7 +12,7 @@ from itertools import count
 from math import ceil
 from random import Random
 
-from ..explore.arguments import draw_argument
+from ..explore.inspection.arguments import draw_argument
 from ..sim.noise import keyed_integer
 from ..sim.scenario import CLIENTS, Scenario, ScenarioError, unique
 from ..sim.schedule import Call, Inject, Schedule

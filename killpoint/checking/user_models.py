@@ -9,7 +9,7 @@ from __future__ import annotations
 import traceback
 from pathlib import Path
 
-from ..explore.user_modules import module_of
+from ..explore.support.user_modules import module_of
 from ..properties.registry import is_installed
 from ..properties.specification import Specification
 from .catalog import UnknownModelError

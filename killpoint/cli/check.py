@@ -107,7 +107,7 @@ def run_in_child(work: Callable[[], Verdict], seconds: float) -> Verdict | None:
     """
     if not hasattr(os, "fork") or threading.active_count() > 1:
         return work()
-    from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages  # noqa: PLC0415  # slow to import
+    from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages  # noqa: PLC0415  # slow to import
 
     def send_verdict(parent: Connection) -> None:
         try:

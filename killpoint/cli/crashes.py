@@ -15,17 +15,17 @@ from rich.progress import Progress
 
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
 from ..explore.campaign.failed_call import save_failed_call
+from ..explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
 from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
 from ..explore.explain.failure import command_lines
-from ..explore.finding import Finding, shrink_and_save
-from ..explore.reasons import pattern_of
-from ..explore.schedule_files import UNSHRUNK, file_name, sanitize_name, save
-from ..explore.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
-from ..explore.workers import Worker, WorkerDiedError, WorkerError, messages
+from ..explore.findings.finding import Finding, shrink_and_save
+from ..explore.storage.schedule_files import UNSHRUNK, file_name, sanitize_name, save
+from ..explore.support.reasons import pattern_of
+from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
 from ..report.campaigns.crashes import DiskStateCoverage, coverage_text, crash_table

@@ -19,7 +19,7 @@ from ..errors import is_bad_input
 from ..explore.drills.drill import Drill, DrillError, drills_of, resolve_drill_scenario, select_drills
 from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
-from ..explore.schedule_files import sanitize_name
+from ..explore.storage.schedule_files import sanitize_name
 from ..properties._support.atomic_write import write_atomically
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status

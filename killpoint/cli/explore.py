@@ -27,10 +27,10 @@ from ..explore.campaign.preflight import preflight_warnings
 from ..explore.campaign.profiler import why_slow
 from ..explore.catalog import with_faults, with_persistence
 from ..explore.crashes.script_schedules import UNFINISHED
-from ..explore.finding import Finding, format_saved_notice, shrink_and_save
+from ..explore.findings.finding import Finding, format_saved_notice, shrink_and_save
+from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.generate import check_nemesis
-from ..explore.regressions import SavedFailure, saved_failures
-from ..explore.sources import edited_since
+from ..explore.support.sources import edited_since
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally, as_json

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from argparse import Namespace
 
-from ..explore.errors import NemesisRefusedError
 from ..explore.generate import check_nemesis
 from ..explore.nemeses.installed import INSTALLED
 from ..explore.nemeses.selection import available
+from ..explore.support.errors import NemesisRefusedError
 from ..report.formatting import clean
 from ..report.verdicts import columns
 from ..sim.scenario import Scenario, ScenarioError

@@ -11,9 +11,9 @@ from rich.progress import Progress
 
 from ..explore import shrink
 from ..explore.campaign.abandon import abandon_runs
-from ..explore.finding import read_shrink_limit, shrink_and_save
-from ..explore.schedule_files import UNSHRUNK, next_step
+from ..explore.findings.finding import read_shrink_limit, shrink_and_save
 from ..explore.shrink.shrinker import Shrinker
+from ..explore.storage.schedule_files import UNSHRUNK, next_step
 from ..report.formatting import format_count
 from ..report.text import action_text
 from ..sim import codec

@@ -1,7 +1,7 @@
 """The pytest plugin: options, the seed, and failure reports without tracebacks.  PYTEST_DONT_REWRITE
 
 `pytest_entry.py` loads this package into every project of the environment, so it imports nothing heavy.  Tests get their options
-through `explore/options.py`.  Under xdist the controller chooses the seed and hands it to the workers.
+through `explore/support/options.py`.  Under xdist the controller chooses the seed and hands it to the workers.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from typing import TYPE_CHECKING, Any, Literal, Protocol
 import pytest
 
 from ..errors import is_bad_input
-from ..explore.options import PROFILES, ExploreOptions, as_seed, current, use
+from ..explore.support.options import PROFILES, ExploreOptions, as_seed, current, use
 from .marker import MARKED, is_marked
 from .stale_schedules import Explored
 from .summary import INTERRUPTED, PREFIX, write_summary

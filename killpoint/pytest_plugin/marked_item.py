@@ -22,8 +22,8 @@ from ..errors import UsageError
 from ..explore.marked.body import Body, PerRunFixture, is_async
 from ..explore.marked.loading import PLUGIN_NAME
 from ..explore.marked.scenario import HOST, MarkedTest, make_scenario
-from ..explore.options import ExploreOptions, current, use
-from ..explore.schedule_files import sanitize_name
+from ..explore.storage.schedule_files import sanitize_name
+from ..explore.support.options import ExploreOptions, current, use
 from ..sim.apps.entry import App
 from ..sim.base.frames import is_installed
 from ..sim.processes import ProcessProgram

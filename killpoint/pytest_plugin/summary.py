@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from ..explore.options import ExploreOptions
+from ..explore.support.options import ExploreOptions
 from .stale_schedules import Explored, orphans, orphans_of_corpus
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from ..explore.campaign.failed_call import save_failed_call
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
-from ..explore.options import current
+from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean, format_count
 from ..sim.base.user_errors import AuthorError

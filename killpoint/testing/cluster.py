@@ -19,8 +19,8 @@ from msgspec.structs import replace
 
 from ..explore.catalog import reference_to
 from ..explore.explain.failure import FailureReport, command_lines, explain_failure
-from ..explore.options import current
-from ..explore.reloading import find_reloaded
+from ..explore.inspection.reloading import find_reloaded
+from ..explore.support.options import current
 from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text

@@ -18,7 +18,7 @@ from ..explore.nemeses.chains import held_messages
 from ..explore.nemeses.context import fault_mix
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.selection import is_built_in, select
-from ..explore.options import current
+from ..explore.support.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults

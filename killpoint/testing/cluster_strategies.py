@@ -11,8 +11,8 @@ from typing import Any, TypeAlias
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from ..explore.arguments import draw_argument
 from ..explore.generate import calibrate, draw_schedule
+from ..explore.inspection.arguments import draw_argument
 from ..explore.nemeses.base import Nemesis
 from ..explore.nemeses.chains import chains, held_messages
 from ..explore.nemeses.context import Context

@@ -19,7 +19,7 @@ from typing import Literal
 from ..errors import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
 from ..explore.catalog import reference_to
 from ..explore.determinism.confirm import fresh_environment
-from ..explore.options import current
+from ..explore.support.options import current
 from ..sim.scenario import Scenario
 from .errors import PropertyFailedError, UndecidedError
 

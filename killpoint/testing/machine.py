@@ -18,7 +18,7 @@ from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import reference_to
 from ..explore.generate import Generated, check_nemesis
 from ..explore.nemeses.base import NemesisLike
-from ..explore.options import current
+from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
 from ..sim.execution import first_scenario_problem

@@ -14,13 +14,13 @@ import pytest
 from ..explore.campaign.loop import search
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
+from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.generate import generate
 from ..explore.marked.body import BodyRun
 from ..explore.marked.gaps import GapFinder
 from ..explore.marked.scenario import CONCURRENT, MarkedTest
-from ..explore.options import PROFILES, ExploreOptions
-from ..explore.regressions import SavedFailure, saved_failures
-from ..explore.schedule_files import sanitize_name
+from ..explore.storage.schedule_files import sanitize_name
+from ..explore.support.options import PROFILES, ExploreOptions
 from ..properties._support.gc_control import gc_frozen
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 from hypothesis import Phase
 
 from ..explore.catalog import refers_to
-from ..explore.regressions import SavedFailure, saved_failures
+from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..sim import codec
 from ..sim.schedule import EXT4
 from ..sim.session import run

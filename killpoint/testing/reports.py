@@ -7,11 +7,11 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from ..explore.explain.failure import command_lines, explain_failure
-from ..explore.finding import Finding, format_saved_notice, shrink_and_save
-from ..explore.options import ExploreOptions
-from ..explore.regressions import SavedFailure
-from ..explore.schedule_files import save
+from ..explore.findings.finding import Finding, format_saved_notice, shrink_and_save
+from ..explore.findings.regressions import SavedFailure
 from ..explore.shrink.shrinker import Shrinker
+from ..explore.storage.schedule_files import save
+from ..explore.support.options import ExploreOptions
 from ..report.text import conditions_text
 from ..sim.record import Record
 from ..sim.scenario import Scenario

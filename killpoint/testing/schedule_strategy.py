@@ -8,8 +8,8 @@ from typing import Any, TypeVar
 
 from hypothesis import strategies as st
 
-from ..explore.arguments import draw_argument
 from ..explore.generate import Generated, generate_named
+from ..explore.inspection.arguments import draw_argument
 from ..explore.nemeses.base import NemesisLike
 from ..properties.history import Value
 from ..sim.scenario import Scenario

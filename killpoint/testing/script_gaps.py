@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import warnings
 
-from ..explore.options import ExploreOptions
+from ..explore.support.options import ExploreOptions
 from ..report.campaigns.stats import Tally
 from ..report.handled import describe_errors, describe_refusals
 from ..sim.record import Record

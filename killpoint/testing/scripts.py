@@ -7,8 +7,8 @@ from binascii import crc32
 from collections.abc import Mapping
 from pathlib import Path
 
-from ..explore.options import ExploreOptions
-from ..explore.schedule_files import encode_run, sanitize_name
+from ..explore.storage.schedule_files import encode_run, sanitize_name
+from ..explore.support.options import ExploreOptions
 from ..properties._support.atomic_write import write_atomically
 from ..sim import codec
 from ..sim.record import Record

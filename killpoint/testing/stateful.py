@@ -16,7 +16,7 @@ import hypothesis
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from ..explore.finding import read_shrink_limit
+from ..explore.findings.finding import read_shrink_limit
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.schedule import Schedule

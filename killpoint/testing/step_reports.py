@@ -7,10 +7,10 @@ from pathlib import Path
 
 from ..explore.campaign.loop import pin_failure
 from ..explore.explain.failure import explain_failure
-from ..explore.finding import format_saved_notice
-from ..explore.options import ExploreOptions
-from ..explore.regressions import SavedFailure
-from ..explore.schedule_files import UNSHRUNK, file_name, write_failure
+from ..explore.findings.finding import format_saved_notice
+from ..explore.findings.regressions import SavedFailure
+from ..explore.storage.schedule_files import UNSHRUNK, file_name, write_failure
+from ..explore.support.options import ExploreOptions
 from ..report.formatting import clean
 from ..report.text import conditions_text, failing_lines, schedule_lines
 from ..sim.record import Record

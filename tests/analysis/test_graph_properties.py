@@ -8,9 +8,9 @@ import pytest
 from analysis_scenarios import Volatile, lost_write, scripted
 
 import killpoint
-from killpoint.explore import finding
 from killpoint.explore.campaign import search
 from killpoint.explore.determinism.confirm import Confirmation
+from killpoint.explore.findings import finding
 from killpoint.explore.shrink import Shrinker, shrink
 from killpoint.properties import Evidence, Linearizable, Status, Verdict, Violation, graph_property, ordered_pairs
 from killpoint.properties.graph import events_of

@@ -15,7 +15,7 @@ from killpoint import Client, Sample, operation, sample
 from killpoint.analysis import sampling, statistics
 from killpoint.analysis.progress import Progress
 from killpoint.explore.generate import generate, generate_named
-from killpoint.explore.workers import WorkerError
+from killpoint.explore.support.workers import WorkerError
 from killpoint.properties import graph_property
 from killpoint.sim.recording.monitoring import PropertyError
 from killpoint.sim.session import run

@@ -167,7 +167,7 @@ def test_a_cluster_ends_with_the_first_failure_as_one_process_does(killpoint: Ki
 def test_workers_that_cannot_load_the_scenario_are_named(killpoint: Killpoint, cluster, folder: Path) -> None:
     address, _ = cluster
     (folder / "elsewhere.py").write_text(
-        "from pathlib import Path\nif 'explore.workers' in Path('/proc/self/cmdline').read_text():\n"
+        "from pathlib import Path\nif 'explore.support.workers' in Path('/proc/self/cmdline').read_text():\n"
         "    raise OSError('the licence is missing')\nfrom explore_scenarios import OneServer\n"
     )
     ended = killpoint("explore", "elsewhere.py:OneServer", "--examples", 8, "--dask", address)

@@ -17,7 +17,7 @@ from cli_runs import Killpoint
 from killpoint.explore.campaign import executors as pools
 from killpoint.explore.campaign.batch import Batch, Campaign
 from killpoint.explore.campaign.results import Results, ResultsError
-from killpoint.explore.sources import LocalSources, ModuleSource
+from killpoint.explore.support.sources import LocalSources, ModuleSource
 
 pytestmark = pytest.mark.real_processes
 

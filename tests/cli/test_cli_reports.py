@@ -14,8 +14,8 @@ from killpoint.explore.campaign.batch import Batch
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.determinism.confirm import confirm
 from killpoint.explore.explain import failure
-from killpoint.explore.options import ExploreOptions, use
-from killpoint.explore.schedule_files import save
+from killpoint.explore.storage.schedule_files import save
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.report.campaigns.stats import Tally
 from killpoint.sim.schedule import Call
 from killpoint.sim.session import run

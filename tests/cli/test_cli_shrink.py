@@ -8,7 +8,7 @@ import pytest
 from cli_runs import Killpoint, interrupted_after
 
 from killpoint import Call, Inject, Schedule, faults
-from killpoint.explore.finding import STEP
+from killpoint.explore.findings.finding import STEP
 from killpoint.explore.shrink import runner as trials
 from killpoint.sim import codec
 from killpoint.sim.record import Record

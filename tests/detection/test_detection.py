@@ -13,7 +13,7 @@ from hypothesis import Phase, settings
 from killpoint import Noise, machine
 from killpoint.cli import main
 from killpoint.explore.generate import generate
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.report.campaigns.stats import as_json
 from killpoint.sim.schedule import Inject
 from killpoint.sim.session import run

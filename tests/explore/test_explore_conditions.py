@@ -5,8 +5,8 @@ from functools import partial
 from killpoint import Scenario, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.campaign.coverage import make_empty_tally
-from killpoint.explore.conditions import declared_conditions
 from killpoint.explore.generate import generate
+from killpoint.explore.inspection.conditions import declared_conditions
 from killpoint.sim.session import run
 
 

@@ -9,9 +9,9 @@ import trio
 
 from killpoint import Cluster, Scenario, faults, machine, operation
 from killpoint.cli import main
-from killpoint.explore import ext4_check
-from killpoint.explore.ext4_check import Ext4Check, check_on_ext4, ext4_lines
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.explain import ext4_check
+from killpoint.explore.explain.ext4_check import Ext4Check, check_on_ext4, ext4_lines
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.sim.scenario import ScenarioError
 from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
 from killpoint.sim.session import run

@@ -11,13 +11,14 @@ import msgspec
 import pytest
 from explore_scenarios import Forgetful
 
-from killpoint.explore import finding
 from killpoint.explore.campaign import search
 from killpoint.explore.determinism.confirm import Confirmation
-from killpoint.explore.finding import UNSHRUNK, Finding, read_shrink_limit, shrink_and_save
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.findings import finding
+from killpoint.explore.findings.finding import UNSHRUNK, Finding, read_shrink_limit, shrink_and_save
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.shrinker import Shrunk
+from killpoint.explore.storage import schedule_files
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.schedule import DiskNoise, Noise
@@ -181,12 +182,15 @@ def test_the_report_distinguishes_no_shrinking_from_its_time_limit(tmp_path: Pat
 def test_the_resume_step_applies_only_to_the_saved_run() -> None:
     record = failing()
     same = codec.Failure("it", "lost", "", record.digest)
-    noted = codec.Filed(record.schedule, same, {finding.STEP: "7"})
-    assert finding.next_step(noted, record) == 7
-    assert finding.next_step(codec.Filed(record.schedule, same, {}), record) == 0
-    assert finding.next_step(codec.Filed(record.schedule, same, {finding.STEP: "soon"}), record) == 0
-    assert finding.next_step(codec.Filed(record.schedule, codec.Failure("it", "lost", "", "00"), {finding.STEP: "7"}), record) == 0
-    assert finding.next_step(codec.Filed(record.schedule, None, {finding.STEP: "7"}), record) == 0
+    noted = codec.Filed(record.schedule, same, {schedule_files.STEP: "7"})
+    assert schedule_files.next_step(noted, record) == 7
+    assert schedule_files.next_step(codec.Filed(record.schedule, same, {}), record) == 0
+    assert schedule_files.next_step(codec.Filed(record.schedule, same, {schedule_files.STEP: "soon"}), record) == 0
+    assert (
+        schedule_files.next_step(codec.Filed(record.schedule, codec.Failure("it", "lost", "", "00"), {schedule_files.STEP: "7"}), record)
+        == 0
+    )
+    assert schedule_files.next_step(codec.Filed(record.schedule, None, {schedule_files.STEP: "7"}), record) == 0
 
 
 @pytest.mark.slow

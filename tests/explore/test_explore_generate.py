@@ -11,8 +11,8 @@ from explore_scenarios import OneServer, Rough, store
 from replicated_register import ReplicatedRegister
 
 from killpoint import faults
-from killpoint.explore.arguments import argument_pool
 from killpoint.explore.generate import MAX_ACTIONS, Draft, generate
+from killpoint.explore.inspection.arguments import argument_pool
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.execution.schedule_validation import find_unknown_names
 from killpoint.sim.scenario import Scenario, ScenarioError

@@ -14,8 +14,8 @@ from replicated_register import ReplicatedRegister
 
 from killpoint import faults
 from killpoint.explore.catalog import reference_to
-from killpoint.explore.finding import save
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.findings.finding import save
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.report.text import failing_lines
 from killpoint.sim import codec
 from killpoint.sim.codec import ScheduleError

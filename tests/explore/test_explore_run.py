@@ -12,7 +12,7 @@ from replicated_register import ReplicatedRegister
 import killpoint
 from killpoint import Call, Host, Inject, Run, Schedule, faults
 from killpoint.explore.catalog import UnknownScenarioError
-from killpoint.explore.finding import save
+from killpoint.explore.findings.finding import save
 from killpoint.properties import Linearizable, Register
 from killpoint.run import parse_time
 from killpoint.sim import codec

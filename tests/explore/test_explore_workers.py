@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from killpoint.explore.workers import Worker, WorkerDiedError, WorkerError, WorkerPool, answer_calls, messages
+from killpoint.explore.support.workers import Worker, WorkerDiedError, WorkerError, WorkerPool, answer_calls, messages
 
 starts = pytest.mark.parametrize("start", [Worker.fork, pytest.param(Worker.spawn, marks=pytest.mark.slow)])
 
@@ -57,7 +57,7 @@ def test_a_pool_reports_a_dead_worker() -> None:
 def test_a_busy_worker_dies_with_its_parent(start: str) -> None:
     code = f"""if True:
         import functools, os, time
-        from killpoint.explore.workers import Worker, answer_calls
+        from killpoint.explore.support.workers import Worker, answer_calls
         worker = Worker.{start}(answer_calls)
         worker.call(os.getpid)
         worker.send(functools.partial(time.sleep, 60))

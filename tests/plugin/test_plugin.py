@@ -12,7 +12,7 @@ import pytest
 import trio
 
 from killpoint import Client, Failed, Host, Scenario, Schedule, operation
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.base.user_errors import AuthorError

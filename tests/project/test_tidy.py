@@ -263,7 +263,7 @@ ALLOWED = {
     ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
     **{
         (f"explore/{name}.py", "threading"): "recognizes the functions of simulated threads and locks"
-        for name in ("marked/overlap", "marked/unfinished", "nemeses/lock_orders")
+        for name in ("marked/overlap", "marked/unfinished", "switches/lock_orders")
     },
     ("sim/runtime/watchdog.py", "threading"): "interrupts a host that never yields",
     **{
@@ -303,7 +303,7 @@ ALLOWED = {
     ("model/shardex/scenario.py", "time"): "when a client sent a request, on the hosts' own clocks",
     ("model/shardex/recovery.py", "time"): "reports the duration of recovery, by the host's own clock",
     ("explore/marked/scenario.py", "time"): "sleeps inside a host, in virtual time",
-    ("explore/workers.py", "threading"): "listens for a stop request while a batch runs",
+    ("explore/support/workers.py", "threading"): "listens for a stop request while a batch runs",
     ("explore/campaign/sampling_timer.py", "threading"): "leaves other threads alone",
     (
         "explore/campaign/check_timeout.py",
@@ -314,7 +314,7 @@ ALLOWED = {
     ("explore/determinism/confirm.py", "time"): "gives up on a fresh process that does not answer, and the report says so",
     ("sim/apps/probe.py", "threading"): "recognizes a thread that an import has created",
     ("explore/explain/failure.py", "time"): "limits the check under ext4, whose result then says that it is unknown",
-    ("explore/finding.py", "time"): "reports the duration of shrinking, which is not part of any result",
+    ("explore/findings/finding.py", "time"): "reports the duration of shrinking, which is not part of any result",
     ("explore/explain/crashes.py", "time"): "limits the search for a missing step, and the report says when it did",
     ("explore/explain/observer.py", "threading"): "identifies the thread that drives the world, to read its stack",
 }

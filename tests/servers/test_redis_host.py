@@ -10,7 +10,7 @@ from server_clients import open_cluster
 import killpoint
 from killpoint import Scenario, Unknown, faults, operation, servers, unique
 from killpoint.debugging.debugger import NoStopError, break_at
-from killpoint.explore.stale import strike_notes
+from killpoint.explore.storage.stale import strike_notes
 from killpoint.properties import Durable
 from killpoint.sim import codec
 from killpoint.sim.processes.lockstep import Lockstep

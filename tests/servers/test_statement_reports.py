@@ -10,7 +10,7 @@ import pytest
 
 from killpoint import Scenario, app, faults, operation, servers
 from killpoint.explore.explain.failure import explain_failure
-from killpoint.explore.finding import shrink_and_save
+from killpoint.explore.findings.finding import shrink_and_save
 from killpoint.explore.shrink.shrinker import Shrinker
 from killpoint.properties import NoDuplicates
 from killpoint.report.campaigns.stats import Tally

@@ -14,7 +14,7 @@ import pytest
 from killpoint import Scenario, Session, app, operation, unique
 from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.explore.generate import generate
-from killpoint.explore.reloading import find_reloaded
+from killpoint.explore.inspection.reloading import find_reloaded
 from killpoint.report.campaigns.stats import Tally
 from killpoint.report.failures.shared_state import SharedStateCause, describe_shared_state, shared_cause_lines
 from killpoint.sim import codec

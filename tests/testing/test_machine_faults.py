@@ -24,7 +24,7 @@ from killpoint import (
     planted,
     unique,
 )
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import KeyValue, Linearizable, Register
 from killpoint.sim import codec
 from killpoint.sim.schedule import follows_read_back

@@ -15,7 +15,7 @@ from small_systems import Correct, Forgetful, StaleReads, Stuck
 import killpoint
 from killpoint import Cluster, ClusterMachine, KillpointWarning, PropertyFailedError, faults, machine
 from killpoint.explore.generate import generate
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import Compose, Durable, Linearizable, NoDuplicates, Progress, Register
 from killpoint.sim.scenario import ScenarioError
 from killpoint.strategies import schedules
@@ -91,7 +91,7 @@ def test_a_violation_is_saved_before_hypothesis_shrinks_it_and_the_next_test_rep
 
 def test_the_shrinker_of_hypothesis_stops_at_the_default_limit_and_the_first_file_is_removed(monkeypatch, capsys):
     monkeypatch.delenv("KILLPOINT_SHRINKING")
-    monkeypatch.setattr("killpoint.explore.finding.LIMIT", 1e-9)
+    monkeypatch.setattr("killpoint.explore.findings.finding.LIMIT", 1e-9)
     failure(StaleSteps, seed=1, examples=100)
     assert "Set KILLPOINT_SHRINKING" in capsys.readouterr().out
     assert list(Path(".killpoint").glob("*.json"))

@@ -7,7 +7,7 @@ from typing import ClassVar
 import pytest
 
 from killpoint import Scenario, operation
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.testing import config
 from killpoint.testing.machine import machine
 

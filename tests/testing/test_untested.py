@@ -11,7 +11,7 @@ from hypothesis.stateful import invariant, rule
 
 from killpoint import Cluster, ClusterMachine, KillpointWarning, PropertyFailedError, Scenario, faults, machine, operation, unique
 from killpoint.cli import main
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 from killpoint.properties import (
     Agreement,
     Compose,

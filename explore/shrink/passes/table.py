@@ -13,7 +13,7 @@ from functools import partial, update_wrapper
 
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
-from ...cost import is_expensive
+from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
 from . import deletion, details, gil, injection, noise, search, single_fault

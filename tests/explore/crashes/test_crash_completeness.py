@@ -18,7 +18,7 @@ from killpoint.explore.crashes.points import KILL, Crash, Point
 from killpoint.explore.crashes.results import SweepStateError, SweepTally, load_sweep_state, save_sweep_state
 from killpoint.explore.crashes.sweep import CrashSweep, make_crash_outcome, schedule_with
 from killpoint.explore.crashes.workload import workload
-from killpoint.explore.sources import ModuleSource
+from killpoint.explore.support.sources import ModuleSource
 from killpoint.sim.session import run
 
 HEAD = "import os, sys, trio\nfrom pathlib import Path\n"

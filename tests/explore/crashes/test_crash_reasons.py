@@ -10,7 +10,7 @@ from crash_runs import Written
 
 from killpoint.cli import crashes, main
 from killpoint.explore.crashes import results as tally
-from killpoint.explore.reasons import reason_pattern
+from killpoint.explore.support.reasons import reason_pattern
 
 TWO_BUGS = """
 from pathlib import Path

@@ -5,7 +5,7 @@ from civictrust_machine import CivicTrustMachine
 from hypothesis import Phase, settings
 
 from killpoint import PropertyFailedError
-from killpoint.explore.options import ExploreOptions, use
+from killpoint.explore.support.options import ExploreOptions, use
 
 
 class Correct(CivicTrustMachine):

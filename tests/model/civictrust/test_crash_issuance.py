@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from killpoint import Boundary, Call, Inject, Noise, Schedule
-from killpoint.explore.options import current
+from killpoint.explore.support.options import current
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.properties import Outcome, Status
 from killpoint.sim.fault import Fault

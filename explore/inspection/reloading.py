@@ -6,10 +6,10 @@ from collections.abc import Iterator
 from random import Random
 from weakref import WeakKeyDictionary
 
-from ..sim.execution import find_stateful_packages, first_scenario_problem, has_apps
-from ..sim.scenario import Scenario, unique
-from ..sim.schedule import Call
-from ..sim.session import Session
+from ...sim.execution import find_stateful_packages, first_scenario_problem, has_apps
+from ...sim.scenario import Scenario, unique
+from ...sim.schedule import Call
+from ...sim.session import Session
 from .arguments import draw_argument
 
 __all__ = ["find_reloaded"]

@@ -1,4 +1,4 @@
-"""The jobs that a crash sweep gives to worker processes (see `explore/workers.py`)."""
+"""The jobs that a crash sweep gives to worker processes (see `explore/support/workers.py`)."""
 
 from __future__ import annotations
 
@@ -7,18 +7,18 @@ from multiprocessing.connection import Connection
 
 import msgspec
 
-from ..properties.history import Value
-from ..properties.verdict import Status
-from ..report.campaigns.crashes import DiskStateCoverage
-from ..sim.runtime.watchdog import watchdog
-from ..sim.schedule import Schedule
-from ..sim.session import run
-from .catalog import find_scenario
-from .crashes.points import KINDS, Crash, CrashOutcome
-from .crashes.sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
-from .crashes.workload import workload
-from .schedule_files import encode_run
-from .sources import LoadedSources, ModuleSource
+from ...properties.history import Value
+from ...properties.verdict import Status
+from ...report.campaigns.crashes import DiskStateCoverage
+from ...sim.runtime.watchdog import watchdog
+from ...sim.schedule import Schedule
+from ...sim.session import run
+from ..catalog import find_scenario
+from ..crashes.points import KINDS, Crash, CrashOutcome
+from ..crashes.sweep import BoundaryCount, CrashSweep, make_crash_outcome, sample_crashes, schedule_with
+from ..crashes.workload import workload
+from ..storage.schedule_files import encode_run
+from ..support.sources import LoadedSources, ModuleSource
 
 __all__ = ["CrashFinished", "SweepRequest", "SweepStarted", "rerun", "run_sweep"]
 

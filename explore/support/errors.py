@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from ..sim.scenario import ScenarioError
+from ...sim.scenario import ScenarioError
 
 __all__ = ["NemesisRefusedError"]
 

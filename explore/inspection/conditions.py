@@ -15,8 +15,8 @@ from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from weakref import WeakKeyDictionary
 
-from ..sim.base.frames import is_program
-from ..sim.scenario import Scenario
+from ...sim.base.frames import is_program
+from ...sim.scenario import Scenario
 
 __all__ = ["declared_conditions"]
 

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-from ..sim.base.frames import is_installed
+from ...sim.base.frames import is_installed
 
 __all__ = ["KILLPOINT", "LoadedSources", "LocalSources", "ModuleSource", "edited_since", "is_user_module", "killpoint_digest"]
 

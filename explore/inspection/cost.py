@@ -6,7 +6,7 @@ estimate uses only the declaration.
 
 from __future__ import annotations
 
-from ..sim.scenario import Scenario
+from ...sim.scenario import Scenario
 
 __all__ = ["is_expensive"]
 

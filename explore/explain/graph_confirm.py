@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
-from ..properties.graph_check import GraphCheck, check_on_graph
-from ..report.formatting import clean
-from ..sim.record import Record
-from ..sim.scenario import Scenario
+from ...properties.graph_check import GraphCheck, check_on_graph
+from ...report.formatting import clean
+from ...sim.record import Record
+from ...sim.scenario import Scenario
 
 __all__ = ["confirm_on_graph", "graph_lines"]
 

@@ -9,10 +9,10 @@ from contextlib import suppress
 from pathlib import Path
 from types import MappingProxyType
 
-from ..properties._support.atomic_write import write_atomically
-from ..sim import codec
-from ..sim.record import Record
-from ..sim.scenario import Scenario
+from ...properties._support.atomic_write import write_atomically
+from ...sim import codec
+from ...sim.record import Record
+from ...sim.scenario import Scenario
 from .stale import strike_notes
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]

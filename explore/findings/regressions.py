@@ -10,17 +10,17 @@ from contextlib import suppress
 from functools import cached_property
 from pathlib import Path
 
-from ..report.formatting import clean, format_count
-from ..report.text import conditions_text
-from ..sim import codec
-from ..sim.record import Record
-from ..sim.scenario import Scenario
-from ..sim.schedule import EXT4, Inject, Schedule
-from ..sim.session import run
-from .catalog import refers_to
-from .explain.failure import FailureReport, command_lines, explain_failure
-from .schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name
-from .stale import stale_warning
+from ...report.formatting import clean, format_count
+from ...report.text import conditions_text
+from ...sim import codec
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import EXT4, Inject, Schedule
+from ...sim.session import run
+from ..catalog import refers_to
+from ..explain.failure import FailureReport, command_lines, explain_failure
+from ..storage.schedule_files import FIRST, ORIGINALS, UNSHRUNK, sanitize_name
+from ..storage.stale import stale_warning
 
 __all__ = ["SavedFailure", "saved_failures"]
 

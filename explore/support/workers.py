@@ -26,8 +26,8 @@ from multiprocessing.connection import Connection, Pipe, wait
 from queue import SimpleQueue
 from typing import Any, Self, TypeAlias, TypeVar
 
-from ..properties._support.interruption import check_watcher
-from ..sim.base.user_errors import AuthorError, describe_user_error
+from ...properties._support.interruption import check_watcher
+from ...sim.base.user_errors import AuthorError, describe_user_error
 
 __all__ = ["ForkError", "Job", "Worker", "WorkerDiedError", "WorkerError", "WorkerPool", "answer_calls", "messages", "wait_for_any"]
 

@@ -18,17 +18,17 @@ from types import MappingProxyType
 
 import msgspec
 
-from ..report.formatting import clean, format_count
-from ..report.text import conditions_text, unusual_conditions_text
-from ..sim.record import Record
-from ..sim.scenario import Scenario
-from .campaign.abandon import RunAbandoned
-from .campaign.check_timeout import seconds_in
-from .determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
-from .explain.failure import FailureReport, command_lines, explain_failure
-from .schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write_failure
-from .shrink.shrinker import Shrinker, Shrunk
-from .shrink.slippage import describe_slippage
+from ...report.formatting import clean, format_count
+from ...report.text import conditions_text, unusual_conditions_text
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ..campaign.abandon import RunAbandoned
+from ..campaign.check_timeout import seconds_in
+from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
+from ..explain.failure import FailureReport, command_lines, explain_failure
+from ..shrink.shrinker import Shrinker, Shrunk
+from ..shrink.slippage import describe_slippage
+from ..storage.schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write_failure
 
 __all__ = ["Finding", "format_saved_notice", "read_shrink_limit", "shrink_and_save"]
 

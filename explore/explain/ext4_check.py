@@ -11,21 +11,21 @@ from typing import TYPE_CHECKING, Literal
 
 import msgspec
 
-from ..properties.history import Incident
-from ..properties.verdict import Status
-from ..report.formatting import clean, format_count
-from ..sim.base.user_errors import AuthorError
-from ..sim.disk.states import crash_states
-from ..sim.faults import DiskLoss, DiskSwap
-from ..sim.record import Record
-from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.scenario import Scenario
-from ..sim.schedule import EXT4, Schedule
-from ..sim.session import Session
-from .reasons import same_reason
+from ...properties.history import Incident
+from ...properties.verdict import Status
+from ...report.formatting import clean, format_count
+from ...sim.base.user_errors import AuthorError
+from ...sim.disk.states import crash_states
+from ...sim.faults import DiskLoss, DiskSwap
+from ...sim.record import Record
+from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.scenario import Scenario
+from ...sim.schedule import EXT4, Schedule
+from ...sim.session import Session
+from ..support.reasons import same_reason
 
 if TYPE_CHECKING:
-    from ..sim.machine import Machine
+    from ...sim.machine import Machine
 
 __all__ = ["Ext4Check", "check_on_ext4", "ext4_lines"]
 

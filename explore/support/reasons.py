@@ -11,8 +11,8 @@ import re
 from functools import lru_cache
 from itertools import groupby
 
-from ..properties.verdict import Evidence, Verdict
-from ..sim.scenario import Scenario
+from ...properties.verdict import Evidence, Verdict
+from ...sim.scenario import Scenario
 
 __all__ = ["CheckEvidence", "pattern_of", "place_of", "reason_pattern", "same_reason"]
 

@@ -13,9 +13,9 @@ from functools import lru_cache, partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from ..properties.history import Value
-from ..sim.noise import keyed_integer
-from ..sim.scenario import ScenarioError
+from ...properties.history import Value
+from ...sim.noise import keyed_integer
+from ...sim.scenario import ScenarioError
 
 if TYPE_CHECKING:
     from hypothesis.strategies import SearchStrategy

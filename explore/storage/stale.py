@@ -7,15 +7,15 @@ that were injected, the digest of the scenario's source files, and the version o
 
 from __future__ import annotations
 
-from ..report.formatting import clean, idle_text
-from ..report.text import action_text
-from ..sim import codec
-from ..sim.codec import Filed
-from ..sim.record import Record
-from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.scenario import Scenario
-from ..sim.schedule import Inject, MessageNoise, TcpNoise
-from ..sim.session import run
+from ...report.formatting import clean, idle_text
+from ...report.text import action_text
+from ...sim import codec
+from ...sim.codec import Filed
+from ...sim.record import Record
+from ...sim.runtime.debugging import ignoring_breakpoints
+from ...sim.scenario import Scenario
+from ...sim.schedule import Inject, MessageNoise, TcpNoise
+from ...sim.session import run
 
 __all__ = ["list_server_changes", "stale_warning", "strike_notes", "variant_warning"]
 

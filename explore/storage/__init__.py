@@ -1,0 +1,1 @@
+"""Write the files of schedules, and detect saved schedules that have gone stale."""

@@ -1,0 +1,1 @@
+"""Plan the switches between threads: survey what the threads do, and choose where to preempt them."""
