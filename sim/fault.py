@@ -12,8 +12,9 @@ from __future__ import annotations
 import re
 import warnings
 from collections.abc import Callable, Collection, Iterator, Mapping
+from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias
+from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias, TypeVar
 
 import msgspec
 
@@ -107,22 +108,23 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     def draw(cls, random: Random, cast: Cast) -> Self:
         """Draw a fault of this kind with a random duration and, if it has one, a random target.
 
-        Override this to draw other parameters.
+        Override this to draw other parameters, as the built-in kinds do.
 
         Args:
             random: The source of all random choices.
             cast: The scenario's hosts, roles and keys.
         """
-        target = {"target": target_of(random, cast)} if "target" in cls.__struct_fields__ else {}
-        try:
-            return cls(**target, duration=duration_of(random))
-        except TypeError as error:
-            error.add_note(f"give the field a default, or override {cls.__name__}.draw to return an instance with all its fields")
-            raise
+        return _draw_with_defaults(cls, random, cast)
 
     @classmethod
     def mix(cls) -> FaultMix:
-        """Return a mix of just this kind, for a scenario's `faults`."""
+        """Return a mix of just this kind, for a scenario's `faults`.
+
+        A subclass that changes a default of a built-in kind, and inherits its `draw`, keeps all its defaults.  Only its target and its
+        duration are drawn.
+        """
+        if _changes_built_in_default(cls):
+            return FaultMix([(cls.kind(), partial(_draw_with_defaults, cls))])
         return FaultMix([(cls.kind(), cls.draw)])
 
     @classmethod
@@ -145,6 +147,31 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         """Return the kind and its parameters on one line, without the duration."""
         fields = (f for f in self.__struct_fields__ if f != "duration")
         return " ".join([self.kind(), *(str(value) for f in fields if (value := getattr(self, f)) not in (None, ""))])
+
+
+_Kind = TypeVar("_Kind", bound=Fault)
+
+
+def _draw_with_defaults(kind: type[_Kind], random: Random, cast: Cast) -> _Kind:
+    target = {"target": target_of(random, cast)} if "target" in kind.__struct_fields__ else {}
+    try:
+        return kind(**target, duration=duration_of(random))
+    except TypeError as error:
+        error.add_note(f"give the field a default, or override {kind.__name__}.draw to return an instance with all its fields")
+        raise
+
+
+def _changes_built_in_default(kind: type[Fault]) -> bool:
+    """Return True if `kind` inherits `draw` from a built-in kind, and gives one of that kind's parameters another default."""
+    base: type[Fault] = next(base for base in kind.__mro__ if "draw" in vars(base))
+    if not base.__module__.startswith(f"{__package__}.faults."):
+        return False
+    own, inherited = _get_defaults(kind), _get_defaults(base)
+    return any(own.get(name) != inherited.get(name) for name in base.__struct_fields__)
+
+
+def _get_defaults(kind: type[Fault]) -> dict[str, object]:
+    return dict(zip(reversed(kind.__struct_fields__), reversed(kind.__struct_defaults__), strict=False))
 
 
 Draw: TypeAlias = Callable[[Random, Cast], Fault]

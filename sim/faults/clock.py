@@ -10,7 +10,7 @@ from collections.abc import Callable
 from functools import partial
 from math import isfinite
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..control.cpu import set_clock_rate
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
@@ -59,6 +59,11 @@ class _Seconds(_Clock, frozen=True):
 class ClockSkew(_Seconds, frozen=True):
     """The wall clock is off by `seconds` until the fault ends (a manual change, a faulty time server)."""
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a shift of 10 ms to 1,000 s in either direction."""
+        return cls(target=target_of(random, cast), seconds=_draw_shift(random), duration=duration_of(random))
+
     def disturb(self, world: World, machine: Machine) -> None:
         """Shift the clock, and shift it back after `duration`."""
         _shift_wall_clock(machine, self.seconds)
@@ -71,6 +76,11 @@ class ClockJump(_Seconds, frozen=True):
 
     `duration` is ignored.
     """
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a shift of 10 ms to 1,000 s in either direction."""
+        return cls(target=target_of(random, cast), seconds=_draw_shift(random))
 
     def disturb(self, world: World, machine: Machine) -> None:
         """Shift the clock permanently."""
@@ -86,6 +96,12 @@ class ClockStrobe(_Seconds, frozen=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         check_interval("period", self.period)
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a shift of 10 ms to 1,000 s in either direction, and a period of 1 to 500 ms."""
+        period = log_uniform(random, 0.001, 0.5, 4)
+        return cls(target=target_of(random, cast), seconds=_draw_shift(random), period=period, duration=duration_of(random))
 
     def disturb(self, world: World, machine: Machine) -> None:
         """Toggle the shift until the fault ends."""
@@ -131,6 +147,12 @@ class ClockDrift(_Clock, frozen=True):
         if not 0.01 <= self.rate <= 100.0 or self.rate == 1.0:
             raise ValueError(f"rate is {self.rate!r}: it must be from 0.01 to 100, and not 1")
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a rate from half to twice the normal speed."""
+        rate = random.choice([0.5, 0.8, 0.9, 0.99, 1.01, 1.1, 1.25, 2.0])
+        return cls(target=target_of(random, cast), rate=rate, duration=duration_of(random))
+
     def describe(self) -> str:
         """Return a description such as `clock-drift n1, at 1.1 times the speed`."""
         return f"{self.kind()} {self.target}, at {self.rate:g} times the speed"
@@ -150,32 +172,10 @@ def _shift_wall_clock(machine: Machine, seconds: float) -> None:
     machine.clock.offset += seconds
 
 
+def _draw_shift(random: Random) -> float:
+    return random.choice([-1, 1]) * log_uniform(random, 0.01, 1000.0, 3)
+
+
 def clocks() -> FaultMix:
     """Return a mix of `ClockSkew`, `ClockJump`, `ClockStrobe`, `ClockFreeze` and `ClockDrift` faults."""
-
-    def amount(random: Random) -> float:
-        return round(float(random.choice([-1, 1]) * 0.01 * 100_000.0 ** random.random()), 3)
-
-    def skew(random: Random, cast: Cast) -> Fault:
-        return ClockSkew(target=target_of(random, cast), seconds=amount(random), duration=duration_of(random))
-
-    def jump(random: Random, cast: Cast) -> Fault:
-        return ClockJump(target=target_of(random, cast), seconds=amount(random))
-
-    def strobe(random: Random, cast: Cast) -> Fault:
-        period = log_uniform(random, 0.001, 0.5, 4)
-        return ClockStrobe(target=target_of(random, cast), seconds=amount(random), period=period, duration=duration_of(random))
-
-    def drifting(random: Random, cast: Cast) -> Fault:
-        rate = random.choice([0.5, 0.8, 0.9, 0.99, 1.01, 1.1, 1.25, 2.0])
-        return ClockDrift(target=target_of(random, cast), rate=rate, duration=duration_of(random))
-
-    return FaultMix(
-        [
-            ("clock-skew", skew),
-            ("clock-jump", jump),
-            ("clock-strobe", strobe),
-            ("clock-freeze", ClockFreeze.draw),
-            ("clock-drift", drifting),
-        ]
-    )
+    return ClockSkew.mix() | ClockJump.mix() | ClockStrobe.mix() | ClockFreeze.mix() | ClockDrift.mix()

@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..budget import strike_hosts
 from ..disk import parse_keep
-from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
+from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, log_uniform, target_of
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -50,6 +50,11 @@ class Kill(_Stop, frozen=True):
     Progress must hold while no more hosts are down than the system tolerates.
     """
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target and a downtime.  One restart in four is immediate."""
+        return cls(target=target_of(random, cast), duration=downtime_of(random))
+
     def _keep(self) -> str | None:
         return None
 
@@ -78,6 +83,11 @@ class PowerLoss(_Stop, frozen=True):
     def __post_init__(self) -> None:
         parse_keep(self.keep)
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target, a downtime and the unsynced changes that survive."""
+        return cls(keep=_draw_keep(random), target=target_of(random, cast), duration=downtime_of(random))
+
 
 class KillChild(Fault, frozen=True):
     """One child process of a host dies at once, as when the out-of-memory killer chooses a worker.  The first process continues.
@@ -88,6 +98,11 @@ class KillChild(Fault, frozen=True):
 
     target: str
     child: int = 0
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target and one of its first 60 children."""
+        return cls(target=target_of(random, cast), child=random.randrange(60))
 
     def strike(self, world: World) -> FaultOutcome:
         """Kill a child of each targeted host that has one."""
@@ -101,25 +116,30 @@ class KillChild(Fault, frozen=True):
         return FaultOutcome("struck", tuple(killed), "; ".join(killed.values()))
 
 
+def _draw_keep(random: Random) -> str:
+    """Draw a value for `PowerLoss.keep`.  Most counts of units are small, because most programs sync after a few sectors."""
+    units, seed = random.randrange(6), random.randrange(2**16)
+    zeros = "zeros:1" if units % 2 else "zeros"
+    if units == 5:
+        sizes = Random(seed)
+        units = int(log_uniform(sizes, 5, 128, 0))
+        zeros = f"zeros:{sizes.randint(2, 8)}"
+    return random.choice(["none", "none", zeros, f"prefix:{units}", f"subset:{seed}"])
+
+
 def child_kills() -> FaultMix:
     """Return a mix of `KillChild` faults, for hosts with `process=True`."""
-    return FaultMix([("kill-child", lambda random, cast: KillChild(target=target_of(random, cast), child=random.randrange(60)))])
+    return KillChild.mix()
 
 
 def kills() -> FaultMix:
     """Return a mix of `Kill` faults."""
-    return FaultMix([("kill", lambda random, cast: Kill(target=target_of(random, cast), duration=downtime_of(random)))])
+    return Kill.mix()
 
 
 def power_losses() -> FaultMix:
     """Return a mix of `PowerLoss` faults.  The disk keeps nothing, lengths without data, a prefix or a random half of its unsynced changes."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        units, subset = random.randrange(6), random.randrange(2**16)
-        keep = random.choice(["none", "none", "zeros:1" if units % 2 else "zeros", f"prefix:{units}", f"subset:{subset}"])
-        return PowerLoss(target=target_of(random, cast), keep=keep, duration=downtime_of(random))
-
-    return FaultMix([("power-loss", draw)])
+    return PowerLoss.mix()
 
 
 def outages() -> FaultMix:
@@ -129,7 +149,7 @@ def outages() -> FaultMix:
         return Kill(target=random.choice(["minority", "majority", "all"]), duration=downtime_of(random))
 
     def power_loss(random: Random, _cast: Cast) -> Fault:
-        keep = random.choice(["none", "all", f"subset:{random.randrange(2**16)}"])
+        keep = "all" if random.random() < 0.2 else _draw_keep(random)
         return PowerLoss(target=random.choice(["minority", "majority", "all"]), keep=keep, duration=downtime_of(random))
 
     return FaultMix([("kill", kill), ("power-loss", power_loss)])

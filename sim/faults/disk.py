@@ -66,6 +66,11 @@ class Scar(Fault, frozen=True):
     place: int = 0
     file: str = ""
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target and a position in any of its files."""
+        return cls(target=target_of(random, cast), place=random.randrange(2**32))
+
     def places(self, files: Mapping[str, int]) -> int:
         """Return the number of positions that can be damaged.  `files` maps paths to sizes."""
         raise NotImplementedError
@@ -108,6 +113,12 @@ class SlowDisk(_Disk, frozen=True):
 
     def __post_init__(self) -> None:
         check_positive("seconds", self.seconds)
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw an added latency of 1 ms to 1 s."""
+        seconds = log_uniform(random, 0.001, 1.0, 4)
+        return cls(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
     def trouble(self) -> DiskEffect:
         """Return the added latency."""
@@ -238,12 +249,7 @@ class TruncatedFile(Scar, frozen=True):
 
 def slow_disks() -> FaultMix:
     """Return a mix of `SlowDisk` faults that add up to a second per operation."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        seconds = log_uniform(random, 0.001, 1.0, 4)
-        return SlowDisk(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
-
-    return FaultMix([("slow-disk", draw)])
+    return SlowDisk.mix()
 
 
 def full_disks() -> FaultMix:
@@ -272,7 +278,7 @@ def lost_fsyncs() -> FaultMix:
 
 def bit_rot() -> FaultMix:
     """Return a mix of `BitRot` faults."""
-    return FaultMix([("bit-rot", lambda random, cast: BitRot(target=target_of(random, cast), place=random.randrange(2**32)))])
+    return BitRot.mix()
 
 
 def misdirected_writes() -> FaultMix:
@@ -282,4 +288,4 @@ def misdirected_writes() -> FaultMix:
 
 def truncated_files() -> FaultMix:
     """Return a mix of `TruncatedFile` faults."""
-    return FaultMix([("truncated-file", lambda random, cast: TruncatedFile(target=target_of(random, cast), place=random.randrange(2**32)))])
+    return TruncatedFile.mix()

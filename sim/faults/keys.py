@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of
 
@@ -26,6 +26,11 @@ class CompromiseKey(Fault, frozen=True):
     for_real: ClassVar[bool] = True
     issuer: str
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw one of the scenario's keys, and the time until its theft is noticed."""
+        return cls(issuer=random.choice(cast.keys), duration=duration_of(random))
+
     def strike(self, world: World) -> FaultOutcome:
         """Call `Scenario.compromise` now, and `Scenario.notice` after `duration` seconds."""
         victims = world.membership.compromise(self.issuer)
@@ -37,8 +42,4 @@ class CompromiseKey(Fault, frozen=True):
 
 def key_compromise() -> FaultMix:
     """Return a mix of `CompromiseKey` faults for the scenario's `keys`."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return CompromiseKey(issuer=random.choice(cast.keys), duration=duration_of(random))
-
-    return FaultMix([("compromise-key", draw)])
+    return CompromiseKey.mix()

@@ -8,7 +8,9 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
+
+import msgspec
 
 from ..budget import affords
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
@@ -34,6 +36,13 @@ class AddHost(Fault, frozen=True):
     spare: str = ""
     for_real: ClassVar[bool] = True
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw the next unused spare or, half of the time, any one of several."""
+        if len(cast.spares) > 1 and random.random() < 0.5:
+            return cls(spare=random.choice(cast.spares))
+        return cls()
+
     def strike(self, world: World) -> FaultOutcome:
         """Add the spare and start it."""
         machine = world.membership.spare(self.spare)
@@ -51,6 +60,11 @@ class RemoveHost(Fault, frozen=True):
 
     target: str
     for_real: ClassVar[bool] = True
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target."""
+        return cls(target=target_of(random, cast))
 
     def strike(self, world: World) -> FaultOutcome:
         """Remove the target, unless it is the last host or the budget forbids it."""
@@ -86,6 +100,14 @@ class RollingRestart(Fault, frozen=True):
         check_positive("gap", self.gap)
         check_positive("downtime", self.downtime)
         check_not_negative("grace", self.grace)
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a version, a gap of 50 ms to 1 s and a downtime.  Half of the faults roll back."""
+        version = random.choice(("", *cast.versions)) if cast.versions else ""
+        gap = log_uniform(random, 0.05, 1.0, 3)
+        back = duration_of(random, least=0.5, most=3.0) if random.random() < 0.5 else 0.0
+        return cls(version=version, gap=gap, downtime=duration_of(random, most=0.3), duration=back)
 
     def describe(self) -> str:
         """Return a description such as `rolling-restart v2 0.5 0.1, SIGKILL after 10 s`."""
@@ -141,12 +163,12 @@ class RollingRestart(Fault, frozen=True):
 
 def additions() -> FaultMix:
     """Return a mix of `AddHost` faults."""
-    return FaultMix([("add-host", lambda _random, _cast: AddHost())])
+    return AddHost.mix()
 
 
 def removals() -> FaultMix:
     """Return a mix of `RemoveHost` faults."""
-    return FaultMix([("remove-host", lambda random, cast: RemoveHost(target=target_of(random, cast)))])
+    return RemoveHost.mix()
 
 
 def reconfigurations() -> FaultMix:
@@ -161,9 +183,6 @@ def rolling_restarts(grace: float = GRACE) -> FaultMix:
     """
 
     def draw(random: Random, cast: Cast) -> Fault:
-        version = random.choice(("", *cast.versions)) if cast.versions else ""
-        gap = log_uniform(random, 0.05, 1.0, 3)
-        back = duration_of(random, least=0.5, most=3.0) if random.random() < 0.5 else 0.0
-        return RollingRestart(version=version, gap=gap, downtime=duration_of(random, most=0.3), grace=grace, duration=back)
+        return msgspec.structs.replace(RollingRestart.draw(random, cast), grace=grace)
 
     return FaultMix([("rolling-restart", draw)])

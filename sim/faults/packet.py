@@ -12,7 +12,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from ..net.link_effects import LinkEffect
@@ -77,6 +77,13 @@ class Delay(_Packets, frozen=True):
         check_positive("seconds", self.seconds)
         check_not_negative("jitter", self.jitter)
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a delay of 5 to 500 ms.  Two in three also get a jitter of 5 to 200 ms."""
+        seconds = log_uniform(random, 0.005, 0.5, 4)
+        jitter = 0.0 if random.random() < 1 / 3 else log_uniform(random, 0.005, 0.2, 4)
+        return cls(target=target_of(random, cast), seconds=seconds, jitter=jitter, duration=duration_of(random))
+
     def _describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
 
@@ -93,6 +100,11 @@ class _Share(_Packets, frozen=True):
     def __post_init__(self) -> None:
         if not 0.0 < self.rate <= 1.0:
             raise ValueError(f"rate is {self.rate!r}: it must be a share of the messages, above 0 and at most 1")
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a rate from 5% to 100%."""
+        return cls(target=target_of(random, cast), rate=_draw_rate(random), duration=duration_of(random))
 
     def _describe_parameters(self) -> str:
         return f"{self.rate:.0%} of its messages"
@@ -116,6 +128,12 @@ class _Late(_Share, frozen=True):
     def __post_init__(self) -> None:
         super().__post_init__()
         check_not_negative("seconds", self.seconds)
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a rate from 5% to 100%.  Half of the faults also get a delay of 10 ms to 1 s."""
+        seconds = 0.0 if random.random() < 0.5 else log_uniform(random, 0.01, 1.0, 3)
+        return cls(target=target_of(random, cast), rate=_draw_rate(random), seconds=seconds, duration=duration_of(random))
 
     def _describe_parameters(self) -> str:
         return super()._describe_parameters() + (f", {self.seconds:g} s late" if self.seconds else "")
@@ -162,6 +180,13 @@ class PartialBroadcast(_Late, frozen=True):
     affects: ClassVar[str] = "partial broadcast"
     rate: float = 1.0
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a delay of 10 to 200 ms.  Most faults affect every broadcast of every host, so that quorums overlap least."""
+        target = "all" if random.random() < 0.8 else target_of(random, cast)
+        rate = 1.0 if random.random() < 0.8 else _draw_rate(random)
+        return cls(target=target, rate=rate, seconds=log_uniform(random, 0.01, 0.2, 3), duration=duration_of(random))
+
     def _describe_parameters(self) -> str:
         late = f", up to {self.seconds:g} s late" if self.seconds else ""
         return f"{self.rate:.0%} of its broadcasts reach a bare majority{late}"
@@ -198,6 +223,12 @@ class Throttle(_Packets, frozen=True):
     def __post_init__(self) -> None:
         check_positive("bytes_per_second", self.bytes_per_second)
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a limit of 100 to 100,000 bytes per second."""
+        rate = log_uniform(random, 100.0, 100_000.0, 0)
+        return cls(target=target_of(random, cast), bytes_per_second=rate, duration=duration_of(random))
+
     def _describe_parameters(self) -> str:
         return f"{self.bytes_per_second:,.0f} bytes per second"
 
@@ -222,60 +253,43 @@ class Hold(_Packets, frozen=True):
 # -- mixes ------------------------------------------------------------------------------------------
 
 
-def _mix_rates(kind: type[_Share]) -> FaultMix:
-    def draw(random: Random, cast: Cast) -> Fault:
-        return kind(target=target_of(random, cast), rate=log_uniform(random, 0.05, 1.0, 3), duration=duration_of(random))
-
-    return FaultMix([(kind.kind(), draw)])
+def _draw_rate(random: Random) -> float:
+    return log_uniform(random, 0.05, 1.0, 3)
 
 
 def delays() -> FaultMix:
     """Return a mix of `Delay` faults of up to half a second, plus jitter."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        seconds, jitter = log_uniform(random, 0.005, 0.5, 4), random.choice([0.0, 0.01, 0.1])
-        return Delay(target=target_of(random, cast), seconds=seconds, jitter=jitter, duration=duration_of(random))
-
-    return FaultMix([("delay", draw)])
+    return Delay.mix()
 
 
 def losses() -> FaultMix:
     """Return a mix of `Loss` faults with rates from 5% to 100%."""
-    return _mix_rates(Loss)
+    return Loss.mix()
 
 
 def duplicates() -> FaultMix:
-    """Return a mix of `Duplicate` faults with rates from 5% to 100%."""
-    return _mix_rates(Duplicate)
+    """Return a mix of `Duplicate` faults with rates from 5% to 100% and delays of up to a second."""
+    return Duplicate.mix()
 
 
 def corruptions() -> FaultMix:
     """Return a mix of `Corrupt` faults with rates from 5% to 100%."""
-    return _mix_rates(Corrupt)
+    return Corrupt.mix()
 
 
 def reorderings() -> FaultMix:
-    """Return a mix of `Reorder` faults with rates from 5% to 100%."""
-    return _mix_rates(Reorder)
+    """Return a mix of `Reorder` faults with rates from 5% to 100% and delays of up to a second."""
+    return Reorder.mix()
 
 
 def partial_broadcasts() -> FaultMix:
-    """Return a mix of `PartialBroadcast` faults on all hosts, with delays of up to 0.2 seconds."""
-
-    def draw(random: Random, _cast: Cast) -> Fault:
-        return PartialBroadcast(target="all", seconds=log_uniform(random, 0.01, 0.2, 3), duration=duration_of(random))
-
-    return FaultMix([("partial-broadcast", draw)])
+    """Return a mix of `PartialBroadcast` faults, most of them on all hosts, with delays of up to 0.2 seconds."""
+    return PartialBroadcast.mix()
 
 
 def throttles() -> FaultMix:
     """Return a mix of `Throttle` faults from 100 to 100,000 bytes per second."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        rate = log_uniform(random, 100.0, 100_000.0, 0)
-        return Throttle(target=target_of(random, cast), bytes_per_second=rate, duration=duration_of(random))
-
-    return FaultMix([("throttle", draw)])
+    return Throttle.mix()
 
 
 def holds() -> FaultMix:

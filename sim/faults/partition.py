@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Sequence
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple, Self, TypeVar
 
 import msgspec
 
@@ -28,6 +28,7 @@ SHAPES = ("isolate", "inbound", "outbound", "halves", "bridge", "majorities-ring
 GROUPS = ("system", "outsiders", "clients")
 
 _Kind = TypeVar("_Kind", bound="_Cut")
+_Partition = TypeVar("_Partition", bound="Partition")
 
 
 class _Links(NamedTuple):
@@ -103,6 +104,13 @@ class Partition(_Cut, frozen=True):
             raise ValueError(f"{self.shape!r} is not a partition shape; use {', '.join(SHAPES[:-1])} or {SHAPES[-1]}")
         if self.shape in ("bridge", "majorities-ring") and (self.outsiders or self.clients):
             raise ValueError(f"the shape {self.shape} cuts only links within the system; use isolate to cut off outsiders or clients")
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw any shape that the number of hosts allows, and the groups that the target loses."""
+        if len(cast.hosts) > 2 and random.random() < 0.25:
+            return _draw_overlapping(cls, random, cast)
+        return _draw_two_sided(cls, random, cast)
 
     def describe(self) -> str:
         """Return a description such as `partition n1 isolate` or `partition n1 isolate from clients`."""
@@ -195,6 +203,12 @@ class Flap(_Cut, frozen=True):
         super().__post_init__()
         check_interval("period", self.period)
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a period of 5 to 500 ms, and the groups that the target loses."""
+        period = log_uniform(random, 0.005, 0.5, 4)
+        return _draw_groups(cls(target=target_of(random, cast), period=period, duration=duration_of(random, least=0.2)), cast)
+
     def describe(self) -> str:
         """Return a description such as `flap n1 0.2`."""
         return f"{self.kind()} {self.target} {self.period}{self._describe_groups()}"
@@ -245,6 +259,13 @@ class Swizzle(_Cut, frozen=True):
         if not self.targets:
             raise ValueError("targets is empty: a swizzle needs hosts")
         check_interval("gap", self.gap)
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw some hosts in any order, a gap of 10 to 300 ms, and the groups that the hosts lose."""
+        targets = tuple(random.sample(cast.hosts, random.randint(1, len(cast.hosts))))
+        gap = log_uniform(random, 0.01, 0.3, 3)
+        return _draw_groups(cls(targets=targets, gap=gap, duration=duration_of(random, least=0.2)), cast)
 
     def describe(self) -> str:
         """Return a description such as `swizzle n1 n3`."""
@@ -300,45 +321,34 @@ def _draw_groups(fault: _Kind, cast: Cast) -> _Kind:
     return msgspec.structs.replace(fault, system=system, outsiders=outsiders, clients=clients)
 
 
+def _draw_two_sided(kind: type[_Partition], random: Random, cast: Cast) -> _Partition:
+    shape = random.choice(["isolate", "isolate", "inbound", "outbound", "halves"])
+    return _draw_groups(kind(target=target_of(random, cast), shape=shape, duration=duration_of(random)), cast)
+
+
+def _draw_overlapping(kind: type[_Partition], random: Random, cast: Cast) -> _Partition:
+    shape = random.choice(["bridge", "majorities-ring"])
+    return kind(target=target_of(random, cast), shape=shape, duration=duration_of(random))
+
+
 def partitions() -> FaultMix:
     """Return a mix of `Partition` faults with the shapes `isolate`, `inbound`, `outbound` and `halves`.
 
     They cut hosts off from the rest of the system, from outsiders, from clients, or from several of these groups.
     """
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        shape = random.choice(["isolate", "isolate", "inbound", "outbound", "halves"])
-        return _draw_groups(Partition(target=target_of(random, cast), shape=shape, duration=duration_of(random)), cast)
-
-    return FaultMix([("partition", draw)])
+    return FaultMix([("partition", partial(_draw_two_sided, Partition))])
 
 
 def shapes() -> FaultMix:
     """Return a mix of `Partition` faults with the shapes `bridge` and `majorities-ring`.  A bridge needs at least three hosts."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        shape = random.choice(["bridge", "majorities-ring"])
-        return Partition(target=target_of(random, cast), shape=shape, duration=duration_of(random))
-
-    return FaultMix([("partition", draw)])
+    return FaultMix([("partition", partial(_draw_overlapping, Partition))])
 
 
 def flaps() -> FaultMix:
     """Return a mix of `Flap` faults."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        period = log_uniform(random, 0.005, 0.5, 4)
-        return _draw_groups(Flap(target=target_of(random, cast), period=period, duration=duration_of(random, least=0.2)), cast)
-
-    return FaultMix([("flap", draw)])
+    return Flap.mix()
 
 
 def swizzles() -> FaultMix:
     """Return a mix of `Swizzle` faults."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        targets = tuple(random.sample(cast.hosts, random.randint(1, len(cast.hosts))))
-        gap = log_uniform(random, 0.01, 0.3, 3)
-        return _draw_groups(Swizzle(targets=targets, gap=gap, duration=duration_of(random, least=0.2)), cast)
-
-    return FaultMix([("swizzle", draw)])
+    return Swizzle.mix()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from functools import partial
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
 
 from ..budget import affords, strike_hosts
 from ..disk import DiskImage
@@ -56,6 +56,11 @@ class DiskLoss(_Replaced, frozen=True):
 
     tags: ClassVar[Collection[str]] = ("restart",)
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target and a downtime.  One restart in four is immediate."""
+        return cls(target=target_of(random, cast), duration=downtime_of(random))
+
     def disk(self, world: World, machine: Machine) -> DiskImage:  # noqa: ARG002  # the interface of these kinds
         """Return an empty disk."""
         return DiskImage(world.persistence)
@@ -69,6 +74,11 @@ class DiskSwap(_Replaced, frozen=True):
 
     tags: ClassVar[Collection[str]] = ("restart",)
     other: str = ""
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target, the host whose files it gets, and a downtime."""
+        return cls(target=target_of(random, cast), other=random.choice(cast.hosts), duration=downtime_of(random))
 
     def disk(self, world: World, machine: Machine) -> DiskImage | None:
         """Return a copy of the durable state of the other host's disk."""
@@ -90,6 +100,12 @@ class SlowCpu(Fault, frozen=True):
 
     def __post_init__(self) -> None:
         check_positive("seconds", self.seconds)
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw pauses of 1 to 200 ms."""
+        seconds = log_uniform(random, 0.001, 0.2, 4)
+        return cls(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
     def strike(self, world: World) -> FaultOutcome:
         """Slow the target down for `duration` seconds.  The effect outlasts a restart of its program."""
@@ -120,6 +136,12 @@ class MemoryLimit(Fault, frozen=True):
     def __post_init__(self) -> None:
         if self.bytes < 0:
             raise ValueError(f"bytes is {self.bytes!r}: it must be at least 0")
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a limit of 1 KiB to 1 MiB."""
+        size = round(1024 * 1024.0 ** random.random())
+        return cls(target=target_of(random, cast), bytes=size, duration=duration_of(random))
 
     def describe(self) -> str:
         """Return a description such as `memory-limit n1, 65,536 bytes`."""
@@ -156,6 +178,12 @@ class OutOfMemory(Fault, frozen=True):
         check_positive("uptime", self.uptime)
         check_positive("delay", self.delay)
 
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw up to five kills, with uptimes of 20 to 500 ms."""
+        uptime, delay = duration_of(random, most=0.5), downtime_of(random)
+        return cls(target=target_of(random, cast), times=random.randint(1, 5), uptime=uptime, delay=delay)
+
     def strike(self, world: World) -> FaultOutcome:
         """Kill the target now and schedule the remaining kills."""
         machines = world.resolve_several(self.target, world.strike_action)
@@ -182,43 +210,24 @@ class OutOfMemory(Fault, frozen=True):
 
 def disk_losses() -> FaultMix:
     """Return a mix of `DiskLoss` faults."""
-    return FaultMix([("disk-loss", lambda random, cast: DiskLoss(target=target_of(random, cast), duration=downtime_of(random)))])
+    return DiskLoss.mix()
 
 
 def disk_swaps() -> FaultMix:
     """Return a mix of `DiskSwap` faults."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return DiskSwap(target=target_of(random, cast), other=random.choice(cast.hosts), duration=downtime_of(random))
-
-    return FaultMix([("disk-swap", draw)])
+    return DiskSwap.mix()
 
 
 def slow_cpus() -> FaultMix:
     """Return a mix of `SlowCpu` faults."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        seconds = log_uniform(random, 0.001, 0.2, 4)
-        return SlowCpu(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
-
-    return FaultMix([("slow-cpu", draw)])
+    return SlowCpu.mix()
 
 
 def memory_limits() -> FaultMix:
     """Return a mix of `MemoryLimit` faults from 1 KiB to 1 MiB."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        size = round(1024 * 1024.0 ** random.random())
-        return MemoryLimit(target=target_of(random, cast), bytes=size, duration=duration_of(random))
-
-    return FaultMix([("memory-limit", draw)])
+    return MemoryLimit.mix()
 
 
 def memory_shortages() -> FaultMix:
     """Return a mix of `OutOfMemory` faults."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        uptime, delay = duration_of(random, most=0.5), downtime_of(random)
-        return OutOfMemory(target=target_of(random, cast), times=random.randint(1, 5), uptime=uptime, delay=delay)
-
-    return FaultMix([("out-of-memory", draw)])
+    return OutOfMemory.mix()

@@ -6,7 +6,9 @@ from collections.abc import Collection
 from functools import partial
 from math import inf
 from random import Random
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, Self
+
+import msgspec
 
 from ..budget import strike_hosts
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
@@ -37,6 +39,11 @@ class GracefulStop(Fault, frozen=True):
     def __post_init__(self) -> None:
         if not 0.0 < self.grace < inf:
             raise ValueError(f"grace is {self.grace!r}: it must be above 0, and finite; use Kill to stop a host without warning")
+
+    @classmethod
+    def draw(cls, random: Random, cast: Cast) -> Self:
+        """Draw a target and a downtime.  One restart in four is immediate."""
+        return cls(target=target_of(random, cast), duration=downtime_of(random))
 
     def describe(self) -> str:
         """Return a description such as `graceful-stop n1, SIGKILL after 10 s`."""
@@ -78,6 +85,6 @@ def graceful_stops(grace: float = GRACE) -> FaultMix:
     """Return a mix of `GracefulStop` faults that allow `grace` seconds for a shutdown."""
 
     def draw(random: Random, cast: Cast) -> Fault:
-        return GracefulStop(target=target_of(random, cast), grace=grace, duration=downtime_of(random))
+        return msgspec.structs.replace(GracefulStop.draw(random, cast), grace=grace)
 
     return FaultMix([("graceful-stop", draw)])

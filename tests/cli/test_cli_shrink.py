@@ -8,8 +8,8 @@ import pytest
 from cli_runs import Killpoint, interrupted_after
 
 from killpoint import Call, Inject, Schedule, faults
-from killpoint.explore.findings.finding import STEP
 from killpoint.explore.shrink import runner as trials
+from killpoint.explore.storage.schedule_files import STEP
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 
