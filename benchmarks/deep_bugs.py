@@ -25,7 +25,7 @@ from killpoint.explore.findings.finding import LIMIT
 from killpoint.explore.shrink import Shrinker
 
 FOLDER = Path(__file__).resolve().parent / "protocols"
-HELD_OUT = ("chain_replication", "leases")
+HELD_OUT = ("chain_replication", "ledger_log", "zab")
 sys.path.insert(0, str(FOLDER))
 
 

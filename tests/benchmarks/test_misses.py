@@ -19,4 +19,4 @@ def test_every_probe_passes_its_validation() -> None:
     missed = {line.split("`")[1] for line in page.splitlines() if "` | no |" in line}
     assert missed
     assert missed <= probed
-    assert all(row.endswith("| held out |") for row in rows if row.startswith("| leases "))
+    assert not any(row.endswith("| held out |") for row in rows if row.startswith("| leases "))

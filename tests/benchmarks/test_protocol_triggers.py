@@ -7,6 +7,7 @@ from types import ModuleType
 
 import pytest
 
+from killpoint import Inject
 from killpoint.sim.session import run
 
 PROTOCOLS = Path(__file__).resolve().parents[2] / "benchmarks" / "protocols"
@@ -40,3 +41,14 @@ def test_a_trigger_fails_with_its_bug_and_passes_without(protocol: str, mutant: 
     failure = run(trigger.replace(mutant=mutant), module.SCENARIO).failure
     assert failure is not None
     assert failure.name != "NoCrash"
+
+
+@pytest.mark.parametrize(("protocol", "mutant"), [bug for bug in BUGS if bug[0] in ("ledger_log", "zab")])
+def test_a_trigger_needs_each_of_its_two_to_four_faults(protocol: str, mutant: str) -> None:
+    module = MODULES[protocol]
+    trigger = module.TRIGGERS[mutant].replace(mutant=mutant)
+    injections = [action for action in trigger.actions if isinstance(action, Inject)]
+    assert 2 <= len(injections) <= 4
+    for injection in injections:
+        others = tuple(action for action in trigger.actions if action is not injection)
+        assert run(trigger.replace(actions=others), module.SCENARIO).failure is None
