@@ -9,6 +9,7 @@ from __future__ import annotations
 import asyncio
 import socket
 import sys
+from asyncio.selector_events import BaseSelectorEventLoop
 from collections.abc import Callable
 from typing import Any
 
@@ -29,7 +30,7 @@ _RESOLVERS = {patch.name: patch for patch in dns.PATCHES}
 async def _getaddrinfo(loop: Any, host: Any, port: Any, *, family: int = 0, type: int = 0, proto: int = 0, flags: int = 0) -> Any:  # noqa: A002
     thread = here.thread
     if thread is None or _needs_executor(loop, "getaddrinfo"):
-        return await _STOCK["getaddrinfo"](loop, host, port, family=family, type=type, proto=proto, flags=flags)
+        return await super(BaseSelectorEventLoop, loop).getaddrinfo(host, port, family=family, type=type, proto=proto, flags=flags)
     resolve = loop._getaddrinfo_debug if loop._debug else socket.getaddrinfo
     return await _look_up(thread, loop, resolve, host, port, family, type, proto, flags)
 
@@ -37,7 +38,7 @@ async def _getaddrinfo(loop: Any, host: Any, port: Any, *, family: int = 0, type
 async def _getnameinfo(loop: Any, sockaddr: Any, flags: int = 0) -> Any:
     thread = here.thread
     if thread is None or _needs_executor(loop, "getnameinfo"):
-        return await _STOCK["getnameinfo"](loop, sockaddr, flags)
+        return await super(BaseSelectorEventLoop, loop).getnameinfo(sockaddr, flags)
     return await _look_up(thread, loop, socket.getnameinfo, sockaddr, flags)
 
 
@@ -46,6 +47,8 @@ def _needs_executor(loop: Any, name: str) -> bool:
     if loop._default_executor is not None or loop._executor_shutdown_called:  # a full pool delays lookups, and a closed one refuses them
         return True
     if getattr(loop.run_in_executor, "__func__", None) is not _STOCK["run_in_executor"]:
+        return True
+    if getattr(asyncio.BaseEventLoop, name) is not _STOCK[name]:
         return True
     return getattr(socket, name) is not _RESOLVERS[name].replacement  # the program's own resolver may block
 
@@ -83,4 +86,5 @@ def _wake(future: asyncio.Future[None]) -> None:
         future.set_result(None)
 
 
-PATCHES = (Patch(asyncio.BaseEventLoop, "getaddrinfo", _getaddrinfo), Patch(asyncio.BaseEventLoop, "getnameinfo", _getnameinfo))
+# These go into a subclass, so that they do not replace a mock that a test has put into `BaseEventLoop`.
+PATCHES = (Patch(BaseSelectorEventLoop, "getaddrinfo", _getaddrinfo), Patch(BaseSelectorEventLoop, "getnameinfo", _getnameinfo))

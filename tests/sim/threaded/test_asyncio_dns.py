@@ -80,3 +80,12 @@ def test_the_programs_own_resolver_runs_in_a_thread():
             return await loop.getaddrinfo("n1", 80)
 
     assert run_on_loop(body)[0] == "asyncio_0"
+
+
+def test_a_mock_of_the_loops_method_is_called():
+    async def body(loop):
+        return await loop.getaddrinfo("n1", 80)
+
+    run_on_loop(body)
+    with mock.patch.object(asyncio.BaseEventLoop, "getaddrinfo", return_value="mocked"):
+        assert run_on_loop(body)[0] == "mocked"
