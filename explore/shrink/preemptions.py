@@ -34,11 +34,13 @@ def preempt_one_line(record: Record, scenario: type[Scenario]) -> Iterator[Sched
 def faults_for_preemption(decision: PreemptNoise, scenario: type[Scenario]) -> Iterator[Inject]:
     """Yield faults that may replace one preemption: first for every hit on its place, and last for that hit alone."""
     addresses = [(0.0, 0, 0), (0.0, 0, 1)]  # the time, the thread and the hit
+    just_before = floor(decision.time * 10_000) / 10_000
     if decision.thread is None:
-        just_before = floor(decision.time * 10_000) / 10_000
         addresses.append((just_before, 0, decision.ordinal + 1))
     else:
         addresses += [(0.0, decision.thread, 0), (0.0, decision.thread, decision.ordinal + 1)]
+        # A fault also counts the earlier visits during which all workers were idle, so it may have to start after them.
+        addresses += [(just_before, decision.thread, 1), (just_before, decision.thread, decision.ordinal + 1)]
     for at, thread, hit in dict.fromkeys(addresses):
         for seconds in dict.fromkeys((*_list_lengths(scenario), decision.seconds)):
             yield Inject(at, _create_fault(decision, seconds, thread, hit))

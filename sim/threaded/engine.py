@@ -103,6 +103,11 @@ class ThreadEngine:
         self.runnable.append(thread)
         return thread
 
+    def note_woken_worker(self) -> None:
+        """Let the running thread be preempted from now on, because it may race with the job that it has just submitted."""
+        if self._preemptor is not None:
+            self._preemptor.on_woken_worker()
+
     def exit(self, error: BaseException | None) -> None:
         """End the process because of an uncaught exception, unless `error` is None."""
         if error is not None and not self.finished and not self.poisoned:

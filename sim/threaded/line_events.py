@@ -93,6 +93,9 @@ class _Monitor:
     def __init__(self, listener: Listener) -> None:
         self.listener = listener
         self.states: dict[int, FrameState] = {}  # by the `id` of the frame
+        self._open()
+
+    def _open(self) -> None:
         if not _Monitor.instances:
             _claim_tool()
         _Monitor.instances.append(self)
@@ -106,6 +109,13 @@ class _Monitor:
         for frame in frames:
             if classify(frame.f_code.co_filename).name:
                 _instrument(frame.f_code)
+
+    def restart(self, frames: Iterable[FrameType]) -> None:
+        """Forget the past of all frames, because events may have been missed.  This also undoes `close`."""
+        self.states.clear()
+        if self not in _Monitor.instances:
+            self._open()
+            self.include(frames)
 
     def state_of(self, frame: FrameType) -> FrameState | None:
         """Return the state of a frame, or None if this incarnation does not watch it."""
@@ -125,6 +135,8 @@ class _Monitor:
 
     def close(self) -> None:
         """Free the tool if no other incarnation uses it."""
+        if self not in _Monitor.instances:
+            return
         _Monitor.instances.remove(self)
         if not _Monitor.instances:
             for code in _Monitor.instrumented.values():
@@ -233,6 +245,12 @@ class _Tracer:
 
     def include(self, frames: Iterable[FrameType]) -> None:
         """Do nothing, because `attach` finds the frames."""
+
+    def restart(self, frames: Iterable[FrameType]) -> None:
+        """Forget the past of the frames, because events may have been missed."""
+        for frame in frames:
+            if isinstance(frame.f_trace, _FrameTracer):
+                frame.f_trace.previous_line = frame.f_trace.python_call = -1
 
     def attach(self) -> None:
         """Start tracing the calling thread, including the frames that are already on its stack."""

@@ -12,14 +12,18 @@ There are four sources of preemptions:
 
 In a marked test, an override can also make a thread collect garbage at such a place, if CPython could start a collection there.
 
-Cost: a few microseconds per watched line, and only while a host has several threads and the run has preemptions.
+A thread is **uncontended** while all other threads of its host are idle workers of thread pools.  Nothing can race with it, so in a
+scenario its visits do not count for noise and overrides.  They do count for faults.  An observer sees them too, because the same lines may
+meet a job in another run.  A marked test counts all visits, because its plans name the exact visits that an observer has seen.
+
+Cost: a few microseconds per watched line, and only while threads contend and the run has preemptions.
 """
 
 from __future__ import annotations
 
 import sys
 from _thread import RLock
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import AbstractContextManager, nullcontext, suppress
 from types import FrameType
 from typing import TYPE_CHECKING
@@ -30,7 +34,9 @@ from ..base.decisions import CodeUse, CollectionNoise, Place, PreemptNoise
 from ..cpython.operands import write_back_locals
 from ..cpython.switch_points import InnerPoint, find_switch_points
 from ..cpython.tracing import callback_depth
+from ..runtime.stacks import list_running_frames
 from .code_files import CodeFile, can_suspend
+from .context import here
 from .garbage import Collector
 from .line_events import FrameState, LineEvents
 from .thread import EndedError
@@ -52,6 +58,8 @@ _TURN = 1e-6
 """The seconds of the shortest preemption."""
 _TIME_SLICE = 10_000
 """The number of own lines at one instant after which a thread lets preempted threads run.  It may be spinning until one of them has."""
+_IDLE_ENTRIES = 200
+"""How often in a row a thread runs unwatched before the line events are closed.  Opening them again costs far more than one entry."""
 
 
 class Preemptor:
@@ -80,7 +88,9 @@ class Preemptor:
         self._deadlines: dict[int, float] = {}  # of the suspended threads, by their numbers
         self._last_turn = 0.0
         self._drawn_seconds = 0.0
-        self._slices_time = self._is_alone = False
+        self._slices_time = self._is_alone = self._is_observed = False
+        self._uncontended: SimThread | None = None  # the running thread, while it is uncontended
+        self._idle_entries = 0  # since a thread could last be preempted
         self._collector = Collector() if noise.collects and self._is_brief else None
         self._collection_places = dict.fromkeys(decision.place for decision in noise.collections.values())
         self._shows_collection_points = noise.observer is not None and noise.observer.sees_collection_points
@@ -91,14 +101,46 @@ class Preemptor:
         assert thread.carrier is not None
         if self._faults_seen != self._noise.forced_count:
             self._update_watchlist(thread.engine)
-        thread.lines, self._is_alone = self._lines, len(thread.engine.threads) == 1
+        self._is_alone = len(thread.engine.threads) == 1
+        if self._lines is not None:
+            self._choose_events(thread, self._lines)
         try:
             if self._lines is not None and callback_depth():
                 _call_from_prompt(thread.carrier.enter)
             else:
                 thread.carrier.enter()
         finally:
-            thread.lines = None
+            thread.lines = self._uncontended = None
+
+    def _choose_events(self, thread: SimThread, lines: LineEvents) -> None:
+        """Give a thread the line events, unless nothing needs them."""
+        if not self._is_brief and _is_uncontended(thread):
+            self._uncontended = thread
+        if self._uncontended is None or any(forced.host == self._host for forced in self._noise.forced):
+            self._watch(thread, lines)
+            return
+        self._idle_entries += 1
+        if self._is_observed:
+            thread.lines = lines
+        elif self._idle_entries >= _IDLE_ENTRIES:
+            lines.close()
+
+    def _watch(self, thread: SimThread, lines: LineEvents) -> None:
+        if self._idle_entries:  # also with an observer, which must not change the run
+            self._idle_entries = 0
+            lines.restart(_walk_frames(thread.engine))
+        thread.lines = lines
+
+    def on_woken_worker(self) -> None:
+        """Start to watch the running thread, if it was uncontended so far."""
+        thread = self._uncontended
+        if thread is None or self._lines is None:
+            return
+        self._uncontended = None
+        was_watched = thread.lines is not None
+        self._watch(thread, self._lines)
+        if not was_watched and thread is here.thread:
+            self._lines.attach()
 
     def close(self) -> None:
         """Stop receiving line events."""
@@ -114,7 +156,7 @@ class Preemptor:
             noise.threaded_code.add((CodeUse.OPTED_OUT, self._host))
             return
         places = [*self._planned, *self._collection_places, *(forced.place for forced in noise.forced if forced.host == self._host)]
-        is_observed = noise.observer is not None and noise.observer.on_threads(engine.machine.role)
+        self._is_observed = is_observed = noise.observer is not None and noise.observer.on_threads(engine.machine.role)
         if self._lines is None and not (places or is_observed or self._uses_task_noise or self._uses_thread_noise):
             return
         self.watchlist = Watchlist(
@@ -122,7 +164,7 @@ class Preemptor:
         )
         self.tracks_calls = self.watchlist.has_packages or noise.keep or noise.collects
         self._lines = self._lines or LineEvents(self)
-        self._lines.include(frame for thread in engine.threads for frame in thread.frames())
+        self._lines.include(_walk_frames(engine))
 
     def _has_inner_noise(self, file: str, first_line: int) -> bool:
         return self._uses_thread_noise and (self._is_brief or self._noise.draw(f"inner|{file}|{first_line}")[0] < _INNER_SHARE)
@@ -151,7 +193,7 @@ class Preemptor:
         if decision is not None:
             switch = find_switch_points(frame.f_code).state_at_line(frame.f_lasti, state.previous_line)
             self._preempt(thread, frame, file, decision, with_gil=switch.allows_switch(state.python_call))
-        elif self._slices_time and not file.module:  # the lines of packages are watched only in some runs, so they must not count
+        elif self._slices_time and not file.module and self._uncontended is None:  # lines that only some runs watch must not count
             self._own_lines += 1
             if self._own_lines >= _TIME_SLICE:
                 self._end_time_slice(thread, frame)
@@ -179,6 +221,8 @@ class Preemptor:
         if now != self._time:
             self._time, self._own_lines = now, 0
             self._hits.clear()
+        if self._uncontended is not None:
+            return self._find_forced(thread, file, place, 0)
         hits = self._hits.get(place, 0)
         self._hits[place] = hits + 1
         has_noise = has_noise and not file.module
@@ -186,10 +230,8 @@ class Preemptor:
         visit = host_visit = 0
         if planned or has_noise:
             visit, host_visit = self._count_visit(thread.number, place), self._count_visit(0, place)
-        if noise.forced and (forced := noise.find_forced(self._host, thread.number, place)) is not None:
-            is_plain = not (self._is_client or self._is_brief or file.module or forced.thread or place.call or place.store)
-            decision = self._create_decision(place, None if is_plain else thread.number, hits, forced.seconds)
-            return replace(decision, time=-1.0, free_threaded=forced.free_threaded, under_lock=forced.under_lock)
+        if noise.forced and (forced := self._find_forced(thread, file, place, hits)) is not None:
+            return forced
         if planned and (override := planned.get((thread.number, visit)) or planned.get((0, host_visit))):
             return replace(override, incarnation=self._incarnation, time=now)
         if has_noise and (seconds := self._draw_seconds(thread, place, visit, hits)) is not None:
@@ -197,6 +239,15 @@ class Preemptor:
         if self._uses_task_noise and not (file.module or place.call or place.store):
             return noise.preemption(self._host, self._incarnation, now, place.file, place.line, hits, thread.preempted)
         return None
+
+    def _find_forced(self, thread: SimThread, file: CodeFile, place: Place, hits: int) -> PreemptNoise | None:
+        """Count a visit for the `Preemption` faults, and return the preemption of one of them or None."""
+        forced = self._noise.find_forced(self._host, thread.number, place)
+        if forced is None:
+            return None
+        is_plain = not (self._is_client or self._is_brief or file.module or forced.thread or place.call or place.store)
+        decision = self._create_decision(place, None if is_plain else thread.number, hits, forced.seconds)
+        return replace(decision, time=-1.0, free_threaded=forced.free_threaded, under_lock=forced.under_lock)
 
     def _count_visit(self, thread: int, place: Place) -> int:
         count = self._visits.get((thread, place), 0)
@@ -291,6 +342,16 @@ class Preemptor:
             _call_as_program(frame, _wait_until, thread, deadline)
         finally:
             self._deadlines.pop(thread.number, None)  # a signal handler may have been preempted meanwhile
+
+
+def _is_uncontended(thread: SimThread) -> bool:
+    return all(other is thread or other.is_idle_worker for other in thread.engine.threads)
+
+
+def _walk_frames(engine: ThreadEngine) -> Iterator[FrameType]:
+    """Yield the frames of all threads, including the calling one."""
+    for thread in engine.threads:
+        yield from list_running_frames() if thread is here.thread else thread.frames()
 
 
 def _call_as_program(frame: FrameType, function: Callable[..., None], *arguments: object) -> None:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 import threading
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from heapq import heappush
 from math import inf
 from types import FrameType
@@ -47,6 +47,7 @@ class SimThread:
         number: Its position among the threads that the incarnation has started.  The main thread has 1.
         public: The `threading.Thread` that the program sees.
         waiting_for: The lock, queue or thread that it is blocked on, if any.
+        idle_waits: For a worker of a thread pool, the values that `waiting_for` has between two jobs.  Otherwise None.
         deadline: When its current wait times out, by the host's clock.
         interrupts: Signal handlers that it must run when it next wakes.
         masked: Above 0 while it is inside C code, where Python runs no signal handlers.
@@ -59,6 +60,7 @@ class SimThread:
     __slots__ = (
         *("__weakref__", "call", "carrier", "daemon", "deadline", "done", "engine", "ident", "interrupts", "joiners", "parked"),
         *("entering", "lines", "masked", "number", "preempted", "public", "spin_rounds", "spins", "ticket", "unwinds", "waiting_for"),
+        "idle_waits",
     )
 
     def __init__(self, engine: ThreadEngine, call: Callable[[], object]) -> None:
@@ -72,6 +74,7 @@ class SimThread:
         self.ticket = 0  # a timer counts only for the wait that set it
         self.deadline = inf
         self.waiting_for: object = None
+        self.idle_waits: Container[object] | None = None
         self.joiners: list[SimThread] = []
         self.interrupts: list[Callable[[], None]] = []
         self.spins = self.spin_rounds = self.unwinds = self.masked = self.preempted = 0
@@ -81,6 +84,11 @@ class SimThread:
     def name(self) -> str:
         """The name that the program sees."""
         return self.public.name if self.public is not None else "MainThread" if self is self.engine.main else "Thread"
+
+    @property
+    def is_idle_worker(self) -> bool:
+        """Whether it belongs to a thread pool, and cannot run until another thread gives it a job."""
+        return self.idle_waits is not None and self.parked and self.waiting_for in self.idle_waits
 
     def frames(self) -> list[FrameType]:
         """Return the frames of the suspended thread, the outermost first."""
@@ -119,6 +127,8 @@ class SimThread:
             self.parked = False
             self.ticket += 1
             self.engine.runnable.append(self)
+            if self.idle_waits is not None:
+                self.engine.note_woken_worker()
 
     def interrupt(self, handler: Callable[[], None]) -> None:
         """Wake the thread, and have it run a signal handler."""

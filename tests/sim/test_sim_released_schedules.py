@@ -1,4 +1,4 @@
-"""Schedules that Killpoint 0.1.0 saved keep its file system rules, and so their digests."""
+"""Schedules that earlier releases saved keep their rules, and so their digests."""
 
 import json
 from pathlib import Path
@@ -29,3 +29,11 @@ def test_the_model_is_saved_and_an_unknown_one_is_refused():
     assert codec.decode(text.encode(), "here").schedule.persistence == "ext4"
     with pytest.raises(codec.ScheduleError, match=r"here, line \d+: persistence 'zfs' is neither posix nor ext4"):
         codec.decode(text.replace("ext4", "zfs").encode(), "here")
+
+
+def test_a_saved_preemption_still_counts_the_hits_beside_an_idle_worker():
+    scenario = find_scenario(f"{FOLDER / 'gauge.py'}:Gauge")
+    filed = codec.read(FOLDER / "torn-update.json", scenario)
+    record = run(filed.schedule, scenario)
+    assert record.failure is not None
+    assert record.digest == filed.failure.digest

@@ -1,6 +1,7 @@
 """Adapt to anyio on asyncio, which has its own worker threads and cancel scopes."""
 
 import sys
+from collections.abc import Container
 from queue import Queue
 from typing import Any
 
@@ -8,7 +9,7 @@ from ...runtime.cancellations import find_anyio_handle
 from ...threaded.context import here
 from ..threaded.jobs import slow_job
 
-__all__ = ["is_protected_by_anyio", "slow_anyio_worker"]
+__all__ = ["find_anyio_idle_waits", "is_protected_by_anyio", "slow_anyio_worker"]
 
 
 class _AnyioQueue(Queue[Any]):
@@ -22,9 +23,20 @@ class _AnyioQueue(Queue[Any]):
 
 def slow_anyio_worker(public: object) -> None:
     """Delay the jobs of a new thread, if it is one of the workers that anyio has on asyncio in place of an executor."""
-    queue = vars(public).get("queue")
-    if type(public).__module__ == "anyio._backends._asyncio" and type(queue) is Queue:
+    queue = _find_job_queue(public)
+    if queue is not None:
         queue.__class__ = _AnyioQueue
+
+
+def find_anyio_idle_waits(public: object) -> Container[object] | None:
+    """Return the live collection of the locks on which a new worker of anyio waits for jobs, or None for any other thread."""
+    queue = _find_job_queue(public)
+    return None if queue is None else queue.not_empty._waiters
+
+
+def _find_job_queue(public: object) -> Any:
+    queue = vars(public).get("queue")
+    return queue if type(public).__module__ == "anyio._backends._asyncio" and type(queue) is Queue else None
 
 
 def is_protected_by_anyio(task: Any) -> bool:

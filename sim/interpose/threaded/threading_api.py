@@ -7,8 +7,9 @@ import os
 import sys
 import threading
 import weakref
-from collections.abc import Callable
+from collections.abc import Callable, Container
 from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures.thread import _worker
 from functools import partial
 from queue import SimpleQueue
 from typing import Any
@@ -17,7 +18,7 @@ from ...runtime.patches import Patch, patch_each
 from ...threaded.context import for_threads, here
 from ...threaded.thread import SimThread
 from ...threaded.timeouts import check_timeout
-from ..packages.anyio_backend import slow_anyio_worker
+from ..packages.anyio_backend import find_anyio_idle_waits, slow_anyio_worker
 from .jobs import slow_job
 
 __all__ = ["IDENTITY", "PATCHES", "hash_by_age"]
@@ -68,11 +69,20 @@ def _start(thread: SimThread, public: Any) -> None:
     if public._started.is_set():
         raise RuntimeError("threads can only be started once")
     context = getattr(public, "_context", None)  # from Python 3.14 on
-    _attach(thread.engine.spawn(public.run if context is None else partial(context.run, public.run)), public)
+    started = thread.engine.spawn(public.run if context is None else partial(context.run, public.run))
+    started.idle_waits = _find_idle_waits(public)
+    _attach(started, public)
     thread.engine.may_be_trio = False
     if thread.engine.machine.delays is not None:
         slow_anyio_worker(public)
     thread.yield_to_others()
+
+
+def _find_idle_waits(public: Any) -> Container[object] | None:
+    """Return `SimThread.idle_waits` for a new thread."""
+    if getattr(public, "_target", None) is _worker:
+        return [argument for argument in public._args if isinstance(argument, SimpleQueue)]
+    return find_anyio_idle_waits(public)
 
 
 _real_get_ident = _thread.get_ident
