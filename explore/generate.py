@@ -17,6 +17,7 @@ from weakref import WeakKeyDictionary, ref
 
 import msgspec
 
+from ..sim.execution import number_in_order
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.scenario import Scenario
@@ -185,6 +186,8 @@ def _make_context(
 def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
     """Return the schedule with the context's header and the actions that the nemesis draws."""
     actions = _fit(ctx, tuple(islice(nemesis(ctx) or (), MAX_ACTIONS)))
+    if ctx.has_calls and all(map(is_built_in, ctx.used)):  # a user's nemesis may choose a value, or use it in another call
+        actions = number_in_order(ctx.scenario.mutant(ctx.header.mutant).operations(), actions)
     return ctx.header.replace(actions=actions)
 
 

@@ -65,6 +65,7 @@ __all__ = [
     "Scenario",
     "ScenarioError",
     "ScenarioHooks",
+    "Unique",
     "Unknown",
     "any_key",
     "operation",
@@ -91,15 +92,52 @@ class ScenarioError(ValueError):
     """A scenario is malformed, or a schedule does not fit it.  The message says what to change."""
 
 
-class _Unique:
-    """The type of `unique`.  Checkers are fastest when values never repeat within a run."""
+class Unique:
+    """The type of `unique` and `unique.text()`.  Checkers are fastest when values never repeat within a run."""
 
     def __repr__(self) -> str:
         return "unique"
 
+    def text(self, template: str = "v{}") -> Unique:
+        """Return an argument generator that yields `template` with a new number in place of `{}`.
 
-unique = _Unique()
-"""An argument generator for `operation` that yields 1, 2, 3, ..., so that no two calls in a run get the same value."""
+        Raises:
+            ScenarioError: The template is not a string with exactly one `{}`.
+        """
+        if not isinstance(template, str) or template.count("{}") != 1:
+            raise ScenarioError(f'unique.text takes a string with one {{}} for the number, such as "order-{{}}", and not {template!r}')
+        return _UniqueText(*template.split("{}"))
+
+    def make_value(self, number: int) -> Value:
+        """Return the value with this number."""
+        return number
+
+    def parse_number(self, value: Value) -> int:
+        """Return the number of a value, or 0 if `make_value` cannot have returned it."""
+        return value if isinstance(value, int) else 0
+
+
+class _UniqueText(Unique):
+    def __init__(self, prefix: str, suffix: str) -> None:
+        self._prefix = prefix
+        self._suffix = suffix
+
+    def __repr__(self) -> str:
+        return f"unique.text({self._prefix + '{}' + self._suffix!r})"
+
+    def make_value(self, number: int) -> Value:
+        return f"{self._prefix}{number}{self._suffix}"
+
+    def parse_number(self, value: Value) -> int:
+        match = re.fullmatch(f"{re.escape(self._prefix)}([0-9]+){re.escape(self._suffix)}", str(value))
+        return int(match[1]) if match else 0
+
+
+unique = Unique()
+"""An argument generator for `operation` that yields 1, 2, 3, ..., so that no two calls in a run get the same value.
+
+`unique.text()` yields "v1", "v2", ... instead.
+"""
 
 
 class _AnyKey(tuple[str, ...]):
@@ -179,7 +217,7 @@ def operation(
         weight: How often the operation is drawn, relative to the others.  The default is 1, or 0 for a `final` operation.
         final: Call the operation once after all faults have ended, for example to read the final state.  An operation that takes
             `any_key` is called for each written key.
-        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `any_key`, or a sequence of values to choose from.
+        **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, or a sequence of values.
 
     Returns:
         A decorator that marks the method and returns it.

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ...properties.history import Complete, Event, Invoke, Value
 from ...sim.execution import list_chosen_keys
 from ...sim.noise import keyed_integer
-from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key, unique
+from ...sim.scenario import CLIENTS, OperationSpec, Scenario, Unique, any_key
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument
@@ -160,9 +160,9 @@ def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[Operat
         (spec,) = random.choices(specs, weights)
         arguments: dict[str, Value] = {}
         for name, description in spec.arguments.items():
-            if description is unique:
+            if isinstance(description, Unique):
                 drawn += 1
-                arguments[name] = drawn
+                arguments[name] = description.make_value(drawn)
             elif description is any_key and len(list_chosen_keys(spec)) == 1:
                 arguments[name] = draw_argument(random, KEYS)
             else:

@@ -18,7 +18,7 @@ import msgspec
 
 from ...properties.history import Complete, Event, Invoke, Outcome, Value
 from ...sim.noise import keyed_integer
-from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, unique
+from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, Unique
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
 from ..generate import draw_argument
@@ -160,9 +160,11 @@ def _assign_clients(times: Sequence[tuple[float, OperationSpec]], random: Random
         heappush(busy, (at + spec.timeout + PAUSE, client))
         values: dict[str, Value] = {}
         for name, description in spec.arguments.items():
-            if description is unique:
+            if isinstance(description, Unique):
                 number += 1
-            values[name] = number if description is unique else draw_argument(random, description)
+                values[name] = description.make_value(number)
+            else:
+                values[name] = draw_argument(random, description)
         calls.append(Call(at, f"c{client}", spec.name, values))
     return calls, clients
 

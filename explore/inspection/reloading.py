@@ -7,7 +7,7 @@ from random import Random
 from weakref import WeakKeyDictionary
 
 from ...sim.execution import find_stateful_packages, first_scenario_problem, has_apps
-from ...sim.scenario import Scenario, unique
+from ...sim.scenario import Scenario, Unique
 from ...sim.schedule import Call
 from ...sim.session import Session
 from .arguments import draw_argument
@@ -37,5 +37,8 @@ def _list_calls(scenario: type[Scenario]) -> Iterator[Call]:
         return
     specs = [spec for spec in scenario.operations().values() if spec.weight > 0]
     for number, spec in enumerate(specs * 2, 1):
-        arguments = {name: number if values is unique else draw_argument(random, values) for name, values in spec.arguments.items()}
+        arguments = {
+            name: values.make_value(number) if isinstance(values, Unique) else draw_argument(random, values)
+            for name, values in spec.arguments.items()
+        }
         yield Call(number * _INTERVAL, clients[number % len(clients)], spec.name, arguments)

@@ -9,7 +9,8 @@ from typing import Protocol
 import msgspec
 
 from ...properties.history import Value
-from ...sim.scenario import OperationSpec, Scenario, any_key, unique
+from ...sim.execution import find_unique
+from ...sim.scenario import OperationSpec, Scenario, Unique, any_key
 from ...sim.schedule import Action, Call
 from .keys import KeyDrawer
 from .plans import Intent
@@ -45,6 +46,7 @@ class CallDrawer:
         self._clients = scenario.client_names()
         self._operations = operations
         self._weights = weights
+        self._is_write = [bool(find_unique(spec)) for spec in operations]
         self._unique = 0
         self._subjects: dict[int, dict[str, Value]] = {}
 
@@ -60,9 +62,9 @@ class CallDrawer:
         """
         values: dict[str, Value] = {}
         for name, description in spec.arguments.items():
-            if description is unique:
+            if isinstance(description, Unique):
                 self._unique += 1
-                values[name] = self._unique
+                values[name] = description.make_value(self._unique)
             elif description is any_key:
                 values[name] = self._keys.draw(spec, name, random, shared)
             elif shared is not None and name in shared:
@@ -99,7 +101,7 @@ class CallDrawer:
         An operation with a `unique` argument counts as a write.  That is only a guess, so all operations are returned now and then.
         """
         every = range(len(self._operations))
-        indices = [index for index in every if (unique in self._operations[index].arguments.values()) == writes]
+        indices = [index for index in every if self._is_write[index] == writes]
         return indices if indices and random.random() < 0.85 else every
 
     def _pick(self, indices: Sequence[int], random: Random) -> OperationSpec:

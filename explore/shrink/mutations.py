@@ -15,9 +15,10 @@ from random import Random
 from msgspec.structs import replace
 
 from ...properties.history import Value
+from ...sim.execution import count_unused
 from ...sim.fault import ANY, AT_ONCE, draw_from_mix
 from ...sim.record import Record
-from ...sim.scenario import Scenario, unique
+from ...sim.scenario import Scenario, Unique
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ..calibration import InjectionPoint, choose, log_uniform
 from ..generate import draw_argument, fault_mix
@@ -184,11 +185,11 @@ class _Editor:
             return
         spec, place = random.choice(specs), random.randint(1, len(self._actions))
         earlier = [action.arguments for action in self._actions[:place] if isinstance(action, Call)]
-        values = [value for action in self._actions if isinstance(action, Call) for value in action.arguments.values()]
+        unused = count_unused(self._scenario.operations(), self._actions)
 
         def argument(name: str, description: object) -> Value:
-            if description is unique:
-                return 1 + max((value for value in values if isinstance(value, int)), default=0)
+            if isinstance(description, Unique):
+                return description.make_value(next(unused))
             used = [one[name] for one in earlier if name in one and isinstance(description, Sequence) and one[name] in description]
             return random.choice(used) if used and random.random() < 0.8 else draw_argument(random, description)
 

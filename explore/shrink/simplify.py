@@ -3,16 +3,16 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from itertools import count
 from random import Random
 
 import msgspec
 
 from ...properties.history import Value
+from ...sim.execution import count_unused, find_unique, number_in_order
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
-from ...sim.scenario import OperationSpec, Scenario, any_key, unique
+from ...sim.scenario import OperationSpec, Scenario, any_key
 from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = [
@@ -78,10 +78,7 @@ def simpler_actions(action: Action) -> Iterator[Action]:
 
 def renumber_unique(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     """Return the schedule with its `unique` arguments renumbered from 1 in call order."""
-    numbers = count(1)
-    specs = scenario.mutant(schedule.mutant).operations()
-    actions = tuple(_change_arguments(action, specs, unique, lambda _: next(numbers)) for action in schedule.actions)
-    return schedule.replace(actions=actions)
+    return schedule.replace(actions=number_in_order(scenario.mutant(schedule.mutant).operations(), schedule.actions))
 
 
 def list_keys(schedule: Schedule, scenario: type[Scenario]) -> list[str]:
@@ -136,17 +133,19 @@ def without_repeats(actions: Sequence[Action], scenario: type[Scenario]) -> tupl
 
     Otherwise a schedule that the shrinker pieced together could cause a duplicate by itself.
     """
-    values = [value for action in actions if isinstance(action, Call) for value in action.arguments.values()]
-    unused = count(1 + max((value for value in values if isinstance(value, int)), default=0))
+    specs = scenario.operations()
+    unused = count_unused(specs, actions)
     seen: set[Value] = set()
 
-    def fresh(value: Value) -> Value:
-        value = next(unused) if value in seen else value
-        seen.add(value)
-        return value
+    def replace_repeats(call: Call) -> Call:
+        arguments = dict(call.arguments)
+        for name, description in find_unique(specs[call.operation]).items():
+            if arguments[name] in seen:
+                arguments[name] = description.make_value(next(unused))
+            seen.add(arguments[name])
+        return msgspec.structs.replace(call, arguments=arguments)
 
-    specs = scenario.operations()
-    return tuple(_change_arguments(action, specs, unique, fresh) for action in actions)
+    return tuple(replace_repeats(action) if isinstance(action, Call) else action for action in actions)
 
 
 def _change_arguments(action: Action, specs: Mapping[str, OperationSpec], marker: object, change: Callable[[Value], Value]) -> Action:

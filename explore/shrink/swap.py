@@ -14,7 +14,7 @@ import msgspec
 from ...properties.history import Value
 from ...sim.fault import draw_from_mix
 from ...sim.noise import keyed_integer
-from ...sim.scenario import Scenario, unique
+from ...sim.scenario import Scenario, Unique
 from ...sim.schedule import Action, Call, Inject, Schedule
 from ..generate import draw_argument
 from .ordering import DIGITS
@@ -61,7 +61,7 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     """
     if isinstance(action, Call):
         described = scenario.mutant(schedule.mutant).operations()[action.operation].arguments
-        free = {name: description for name, description in described.items() if description is not unique}
+        free = {name: description for name, description in described.items() if not isinstance(description, Unique)}
         arguments = {name: _pick_last_value(description, action.arguments[name]) for name, description in free.items()}
         if not largest:
             arguments = {name: draw_argument(random, description) for name, description in free.items()}

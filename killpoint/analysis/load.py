@@ -14,7 +14,7 @@ from random import Random
 
 from ..explore.inspection.arguments import draw_argument
 from ..sim.noise import keyed_integer
-from ..sim.scenario import CLIENTS, Scenario, ScenarioError, unique
+from ..sim.scenario import CLIENTS, Scenario, ScenarioError, Unique
 from ..sim.schedule import Call, Inject, Schedule
 
 __all__ = ["Load"]
@@ -56,6 +56,7 @@ class Load:
         for number in range(ceil(until * self.rate)):
             (spec,) = random.choices(specs, [spec.weight for spec in specs])
             arguments = {
-                name: next(fresh) if source is unique else draw_argument(random, source) for name, source in spec.arguments.items()
+                name: source.make_value(next(fresh)) if isinstance(source, Unique) else draw_argument(random, source)
+                for name, source in spec.arguments.items()
             }
             yield Call(round(number / self.rate, 6), f"c{number % clients + 1}", spec.name, arguments)

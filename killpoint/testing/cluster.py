@@ -25,13 +25,13 @@ from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
-from ..sim.execution import find_unknown_names, find_unknown_names_in
+from ..sim.execution import count_unused, find_unknown_names, find_unknown_names_in
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
 from ..sim.runtime import NO_REFUSAL
 from ..sim.runtime.debugging import ignoring_breakpoints
-from ..sim.scenario import Failed, Scenario, ScenarioError, Unknown, unique
+from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown
 from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
@@ -212,19 +212,14 @@ class Cluster:
 
     def _reserve_unique(self, *actions: Action) -> None:
         """Keep the `unique` values of these actions from being filled in again."""
-        for action in actions:
-            if isinstance(action, Inject) and isinstance(action.boundary, Trigger):
-                self._reserve_unique(*action.boundary.calls)
-            if isinstance(action, Call) and (spec := self._session.operations.get(action.operation)) is not None:
-                used = [value for name, value in action.arguments.items() if spec.arguments.get(name) is unique and isinstance(value, int)]
-                self._unique = max([self._unique, *used])
+        self._unique = max(self._unique, next(count_unused(self._session.operations, actions)) - 1)
 
     def _fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
         """Return the arguments in the order of `@operation`, with unused values for the missing `unique` ones."""
         operations = self._session.operations
         declared = operations[operation].arguments if operation in operations else {}
-        missing = [name for name, description in declared.items() if description is unique and name not in given]
-        filled = {**given, **{name: self._unique + number for number, name in enumerate(missing, 1)}}
+        missing = [(name, description) for name, description in declared.items() if isinstance(description, Unique) and name not in given]
+        filled = {**given, **{name: each.make_value(number) for number, (name, each) in enumerate(missing, self._unique + 1)}}
         return {name: filled[name] for name in (*declared, *filled) if name in filled}
 
     def _fill_trigger(self, trigger: Trigger) -> Trigger:

@@ -23,7 +23,7 @@ from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
-from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unknown, any_key, unique
+from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
 from .cluster import Cluster
 from .cluster_strategies import FaultDrawer, Step, draw_noisy_header, keys, measure
@@ -397,7 +397,11 @@ def _undo_rule(method: Callable[..., None], argument: str, affected: Callable[[C
 
 def _call_rule(spec: OperationSpec) -> Callable[..., Any]:
     """Return the rule `call_NAME`.  Without `wait` the operation overlaps the following steps."""
-    names = {f"{name}_" if name in _RESERVED else name: name for name, description in spec.arguments.items() if description is not unique}
+    names = {
+        f"{name}_" if name in _RESERVED else name: name
+        for name, description in spec.arguments.items()
+        if not isinstance(description, Unique)
+    }
 
     def call(self: ClusterMachine, *, wait: bool = True, **arguments: Value) -> None:
         pending = self.cluster._start(spec.name, None, {names.get(name, name): value for name, value in arguments.items()})

@@ -22,7 +22,7 @@ from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.poisson import poisson
 from ..properties.history import Value
 from ..sim.fault import Fault
-from ..sim.scenario import OperationSpec, Scenario, any_key, unique
+from ..sim.scenario import OperationSpec, Scenario, Unique, any_key
 from ..sim.schedule import Action, Boundary, Call, Inject, Schedule, Trigger
 from .hypothesis_adapter import WeightedStrategy
 
@@ -174,6 +174,6 @@ def _continue_workload(call: Call, spec: OperationSpec, drawer: KeyDrawer, rando
     for name, description in spec.arguments.items():
         if description is any_key:
             arguments[name] = drawer.draw(spec, name, random, None)
-        elif description is not unique:
+        elif not isinstance(description, Unique):
             arguments[name] = call.arguments[name]
     return replace(call, arguments=arguments)

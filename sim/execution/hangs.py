@@ -9,17 +9,17 @@ Probes come after the verdicts.  They are not part of the history, the trace or 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import count
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
 from ...properties.history import INFO, Complete, Event, History, Invoke, Operation, Value
 from ...properties.verdict import Evidence, Status, Verdict
-from ..scenario import OperationSpec, unique
+from ..scenario import OperationSpec, Unique
 from ..schedule import Action, Call
 from .stuck import CycleWatch, describe_waits, report_busy, report_stuck
+from .unique_values import count_unused, find_unique
 
 if TYPE_CHECKING:
     from ..world import World
@@ -104,23 +104,13 @@ def _choose_arguments(spec: OperationSpec) -> dict[str, Value] | None:
     """Return the first choice for each argument, or None if one comes from a Hypothesis strategy."""
     arguments: dict[str, Value] = {}
     for name, choices in spec.arguments.items():
-        if choices is unique:
+        if isinstance(choices, Unique):
             arguments[name] = 0
         elif isinstance(choices, Sequence):
             arguments[name] = choices[0]
         else:
             return None
     return arguments
-
-
-def _count_unused(operations: Mapping[str, OperationSpec], actions: Sequence[Action]) -> Iterator[int]:
-    """Return an iterator over the values for `unique` arguments that no action has used."""
-    used = [0]
-    for action in actions:
-        if isinstance(action, Call):
-            declared = operations[action.operation].arguments
-            used += [value for name, value in action.arguments.items() if declared[name] is unique and isinstance(value, int)]
-    return count(max(used) + 1)
 
 
 class Prober:
@@ -147,7 +137,7 @@ class Prober:
         self._actions = actions
         self._call = call
         self._is_busy = is_busy
-        self._unused = _count_unused(operations, actions)
+        self._unused = count_unused(operations, actions)
 
     def check(self, silence: Silence) -> Verdict | None:
         """Return an invalid verdict if no probe is ever answered.  The world cannot be stepped as part of its run afterwards."""
@@ -185,7 +175,7 @@ class Prober:
         world = self._world
         started = 0
         for client in (machine for machine in world.machines.values() if machine.role == "client"):
-            fresh = {name: next(self._unused) for name, choices in spec.arguments.items() if choices is unique}
+            fresh = {name: description.make_value(next(self._unused)) for name, description in find_unique(spec).items()}
             started += self._call(Call(world.now, client.name, spec.name, {**arguments, **fresh}))
         world.run_until(lambda: not self._is_busy(), within=spec.timeout + 1.0)
         return started > 0

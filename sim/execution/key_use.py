@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from ...properties.history import History, Operation
 from ..record import KeyUse
-from ..scenario import OperationSpec, unique
+from ..scenario import OperationSpec, Unique
 from .keys import is_read, list_chosen_keys, list_pooled_keys, list_readers, name_arguments
 from .read_back import list_written_keys
 
@@ -99,7 +99,7 @@ def _count_overwritten(operations: Mapping[str, OperationSpec], hosts: Collectio
 def _list_unique_keys(operations: Mapping[str, OperationSpec]) -> list[str]:
     """Return the names of the `unique` arguments that a read takes too.  Each of their writes has a key of its own."""
     read = {name for spec in operations.values() if is_read(spec) for name in spec.arguments}
-    return [name for spec in operations.values() for name, drawn in spec.arguments.items() if drawn is unique and name in read]
+    return [name for spec in operations.values() for name, drawn in spec.arguments.items() if isinstance(drawn, Unique) and name in read]
 
 
 def _count_before(operations: Sequence[Operation], later: Operation) -> int:

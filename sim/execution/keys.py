@@ -12,7 +12,7 @@ from functools import cache
 from typing import TypeGuard
 
 from ...properties.history import Value
-from ..scenario import OperationSpec, any_key, unique
+from ..scenario import OperationSpec, Unique, any_key
 
 __all__ = ["is_pool", "is_read", "list_chosen_keys", "list_pooled_keys", "list_readers", "list_writers", "name_arguments"]
 
@@ -92,7 +92,7 @@ def name_arguments(spec: OperationSpec, argument: Value) -> dict[str, Value]:
 
 
 def _has_unique(spec: OperationSpec) -> bool:
-    return any(description is unique for description in spec.arguments.values())
+    return any(isinstance(description, Unique) for description in spec.arguments.values())
 
 
 @cache

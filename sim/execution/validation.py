@@ -17,7 +17,7 @@ from weakref import WeakSet
 from ...properties.verdict import Property
 from ..fault import FaultMix
 from ..fs.models import MODELS
-from ..scenario import Scenario
+from ..scenario import Scenario, unique
 from .keys import is_pool, list_chosen_keys
 
 __all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnings", "scenario_problems"]
@@ -114,6 +114,8 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     yield from _misnamed_operations([*scenario.properties, *scenario.liveness], list(scenario.operations()))
     for name, spec in scenario.operations().items():
         yield from _check_operation(name, spec.function, tuple(spec.arguments))
+        if any(inspect.ismethod(description) and description == unique.text for description in spec.arguments.values()):
+            yield f"operation {name} draws from `unique.text`: write `unique.text()`"
         if spec.final and list_chosen_keys(spec) and not all(map(is_pool, spec.arguments.values())):
             yield f"operation {name} reads keys back, so give each of its other arguments a list of values"
 
