@@ -31,7 +31,7 @@ import importlib
 import inspect
 import re
 import sys
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from random import Random
@@ -250,6 +250,8 @@ class Scenario:
         spares: The programs of hosts that run only after a fault adds them.
         versions: Alternative programs for rolling restarts, by version name and then by host name.
         faults: The mix from which faults are drawn.  See `killpoint.faults`.
+        message_noise: What may happen to a message without a fault of the mix: any of `"loss"`, `"duplicate"` and `"reorder"`.  The
+            default is all three.  Random delays count as reordering.
         nemesis: The nemesis that draws schedules, or None for the default.  See `killpoint.nemeses`.
         properties: The properties that must hold in every run.
         liveness: Additional properties that must hold in quorum-safe runs.
@@ -291,6 +293,7 @@ class Scenario:
     spares: Mapping[str, Callable[[Any], object]] = {}
     versions: Mapping[str, Mapping[str, Callable[[Any], object]]] = {}
     faults: ClassVar[FaultMix] = FaultMix()
+    message_noise: ClassVar[Collection[str]] = ("loss", "duplicate", "reorder")
     nemesis: ClassVar[Callable[..., Any] | None] = None
     properties: Sequence[Property] = ()
     liveness: Sequence[Property] = ()

@@ -11,7 +11,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from ...properties.history import Complete, Event, Invoke, Value
-from ...sim.execution import list_chosen_keys
+from ...sim.execution import list_chosen_keys, restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, OperationSpec, Scenario, Unique, any_key
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
@@ -88,7 +88,8 @@ def workload(
     # Seed 0 starts from the first value of each setting.  Other seeds draw the values at random.
     drawn = {name: random.choice(list(values)) if seed else values[0] for name, values in kind.settings.items()}
     header = header.replace(settings=drawn if settings is None else dict(settings), uptime=UPTIME)
-    header = header.replace(noise=NOISE if noise else Noise(), persistence=persistence or scenario.persistence)
+    levels = restrict_noise(NOISE, scenario.mutant(header.mutant).message_noise) if noise else Noise()
+    header = header.replace(noise=levels, persistence=persistence or scenario.persistence)
     if not specs and kind._private_hooks().serves_clients and kind._duration() is None:
         return add_return_wait(header, scenario)
     if not specs or not operations:  # hosts may work without clients, as a plain script does

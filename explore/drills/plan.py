@@ -17,6 +17,7 @@ from random import Random
 import msgspec
 
 from ...properties.history import Complete, Event, Invoke, Outcome, Value
+from ...sim.execution import restrict_noise
 from ...sim.noise import keyed_integer
 from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, Unique
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
@@ -124,7 +125,8 @@ def planned(
     settings: dict[str, Value] = {name: values[0] for name, values in kind.settings.items()}
     settings |= {HOSTS: hosts} if hosts is not None else {}
     settings |= {CLIENTS: clients} if clients > kind.clients else {}
-    schedule = Schedule(reference or scenario.label(), seed, tuple(calls), noise=NOISE, settings=settings, mutant=mutant, uptime=UPTIME)
+    noise = restrict_noise(NOISE, kind.message_noise)
+    schedule = Schedule(reference or scenario.label(), seed, tuple(calls), noise=noise, settings=settings, mutant=mutant, uptime=UPTIME)
     schedule = schedule.replace(reload=find_reloaded(scenario, mutant))
     schedule = schedule.replace(persistence=scenario.persistence)
     boundary = _find_injection_point(drill, scenario, schedule, injected)

@@ -37,7 +37,9 @@ def bridge_restart(ctx: Context) -> Iterator[Action] | None:
     if not crashes or all(name != "partition" for name, _ in ctx.kinds) or not can_contend(ctx):
         return None
     bridge, crash = ctx.random.choice(ctx.hosts), ctx.random.choice(crashes)
-    return ctx.follow(plan_bridge_restarts(ctx.swarm.start, bridge, crash, ctx.clients, ctx.random, slow=ctx.adds_faults))
+    return ctx.follow(
+        plan_bridge_restarts(ctx.swarm.start, bridge, crash, ctx.clients, ctx.random, slow=ctx.adds_faults and ctx.allows(Delay))
+    )
 
 
 def plan_bridge_restarts(start: float, bridge: str, crash: Fault, clients: Sequence[str], random: Random, *, slow: bool) -> Plan:

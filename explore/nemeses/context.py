@@ -9,7 +9,7 @@ from typing import Protocol
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import first_scenario_problem
+from ...sim.execution import allows_fault, first_scenario_problem, restrict_noise
 from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, ScenarioError
@@ -88,6 +88,7 @@ class Context:
         self.clients = scenario.client_names()
         self.selects = selects
         """Return True for one schedule in N, independently for each key and without using `random`."""
+        self._message_noise = scenario.mutant(mutant).message_noise
         self.header = Schedule(
             scenario=scenario.label(),
             seed=seed,
@@ -207,6 +208,19 @@ class Context:
             self.header = self.header.replace(budget=UNLIMITED)
 
     # -- for the built-in nemeses -----------------------------------------------------------------
+
+    @property
+    def header(self) -> Schedule:
+        """The schedule without its actions.  Assigning one removes the noise that the scenario's `message_noise` rules out."""
+        return self._header
+
+    @header.setter
+    def header(self, header: Schedule) -> None:
+        self._header = header.replace(noise=restrict_noise(header.noise, self._message_noise))
+
+    def allows(self, kind: type[Fault]) -> bool:
+        """Return True if the scenario's `message_noise` lets a nemesis add this kind of fault."""
+        return allows_fault(kind, self._message_noise)
 
     @property
     def failover(self) -> FailoverMeasurement | None:

@@ -20,24 +20,31 @@ __all__ = ["inject_late_messages", "late_messages"]
 LEAST, MOST = 0.03, 1.0
 """The range of delays in seconds."""
 
+KINDS = (Duplicate, Duplicate, Reorder)
+
 RATES = (0.05, 0.3, 0.3)
 """Shares of the messages.  Higher ones would flood a protocol that answers every message, since the answers are duplicated too."""
 
 
-@built_in("hosts or clients that send messages", BACKGROUND)
+@built_in("hosts or clients that send messages, and `message_noise` with duplicate or reorder", BACKGROUND)
 def late_messages(ctx: Context) -> list[Action] | None:
     """Deliver some messages, or duplicates of them, up to a second late."""
     if not ctx.has_calls and not any(point.sort == "message" for point in ctx.swarm.points):
         return None
-    return [inject_late_messages(ctx.hosts, ctx.end, ctx.scenario.calm, ctx.stream("straggle"))]
+    kinds = [kind for kind in KINDS if ctx.allows(kind)]
+    if not kinds:
+        return None
+    return [inject_late_messages(ctx.hosts, ctx.end, ctx.scenario.calm, ctx.stream("straggle"), kinds)]
 
 
-def inject_late_messages(hosts: Sequence[str], until: float, calm: float, random: Random) -> Inject:
+def inject_late_messages(
+    hosts: Sequence[str], until: float, calm: float, random: Random, kinds: Sequence[type[Duplicate | Reorder]] = KINDS
+) -> Inject:
     """Return the fault that delays messages of one host, or of all, from the start to `until` seconds.
 
     Every message arrives within the first third of the recovery phase of `calm` seconds, so that liveness can still be checked.
     """
-    kind = random.choice([Duplicate, Duplicate, Reorder])
+    kind = random.choice(kinds)
     target = random.choice([random.choice(hosts), "all"]) if len(hosts) > 1 else hosts[0]
     seconds = round(min(log_uniform(random, LEAST, MOST), calm / 3), 3)
     return Inject(0.0, kind(target=target, rate=random.choice(RATES), seconds=seconds, duration=round(until, 4)))

@@ -24,20 +24,23 @@ LEAST, MOST = 0.01, 0.2
 """The range of a schedule's longest broadcast delay, in seconds."""
 
 
-@built_in("three hosts without a single leader, and two clients")
+@built_in("three hosts without a single leader, two clients, and `message_noise` with loss and reorder")
 def quorum_contention(ctx: Context) -> Iterator[Action] | None:
     """Let clients write one key together while every broadcast reaches only a bare majority."""
-    if not can_contend(ctx):
+    if not can_contend(ctx) or not ctx.allows(PartialBroadcast):
         return None
     late = draw_lateness(ctx.scenario.calm, ctx.stream("partial"))
     plan = plan_contention(ctx.swarm.start, ctx.clients, late, ctx.scenario.calm, ctx.random)
+    plan = [step for step in plan if not isinstance(step, Inject) or ctx.allows(type(step.fault))]
     return ctx.follow([inject_partial_broadcasts(late, plan[-1].at), *plan])
 
 
-@built_in("three hosts", BACKGROUND)
+@built_in("three hosts, and `message_noise` with loss and reorder", BACKGROUND)
 def partial_broadcasts(ctx: Context) -> list[Action] | None:
     """Deliver every broadcast late and to a bare majority only."""
     if len(ctx.hosts) <= 2 or quorum_contention.name in ctx.used:  # that nemesis injects the same fault itself
+        return None
+    if not ctx.allows(PartialBroadcast):
         return None
     return [inject_partial_broadcasts(draw_lateness(ctx.scenario.calm, ctx.stream("partial")), ctx.end)]
 

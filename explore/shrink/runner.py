@@ -14,10 +14,11 @@ from typing import TypeAlias, TypeVar
 from ...properties.history import Incident
 from ...properties.linearizability.checker import Linearizable
 from ...properties.verdict import Status, verdict_of
+from ...sim.execution import allows_fault, restrict_noise
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.scenario import Scenario
-from ...sim.schedule import Schedule
+from ...sim.schedule import Action, Inject, Schedule
 from ...sim.session import Session, run
 from ..calibration import InjectionPoint, injection_point_hits
 from ..support.reasons import same_reason
@@ -60,6 +61,8 @@ class CandidateRunner:
         self._failure = record.failure
         self._signature = record.failure.signature
         self._properties = scenario.mutant(record.schedule.mutant).properties
+        self._message_noise = scenario.mutant(record.schedule.mutant).message_noise
+        self._original = record.schedule
         self._budget = budget
         self._allowed_until: int | None = None
         self._seen: set[bytes] = set()
@@ -156,13 +159,27 @@ class CandidateRunner:
         """
         self.count_run()
         early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
-        record = (_run_until_recovery if early else run)(candidate, self.scenario)
+        record = (_run_until_recovery if early else run)(self._restrict(candidate), self.scenario)
         self._each()
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
         wanted = same_reason(self._failure, record.failure, self.scenario) and self.accepts(record)
         return record if wanted and self._has_same_failure(record) else None
+
+    def _restrict(self, candidate: Schedule) -> Schedule:
+        """Return the candidate without the noise and the faults that `message_noise` rules out, unless the original had such ones."""
+        allowed, original = self._message_noise, self._original
+        if restrict_noise(original.noise, allowed) == original.noise:
+            candidate = candidate.replace(noise=restrict_noise(candidate.noise, allowed))
+        had = {type(action.fault) for action in original.actions if isinstance(action, Inject)}
+
+        def is_allowed(action: Action) -> bool:
+            if not isinstance(action, Inject):
+                return True
+            return type(action.fault) in had or allows_fault(type(action.fault), allowed)
+
+        return candidate.replace(actions=tuple(filter(is_allowed, candidate.actions)))
 
     def _has_same_failure(self, record: Record) -> bool:
         """Return True if the run violates the original property with the original kind of evidence.

@@ -22,6 +22,7 @@ from ..explore.support.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults
+from ..sim.execution import restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
@@ -127,7 +128,7 @@ class ClusterMachine(BaseMachine):
 
         Args:
             budget: `"quorum-safe"` or `"unlimited"`, as for `Cluster`.
-            noisy: Add random delays, and lose, duplicate and reorder some messages.
+            noisy: Add random delays, and lose, duplicate and reorder some messages, as far as `message_noise` allows.
             settings: Values for the scenario's `settings`.
             variant: The seed for the random choices of hosts and of the noise.
             noise_variant: Draw the kinds and amounts of noise as `explore` does, including late timers and preemptions of threads.
@@ -138,7 +139,7 @@ class ClusterMachine(BaseMachine):
         if noisy and noise_variant is not None:
             raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
         if noise_variant is None:
-            noise = NOISE if noisy else None
+            noise = restrict_noise(NOISE, self.scenario.mutant(self.mutant).message_noise) if noisy else None
             cluster = Cluster(self.scenario, seed=variant, mutant=self.mutant, settings=settings, noise=noise, budget=budget)
         elif budget not in BUDGETS:
             raise ScenarioError(f"budget {budget!r} is neither quorum-safe nor unlimited")

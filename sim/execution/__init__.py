@@ -5,6 +5,7 @@ from .duration import await_programs, find_returned, is_server
 from .hangs import find_silence
 from .hash_seed import require_hash_seed
 from .keys import is_pool, is_read, list_chosen_keys, list_pooled_keys, list_readers, list_writers
+from .message_noise import allows_fault, restrict_noise
 from .reloading import find_stateful_packages, has_apps
 from .schedule_validation import find_unknown_names, find_unknown_names_in
 from .shared_state import shared_state_of
@@ -16,4 +17,4 @@ __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "find_returned", "
 __all__ += ["find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "has_apps", "is_pool", "is_read", "is_server"]
 __all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
 __all__ += ["report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
-__all__ += ["count_unused", "find_unique", "number_in_order"]
+__all__ += ["allows_fault", "count_unused", "find_unique", "number_in_order", "restrict_noise"]

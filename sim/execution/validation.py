@@ -28,7 +28,7 @@ NEAR = 0.82
 UNHARMED = ("name", "minimal")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
-RECENT = ("run_for", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals", "repeatable_ids")
+RECENT = ("run_for", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals", "repeatable_ids", "message_noise")
 """Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
 NAMES = ("roles", "phases", "keys", "killpoints", "tolerated_refusals", "repeatable_ids")
@@ -71,6 +71,7 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     yield from _check_loop(scenario)
     yield from _check_duration(scenario)
     yield from _check_packages(scenario)
+    yield from _check_message_noise(scenario)
     if not scenario.hosts:
         yield "it has no hosts: set `hosts` to a mapping from names to programs"
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
@@ -172,6 +173,12 @@ def _check_duration(scenario: type[Scenario]) -> Iterator[str]:
         return
     if isinstance(seconds, bool) or not isinstance(seconds, int | float) or not 0 < seconds <= LONGEST_RUN:
         yield f"`run_for` is a number of virtual seconds, above 0 and at most {LONGEST_RUN:,}, or None, and not {seconds!r}"
+
+
+def _check_message_noise(scenario: type[Scenario]) -> Iterator[str]:
+    names: object = scenario.message_noise
+    if not isinstance(names, tuple | list | set | frozenset) or any(name not in Scenario.message_noise for name in names):
+        yield f"`message_noise` is a list with any of {', '.join(map(repr, Scenario.message_noise))}, and not {names!r}"
 
 
 def _check_packages(scenario: type[Scenario]) -> Iterator[str]:
