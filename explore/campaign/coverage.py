@@ -18,10 +18,11 @@ from random import Random
 
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
-from ...sim.fault import draw_from_mix
+from ...sim.fault import Fault, draw_from_mix
 from ...sim.scenario import Scenario
 from ..inspection.conditions import declared_conditions
 from ..nemeses.base import NemesisLike
+from ..nemeses.context import fault_mix
 from ..nemeses.selection import requested
 
 __all__ = ["Novelty", "make_empty_tally", "situations"]
@@ -38,11 +39,22 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     serves_clients = scenario._private_hooks().serves_clients and scenario.mutant(mutant)._draws_calls()
     hosts = scenario.hosts if serves_clients else ()
     tally.expect(faults=kinds, functions=functions, hosts=hosts, aims=named)
+    tally.mix = sorted({*kinds, *_sample_kinds(scenario, mutant)})
     tally.liveness = [prop.name for prop in scenario.mutant(mutant).liveness]
     tally.needs_calls = serves_clients
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     return tally
+
+
+def _sample_kinds(scenario: type[Scenario], mutant: str | None) -> Iterator[str]:
+    """Yield the fault kinds of the mix.  An entry with a name of its own may draw several."""
+    random, cast = Random(0), scenario.cast()
+    for entry in fault_mix(scenario, mutant):
+        if entry[0] in Fault.registry:
+            yield entry[0]
+        else:
+            yield from (draw_from_mix(entry, random, cast).kind() for _ in range(20))
 
 
 def situations(tally: Tally) -> Iterator[tuple[object, ...]]:

@@ -42,13 +42,8 @@ FEW = 10
 _MESSAGES = 50
 """The most messages that are counted for one operation."""
 
-_BACKGROUND_KINDS = {
-    "slow-disk": ("slow-disk",),
-    "late-messages": ("duplicate", "reorder"),
-    "partial-broadcasts": ("partial-broadcast",),
-    "held-messages": ("hold",),
-}
-"""The fault kinds that each built-in nemesis adds to those of the scenario."""
+_ENDINGS = ("heal", "restart", "resume", "notice-theft")
+"""The kinds that only end another fault."""
 
 _BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
 
@@ -76,6 +71,7 @@ class Tally(msgspec.Struct):
         servers: For each real server, the number of runs in which a host sent it a request.
         unlimited: The number of faults that were injected in runs without a budget, by kind.
         key_use: How many writes were never read.
+        mix: The fault kinds that the scenario's mix draws, or None if they are not known.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
 
@@ -115,6 +111,7 @@ class Tally(msgspec.Struct):
     servers: dict[str, int] = {}
     unlimited: dict[str, int] = {}
     key_use: KeyUse = KeyUse()
+    mix: list[str] | None = None
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -261,6 +258,8 @@ class Tally(msgspec.Struct):
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
         self.key_use = self.key_use.add(other.key_use)
+        if self.mix is None:
+            self.mix = other.mix
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
         self.shared_state = list(dict.fromkeys([*self.shared_state, *other.shared_state]))
         self.observed = sorted({*self.observed, *other.observed})
@@ -280,16 +279,20 @@ class Tally(msgspec.Struct):
 
     @property
     def background_kinds(self) -> list[str]:
-        """The fault kinds in this tally that a background nemesis has drawn, sorted."""
-        kinds = [kind for name, kinds in _BACKGROUND_KINDS.items() if self.nemeses.get(name) for kind in kinds]
-        return sorted(self.struck.keys() & kinds)
+        """The fault kinds in this tally that the scenario's mix does not draw, sorted."""
+        if self.mix is None or not any(self.nemeses.values()):
+            return []
+        added = self.struck.keys() - {*self.mix, *_ENDINGS}
+        if "partition" in self.mix:
+            added.discard("split")  # a partition of chosen hosts
+        return sorted(added)
 
     def describe_background(self, options: str) -> str:
-        """Return a note on the background faults and the `options` that turn them off, or an empty string if there were none."""
+        """Return a note on the added faults and the `options` that turn them off, or an empty string if there were none."""
         if not self.background_kinds:
             return ""
-        kinds = ", ".join(self.background_kinds)
-        return f"Background nemeses add faults that the scenario need not list: {kinds}.  To turn them off, use {options}."
+        kinds = ", ".join(clean(kind, 40) for kind in self.background_kinds)
+        return f"Faults added to the scenario's mix: {kinds}.  To turn off those of the default nemeses, use {options}."
 
     @property
     def unmet(self) -> list[str]:
@@ -353,7 +356,7 @@ class Tally(msgspec.Struct):
         cut_short = self.schedules <= SOON and self.has_failed
         for kind in sorted(self.struck):
             injected = sum(self.struck[kind].values())
-            label = f"{kind} (from a background nemesis)" if kind in self.background_kinds else kind
+            label = f"{kind} (added to the mix)" if kind in self.background_kinds else kind
             if injected and injected == self.ineffective.get(kind) and not cut_short:
                 found.append(f"{label} was injected {format_count(injected, 'time')}, but never changed anything.")
             if not injected:

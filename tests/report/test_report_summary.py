@@ -298,15 +298,22 @@ def test_a_note_explains_properties_checked_in_fewer_runs() -> None:
     assert "in fewer runs" not in drawn(tally, 120)
 
 
-def test_only_the_kinds_of_a_background_nemesis_that_ran_are_attributed_to_it() -> None:
+def test_the_kinds_beyond_the_mix_are_named() -> None:
     struck = {"duplicate": {"idle": 3}, "partial-broadcast": {}, "slow-disk": {}, "kill": {}}
     nemeses = {"late-messages": 3, "partial-broadcasts": 1}
     tally = Tally(schedules=30, struck=struck, ineffective={"duplicate": 3}, nemeses=nemeses, operations={"read": {"ok": 1}})
+    tally.merge(Tally(mix=["kill", "slow-disk"]))
     assert tally.background_kinds == [Duplicate.kind(), PartialBroadcast.kind()]
     assert tally.warnings == [
-        "duplicate (from a background nemesis) was injected 3 times, but never changed anything.",
+        "duplicate (added to the mix) was injected 3 times, but never changed anything.",
         "kill was never injected: it was never tried.",
-        "partial-broadcast (from a background nemesis) was never injected: it was never tried.",
+        "partial-broadcast (added to the mix) was never injected: it was never tried.",
         "slow-disk was never injected: it was never tried.",
     ]
-    assert "need not list: duplicate, partial-broadcast.  To turn them off, use --faults" in drawn(tally, 200)
+    assert "mix: duplicate, partial-broadcast.  To turn off those of the default nemeses, use --faults" in drawn(tally, 200)
+
+
+def test_a_split_counts_as_a_partition_and_the_end_of_a_fault_as_no_fault() -> None:
+    struck = {"split": {}, "heal": {}, "delay": {}}
+    assert Tally(struck=struck, nemeses={"any": 1}, mix=["partition"]).background_kinds == ["delay"]
+    assert Tally(struck=struck, nemeses={"any": 1}, mix=["kill"]).background_kinds == ["delay", "split"]
