@@ -27,7 +27,8 @@ from ..sim.execution import find_returned, first_scenario_problem, list_chosen_k
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
-from ..sim.execution.read_back import PAUSE, ReadBack, list_written_keys
+from ..sim.execution.read_back import PAUSE, ReadBack
+from ..sim.execution.written_keys import list_written_keys
 from ..sim.fault import ANY
 from ..sim.injecting.membership import SPARE
 from ..sim.injecting.targeting import ArmedFault
@@ -403,6 +404,10 @@ class _RealRun:
                 for read, desk in reads:
                     await self._wait_idle(desk)
                     plan.report(read, is_ok=desk.is_ok)
+        for read, client in plan.reread_contested([name for name, desk in desks.items() if not desk.dead]):
+            self._start_call(desks, read.call(self.world.now, client))
+            await self._wait_idle(desks[client])
+            plan.report(read, is_ok=desks[client].is_ok)
         await self._sleep_until(self.world.now + min(self.scenario.calm, LINGER))  # reads may have changed the hosts' states
 
     async def _await_programs(self) -> None:

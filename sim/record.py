@@ -69,6 +69,8 @@ class Statistics(msgspec.Struct, frozen=True):
     shared_state: tuple[str, ...] = ()
     """The attributes of shared modules that the scenario's runs in this process have changed.  Only some runs look for more."""
     key_use: KeyUse = KeyUse()
+    unreadable: str = ""
+    """The failed read of an acknowledged key that could not be read after recovery, while other keys could."""
 
 
 class Record(msgspec.Struct, frozen=True):

@@ -177,6 +177,7 @@ class Session:
         self._canceller = Canceller()
         self._operations = 0
         self._read_back_ids: list[int] = []
+        self._unreadable = ""
         self._busy = 0
         self._missed: dict[int, str] = {}
         self._calm = False
@@ -658,7 +659,11 @@ class Session:
     def _read_back(self, *, is_last: bool = True) -> None:
         if not self.stopped:
             first = self._operations + 1
-            read_keys_back(self.world, self.operations, self._list_idle, self._call, self.scenario.calm if is_last else 0.0)
+            calm = self.scenario.calm if is_last else 0.0
+            # If no impaired host is tolerated, as for a single server, only unlimited runs have crashes.
+            must_recover = self._header.budget == QUORUM_SAFE or self.scenario.survives_outages or not self.scenario.survives()
+            expects_all = is_last and self._survived and must_recover
+            self._unreadable = read_keys_back(self.world, self.operations, self._list_idle, self._call, calm, expects_all=expects_all)
             self._read_back_ids += range(first, self._operations + 1)
 
     def _final(self, client: _ClientState, spec: OperationSpec) -> None:
@@ -733,6 +738,7 @@ class Session:
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
                 shared_state=() if self._shared is None else self._shared.inspect(),
                 key_use=count_key_use(self.operations, world.system, history, set(self._read_back_ids)),
+                unreadable=self._unreadable,
             ),
             logs=tuple(world.event_log.logs),
             hosts=tuple(world.machines),

@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 from ...sim.record import KeyUse
+from ..formatting import clean, format_count
 
-__all__ = ["describe_key_use"]
+__all__ = ["describe_key_use", "describe_unreadable"]
 
 FEW = 50
 """Fewer writes or keys are too few for a share."""
@@ -26,3 +27,12 @@ def describe_key_use(use: KeyUse) -> list[str]:
             "Return None for a missing key, and raise `calm` if the system needs more time to recover."
         )
     return warnings
+
+
+def describe_unreadable(runs: int, example: str) -> list[str]:
+    """Return a warning if any runs had an acknowledged key that could not be read."""
+    if not runs:
+        return []
+    problem = f"In {format_count(runs, 'run')}, an acknowledged key could not be read after recovery, while other keys could"
+    remedy = "To fail such a run, return None for a missing key, or add Progress() to `liveness`"
+    return [f"{problem} ({clean(example, 200)}).  Its data may be lost.  {remedy}."]

@@ -26,7 +26,7 @@ from ...sim.schedule import READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, describe_refusals, label_call_error, label_error
 from .checked import describe_idle, describe_unmet
-from .key_use import describe_key_use
+from .key_use import describe_key_use, describe_unreadable
 from .threaded_code import describe_unpreempted
 
 __all__ = ["NO_PHASE", "Tally", "as_json"]
@@ -71,6 +71,8 @@ class Tally(msgspec.Struct):
         servers: For each real server, the number of runs in which a host sent it a request.
         unlimited: The number of faults that were injected in runs without a budget, by kind.
         key_use: How many writes were never read.
+        unreadable_runs: The number of runs in which an acknowledged key could not be read after recovery.
+        first_unreadable: The failed read of the first such run.
         mix: The fault kinds that the scenario's mix draws, or None if they are not known.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
@@ -111,6 +113,8 @@ class Tally(msgspec.Struct):
     servers: dict[str, int] = {}
     unlimited: dict[str, int] = {}
     key_use: KeyUse = KeyUse()
+    unreadable_runs: int = 0
+    first_unreadable: str = ""
     mix: list[str] | None = None
 
     def expect(
@@ -147,6 +151,8 @@ class Tally(msgspec.Struct):
         self.dropped += record.statistics.messages_dropped
         self.busy += record.statistics.busy
         self.key_use = self.key_use.add(record.statistics.key_use)
+        self.unreadable_runs += bool(record.statistics.unreadable)
+        self.first_unreadable = self.first_unreadable or record.statistics.unreadable
         for strike in record.strikes:
             phases = self.struck.setdefault(strike.fault, {})
             if strike.struck:
@@ -258,6 +264,8 @@ class Tally(msgspec.Struct):
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
         self.key_use = self.key_use.add(other.key_use)
+        self.unreadable_runs += other.unreadable_runs
+        self.first_unreadable = self.first_unreadable or other.first_unreadable
         if self.mix is None:
             self.mix = other.mix
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
@@ -389,6 +397,7 @@ class Tally(msgspec.Struct):
         found += describe_refusals(self.errors)
         if not self.has_failed and self.dead is None:
             found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped(), *describe_key_use(self.key_use)]
+            found += describe_unreadable(self.unreadable_runs, self.first_unreadable)
         found += [self.dead] if self.dead is not None and not cut_short else []
         return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
 

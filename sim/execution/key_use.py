@@ -10,7 +10,7 @@ from ...properties.history import History, Operation
 from ..record import KeyUse
 from ..scenario import OperationSpec, Unique
 from .keys import is_read, list_chosen_keys, list_pooled_keys, list_readers, name_arguments
-from .read_back import list_written_keys
+from .written_keys import list_written_keys
 
 __all__ = ["count_key_use"]
 
@@ -42,7 +42,7 @@ def count_key_use(operations: Mapping[str, OperationSpec], hosts: Collection[str
 
 
 def _count_unread(operations: Mapping[str, OperationSpec], history: History, read_back: Collection[int]) -> KeyUse:
-    keys = set(map(repr, list_written_keys(operations, history)))
+    keys = {repr(written.key) for written in list_written_keys(operations, history)}
     if not list_readers(operations):
         return KeyUse(without_reader=len(keys))
     read: set[str] = set()

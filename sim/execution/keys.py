@@ -1,7 +1,7 @@
 """Find the keys in a scenario's operations, and decide which operations read them and which write them.
 
 Operations do not declare whether they read, so this module goes by their arguments and names.  A wrong guess cannot cause a false alarm,
-because it only changes which of the scenario's own operations are called.
+because it only changes which of the scenario's own operations are called, and which warnings a summary has.
 """
 
 from __future__ import annotations
@@ -14,12 +14,16 @@ from typing import TypeGuard
 from ...properties.history import Value
 from ..scenario import OperationSpec, Unique, any_key
 
-__all__ = ["is_pool", "is_read", "list_chosen_keys", "list_pooled_keys", "list_readers", "list_writers", "name_arguments"]
+__all__ = ["is_pool", "is_read", "list_chosen_keys", "list_pooled_keys", "list_readers", "list_writers", "may_remove", "name_arguments"]
 
 _READ_WORDS = frozenset("get read fetch lookup look load find select query show view peek head stat exists contains balance".split())  # noqa: SIM905
 _WRITE_WORDS = frozenset(
     "put set write store save create insert update upsert append add push cas swap incr increment decr decrement delete del remove "  # noqa: SIM905
     "erase drop clear reset evict expire invalidate pop take touch acquire release renew lock unlock claim cancel commit abort".split()
+)
+_REMOVAL_WORDS = frozenset(
+    "delete del remove rm unlink unset erase drop discard destroy purge clear flush truncate reset evict expire ttl invalidate revoke "  # noqa: SIM905
+    "pop take dequeue consume move rename release unlock cancel abort close".split()
 )
 
 
@@ -65,6 +69,15 @@ def list_writers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]
     """Return the operations that take an `any_key` and do not only read it."""
     readers = {spec.name for spec in list_readers(operations)}
     return [spec for spec in operations.values() if list_chosen_keys(spec) and not is_read(spec) and spec.name not in readers]
+
+
+def may_remove(spec: OperationSpec) -> bool:
+    """Return True if the operation is named like a removal, or if it takes only keys and its name does not say what it does."""
+    words = _split_words(spec.name)
+    if words & _REMOVAL_WORDS:
+        return True
+    takes_only_keys = 0 < len(list_chosen_keys(spec)) == len(spec.arguments)
+    return takes_only_keys and not words & _WRITE_WORDS
 
 
 def list_pooled_keys(operations: Mapping[str, OperationSpec], hosts: Collection[str]) -> list[str]:

@@ -155,6 +155,65 @@ def test_the_read_back_gives_up_on_a_dead_system_and_the_summary_says_so() -> No
     assert "100% of the written keys could not be read back" in warnings_of(record)
 
 
+class Damaged(Store):
+    properties = liveness = ()
+
+    async def get(self, client, key):
+        if key == "k2":
+            raise Unknown("status 500")
+
+    @operation(key=any_key)
+    async def delete(self, client, key): ...
+
+    @operation()
+    async def clear(self, client): ...
+
+
+def test_one_unreadable_key_among_readable_ones_gets_a_warning() -> None:
+    warnings = warnings_of(run_actions(Damaged, *puts(1)), run_actions(Damaged, *puts(3)))
+    assert "In 1 run, an acknowledged key could not be read after recovery, while other keys could (get of 'k2': status 500)" in warnings
+
+
+@pytest.mark.parametrize(("name", "arguments"), [("delete", {"key": "k2"}), ("clear", {})])
+def test_a_removed_key_may_be_unreadable_until_it_is_written_again(name: str, arguments: dict) -> None:
+    assert not run_actions(Damaged, *puts(3), Call(0.5, "c2", name, arguments)).statistics.unreadable
+    assert run_actions(Damaged, Call(0.0, "c2", name, arguments), *puts(3)).statistics.unreadable
+
+
+def test_a_key_without_an_acknowledged_write_may_be_unreadable() -> None:
+    first, second = puts(2)
+    assert not run_actions(Damaged, first, Inject(0.019, Kill(target="db")), second).statistics.unreadable
+
+
+@pytest.mark.parametrize(("members", "warns"), [({}, False), ({"survives_outages": True}, True), ({"tolerates": 0}, True)])
+def test_an_unreadable_key_counts_in_an_unlimited_run_only_if_the_system_must_recover(members: dict, warns: bool) -> None:
+    record = run(Schedule("Damaged", 0, tuple(puts(3)), budget="unlimited"), type("Damaged", (Damaged,), members))
+    assert bool(record.statistics.unreadable) == warns
+
+
+def test_reads_that_often_fail_by_chance_make_no_key_unreadable() -> None:
+    class Redirecting(Damaged):
+        async def get(self, client, key):
+            await client.request("db", (key, None), timeout=0.2)
+            if client.random.random() < 2 / 3:
+                raise Failed("not the leader")
+
+    statistics = run_actions(Redirecting, *puts(100)).statistics
+    assert (statistics.unreadable, statistics.key_use.unread) == ("", 0)
+
+
+@pytest.mark.parametrize(("at", "is_down", "is_contested"), [(0.0105, False, True), (0.5, True, True), (0.5, False, False)])
+def test_every_client_reads_a_contested_key_twice(at: float, is_down: bool, is_contested: bool) -> None:
+    class Wavering(Store):
+        async def get(self, client, key):
+            client.memory["reads"] = client.memory.get("reads", 0) + 1
+            return None if (client.name, client.memory["reads"]) == ("c3", 2) else await super().get(client, key)
+
+    kills = [Inject(0.4, Kill(target="db"))] if is_down else []
+    record = run_actions(Wavering, *puts(1), *kills, Call(at, "c2", "put", {"key": "k1", "value": 2}))
+    assert (record.failure is not None) == is_contested
+
+
 def test_a_final_reader_is_preferred_and_asks_each_host() -> None:
     class Audited(Store):
         properties = ()

@@ -1,0 +1,87 @@
+"""Find the keys that a run has written with `any_key`, and what its history says about each."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+from itertools import pairwise
+from math import inf
+from typing import NamedTuple
+
+from ...properties.history import OK, Complete, Event, Invoke, Outcome, Value
+from ..scenario import OperationSpec
+from .keys import is_read, list_chosen_keys, list_writers, may_remove, name_arguments
+
+__all__ = ["WrittenKey", "list_written_keys"]
+
+
+class WrittenKey(NamedTuple):
+    """A key with a write that may have taken effect.
+
+    Attributes:
+        is_contested: Whether it has several writes, of which two were concurrent or one has an unknown outcome.
+        must_exist: Whether it has an acknowledged write that no removal can have followed.
+    """
+
+    key: Value
+    is_contested: bool
+    must_exist: bool
+
+
+@dataclass
+class _Write:
+    """A call that did not fail.  Its times are event indices, and an unknown outcome never completes."""
+
+    keys: dict[str, Value]
+    removes: bool
+    invoked: int
+    completed: float = inf
+    declined: bool = False
+    """Whether it returned False, as a compare-and-set does that has stored nothing."""
+
+
+def list_written_keys(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[WrittenKey]:
+    """Return the keys of the acknowledged writes, and then those of the writes with an unknown outcome."""
+    writes = _list_writes(operations, history)
+    keys: dict[str, Value] = {}
+    for write in sorted(writes, key=lambda write: write.completed):
+        keys |= write.keys
+    by_key: dict[str, list[_Write]] = {name: [] for name in keys}
+    for write in writes:
+        for name in write.keys:
+            by_key[name].append(write)
+    cleared = max((write.completed for write in writes if not write.keys), default=-1)
+    return [WrittenKey(key, _is_contested(by_key[name]), _must_exist(by_key[name], cleared)) for name, key in keys.items()]
+
+
+def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[_Write]:
+    """Return the writes in order of invocation.  They include removals without `any_key`, which may remove every key."""
+    removes = {spec.name: may_remove(spec) for spec in list_writers(operations)}
+    for spec in operations.values():
+        if not list_chosen_keys(spec) and not is_read(spec) and may_remove(spec):
+            removes[spec.name] = True
+    writes: dict[int, _Write] = {}
+    for event in history:
+        if isinstance(event, Invoke) and event.function in removes:
+            spec = operations[event.function]
+            arguments = name_arguments(spec, event.argument)
+            keys = {repr(arguments[name]): arguments[name] for name in list_chosen_keys(spec)}
+            writes_none = None in arguments.values()
+            writes[event.operation] = _Write(keys, removes[spec.name] or writes_none, event.index)
+        elif isinstance(event, Complete) and event.operation in writes:
+            if event.outcome is Outcome.FAIL:
+                del writes[event.operation]
+            elif event.outcome is OK:
+                writes[event.operation].completed = event.index
+                writes[event.operation].declined = event.result is False
+    return list(writes.values())
+
+
+def _is_contested(writes: list[_Write]) -> bool:
+    return any(later.invoked < earlier.completed or later.completed == inf for earlier, later in pairwise(writes))
+
+
+def _must_exist(writes: list[_Write], cleared: float) -> bool:
+    removed = max([cleared, *(write.completed for write in writes if write.removes)])
+    acknowledged = [write for write in writes if write.completed < inf and not write.declined]
+    return any(write.invoked > removed for write in acknowledged)
