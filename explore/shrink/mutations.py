@@ -185,7 +185,7 @@ class _Editor:
             return
         spec, place = random.choice(specs), random.randint(1, len(self._actions))
         earlier = [action.arguments for action in self._actions[:place] if isinstance(action, Call)]
-        unused = count_unused(self._scenario.operations(), self._actions)
+        unused = count_unused(self._with_mutant.operations(), self._actions)
 
         def argument(name: str, description: object) -> Value:
             if isinstance(description, Unique):

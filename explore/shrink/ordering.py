@@ -13,6 +13,7 @@ from typing import TypeAlias
 
 import msgspec
 
+from ...sim.execution import count_unused
 from ...sim.fault import Fault
 from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import Scenario
@@ -71,6 +72,7 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
         sum(map(abs, numbers)),
         len(keys),
         sum(key != f"k{number}" for number, key in enumerate(keys, 1)),
+        next(count_unused(scenario.mutant(schedule.mutant).operations(), calls)),  # for the numbers inside unique texts
     )
 
 

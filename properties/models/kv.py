@@ -65,7 +65,7 @@ class KeyValue(Specification):
         if isinstance(state, str) and isinstance(value, str):
             return state + value
         remedy = "in a scenario, draw the values with unique.text()"
-        raise SpecificationError(f"{self.name}: append joins strings, not {render(state)} and {render(value)}; {remedy}")
+        raise SpecificationError(f"{self.name}: append joins strings, not {render(state)} and {render(value)} ({remedy})")
 
     def may_enable(self, state: State, call: Call, other: Call) -> bool:
         """Return True if `other` may append a missing piece of the value that the get `call` returned, or reset the key to a prefix of it."""

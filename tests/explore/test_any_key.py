@@ -305,7 +305,8 @@ def test_stop_writing_leaves_one_key_alone_and_reads_it_at_the_end() -> None:
     for number in range(10):
         before = generate(Pooled, 1, number, nemesis="poisson").actions
         after = generate(Pooled, 1, number, nemesis="poisson,stop-writing").actions
-        changed = [(old, new) for old, new in zip(before, after[:-1], strict=False) if old != new]
+        pairs = zip(before, after[:-1], strict=False)
+        changed = [(old, new) for old, new in pairs if isinstance(old, Call) and old.operation != new.operation]
         if changed:
             key = after[-1].arguments["key"]
             assert after[-1].operation == "get"

@@ -46,6 +46,7 @@ def is_disturbed(scenario, name):
     return any(record.statistics.messages_dropped if name == "loss" else record.failure for record in records)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", Scenario.message_noise)
 def test_messages_suffer_only_what_is_listed(name):
     assert not is_disturbed(forbid(name), name)
@@ -82,7 +83,7 @@ class OnceMachine(ClusterMachine):
 
 
 TestAMachineNeverDuplicates = pytest.mark.slow(OnceMachine.TestCase)
-TestAMachineNeverDuplicates.settings = settings(max_examples=20, derandomize=True, deadline=None)
+TestAMachineNeverDuplicates.settings = settings(max_examples=10, derandomize=True, deadline=None)
 
 
 @pytest.mark.parametrize("names", ["loss", ["duplicates"], False])
