@@ -19,7 +19,7 @@ def find_unique(spec: OperationSpec) -> dict[str, Unique]:
 
 
 def count_unused(operations: Mapping[str, OperationSpec], actions: Iterable[Action]) -> Iterator[int]:
-    """Return an iterator over the numbers above those of all `unique` arguments in the actions."""
+    """Return an iterator over the numbers above the highest `unique` argument in the actions."""
     highest = 0
     for call in _list_calls(actions):
         if call.operation in operations:

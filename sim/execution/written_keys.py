@@ -41,7 +41,7 @@ class _Write:
 
 
 def list_written_keys(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[WrittenKey]:
-    """Return the keys of the acknowledged writes, and then those of the writes with an unknown outcome."""
+    """Return the keys of the acknowledged writes, and then the keys of the writes with an unknown outcome."""
     writes = _list_writes(operations, history)
     keys: dict[str, Value] = {}
     for write in sorted(writes, key=lambda write: write.completed):
