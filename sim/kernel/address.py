@@ -24,6 +24,7 @@ __all__ = [
     "is_loopback",
     "machine_at",
     "parse",
+    "parse_numeric",
     "resolve",
     "source_for",
 ]
@@ -44,18 +45,26 @@ def addresses_of(index: int) -> tuple[str, str]:
 
 
 @lru_cache(4096)
+def parse_numeric(address: str) -> str | None:
+    """Return an address in its shortest form, or None if it is not numeric."""
+    try:
+        parsed = ip_address(address.partition("%")[0])
+    except ValueError:
+        return None
+    mapped = parsed.ipv4_mapped if isinstance(parsed, IPv6Address) else None
+    return str(mapped or parsed)
+
+
 def canonical(address: str) -> str:
     """Return an address in its shortest form.
 
     Raises:
         OSError: It is not a numeric address.
     """
-    try:
-        parsed = ip_address(address.partition("%")[0])
-    except ValueError:
-        raise OSError(f"{address!r} is not a numeric address; names are resolved by getaddrinfo") from None
-    mapped = parsed.ipv4_mapped if isinstance(parsed, IPv6Address) else None
-    return str(mapped or parsed)
+    numeric = parse_numeric(address)
+    if numeric is None:
+        raise OSError(f"{address!r} is not a numeric address; names are resolved by getaddrinfo")
+    return numeric
 
 
 @lru_cache(4096)
@@ -98,8 +107,10 @@ def resolve(world: KernelWorld, name: str) -> tuple[str, ...]:
     name = name.rstrip(".").lower()
     if name == "localhost":
         return LOOPBACK
-    machine = next((machine for machine in world.machines.values() if machine.name.lower() == name), None)
-    return addresses_of(machine.index) if machine is not None else ()
+    for machine in world.machines.values():
+        if machine.name.lower() == name:
+            return addresses_of(machine.index)
+    return ()
 
 
 def parse(world: KernelWorld, family: int, address: object) -> Endpoint:
@@ -128,12 +139,11 @@ def _find_address(world: KernelWorld, host: str, *, v6: bool) -> str:
         return ANYWHERE[v6]
     if host == "<broadcast>":
         host = "255.255.255.255"
-    try:
-        numeric = canonical(host)
-    except OSError:
+    numeric = parse_numeric(host)
+    if numeric is None:
         found = resolve(world, host)
         if not found:
-            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known") from None
+            raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
         return found[v6]
     if (":" in host) != v6:
         raise socket.gaierror(socket.EAI_ADDRFAMILY, "Address family for hostname not supported")

@@ -119,6 +119,9 @@ def _unpack(layout: struct.Struct, value: bytes) -> tuple[int, ...]:
     return layout.unpack_from(value)
 
 
+_DEFAULTS = {name: rule.default for name, rule in _RULES.items()}
+
+
 class SocketOptions:
     """The options of one socket, by name."""
 
@@ -128,12 +131,13 @@ class SocketOptions:
         if family != socket.AF_UNIX and not proto:
             proto = socket.IPPROTO_TCP if self._is_tcp else socket.IPPROTO_UDP
         size = _STREAM_BUFFER if self._is_tcp else DATAGRAM_BUFFER
-        self._values = {"SO_TYPE": int(type), "SO_DOMAIN": int(family), "SO_PROTOCOL": proto, "SO_SNDBUF": size, "SO_RCVBUF": size}
+        own = {"SO_TYPE": int(type), "SO_DOMAIN": int(family), "SO_PROTOCOL": proto, "SO_SNDBUF": size, "SO_RCVBUF": size}
+        self._values = _DEFAULTS | own
         self._linger = 0
 
     def __getitem__(self, name: str) -> int:
         """Return the value of an option.  The timeouts are in microseconds, and negative if calls must not wait."""
-        return self._values.get(name, _RULES[name].default)
+        return self._values[name]
 
     def find(self, level: int, option: int) -> str:
         """Return the name of an option.
@@ -145,7 +149,7 @@ class SocketOptions:
             raise_errno(EOPNOTSUPP)
         if (level == _TCP and not self._is_tcp) or (level == _IPV6 and self._family != socket.AF_INET6):
             raise_errno(ENOPROTOOPT)
-        name = _NAMES.get((level, option), f"{option} of level {level}")
+        name = _NAMES.get((level, option)) or f"{option} of level {level}"
         if name not in _RULES:
             _refuse_option(name)
         return name
@@ -194,19 +198,19 @@ class SocketOptions:
 
     def update(self, others: SocketOptions) -> None:
         """Inherit the options of the listening socket."""
-        self._values.update(others._values)
+        self._values = others._values.copy()
         self._linger = others._linger
 
     def apply(self, connection: TcpConnection) -> None:
         """Apply the keepalive and user timeout options to a connection."""
         connection.idle = None
-        if self["SO_KEEPALIVE"]:
+        if self._values["SO_KEEPALIVE"]:
             connection.idle = self["TCP_KEEPIDLE"], self["TCP_KEEPINTVL"], self["TCP_KEEPCNT"]
-        connection.user_timeout = self["TCP_USER_TIMEOUT"] / 1000 or inf
+        connection.user_timeout = self._values["TCP_USER_TIMEOUT"] / 1000 or inf
 
     def timeout(self, name: str) -> float | None:
         """Return SO_RCVTIMEO or SO_SNDTIMEO in seconds, or None for no limit."""
-        microseconds = self[name]
+        microseconds = self._values[name]
         return max(microseconds, 0) / _MICROSECONDS if microseconds else None
 
     def capacity_to(self, receiver: SocketOptions) -> int:

@@ -15,11 +15,16 @@ from .options import SocketOptions
 
 if TYPE_CHECKING:
     from .stack import NetworkStack
+    from .tcp import TcpConnection
 
 __all__ = ["LARGEST_DATAGRAM", "TRUNCATE", "Bytes", "Message", "SimSocket"]
 
 LARGEST_DATAGRAM = 65_507
 TRUNCATE = int(stdlib.MSG_TRUNC)
+
+# Calling an enum is slow.
+_FAMILIES = {int(family): family for family in stdlib.AddressFamily}
+_KINDS = {int(kind): kind for kind in stdlib.SocketKind}
 
 
 class Message(NamedTuple):
@@ -44,8 +49,8 @@ class SimSocket(Description):
 
     def __init__(self, stack: NetworkStack, family: int, type: int, proto: int) -> None:  # noqa: A002  # the standard library's name
         super().__init__(stack)
-        self.family = stdlib.AddressFamily(family)
-        self.type = stdlib.SocketKind(type)
+        self.family = _FAMILIES[family]
+        self.type = _KINDS[type]
         self.proto = proto
         self.bound: Endpoint | None = None
         self.peer: Endpoint | None = None
@@ -137,6 +142,10 @@ class SimSocket(Description):
         raise NotImplementedError
 
     # -- data -------------------------------------------------------------------------------------
+
+    def find_direct_connection(self, descriptor: int) -> TcpConnection | None:
+        """Return the connection if a call on `descriptor` can go straight to it, because it cannot block and `enter` would do nothing."""
+        return None
 
     def send_to(self, data: Bytes, flags: int, address: object) -> int:
         """Send `data`.  A stream checks the address, and then ignores it."""

@@ -14,7 +14,7 @@ from .errors import raise_errno
 from .options import POLLRDHUP
 from .ports import conflict
 from .socket import TRUNCATE, Message, SimSocket
-from .tcp import RTO, SILENCE, TcpConnection, TcpListener
+from .tcp import RTO, SILENCE, TcpConnection, TcpListener, would_block
 
 if TYPE_CHECKING:
     from .stack import NetworkStack
@@ -113,6 +113,8 @@ class StreamSocket(SimSocket):
     def accept(self) -> tuple[SimSocket, Any]:
         """Return the next established connection and its address.  The peer may already have reset it."""
         self.stack.descriptors.check_room()
+        if self.nonblocking and not self.readable and self._listener is not None:  # an event loop accepts until this happens
+            raise would_block()
         deadline = Deadline(self.receive_timeout)
         with Hold((self,)):
             while not self.readable and self._listener is not None:
@@ -229,6 +231,13 @@ class StreamSocket(SimSocket):
         return not self.stack.reaches(other.stack.machine) or len(other.buffer) > connection.capacity - self.options["SO_SNDBUF"] // 2
 
     # -- data -------------------------------------------------------------------------------------
+
+    def find_direct_connection(self, descriptor: int) -> TcpConnection | None:
+        """Return the connection of a live, non-blocking socket, unless loopback segments must be delivered first."""
+        stack = self.stack
+        if not self.nonblocking or stack.looped or self._handle is not self.machine.handle:
+            return None
+        return self._connection if stack.sockets.get(descriptor) is self else None
 
     def send_now(self, data: Bytes) -> int | None:
         """Send as much of `data` as fits.  Return the number of bytes, or None if the call would block."""

@@ -209,9 +209,10 @@ class TcpConnection:
                 return b""
             self.raise_error()
             return b"" if self.reset or self.deaf else None
-        data = bytes(self.buffer[:size])
+        buffer = self.buffer
+        data = bytes(buffer if len(buffer) <= size else buffer[:size])
         if not peek:
-            del self.buffer[:size]
+            del buffer[:size]
             self.consumed += len(data)
             if self.other is not None and self.other._blocked:
                 self.other._on_window_update()
@@ -270,7 +271,7 @@ class TcpConnection:
         if kind == RST:
             self.heard = self.stack.world.now
             self.fail(ECONNREFUSED if self.attempting else EPIPE if self.ended and not self.finished else ECONNRESET)
-        elif self.attempting:
+        elif not self.opened and self.attempting:
             self._on_syn_reply(segment)
         elif segment.origin is not self.other:
             if kind == SYN_ACK:  # it answers the SYN of an earlier connection
@@ -321,7 +322,8 @@ class TcpConnection:
         if not ahead and segment.sequence == self.expected and segment.kind == DATA:
             self.buffer += segment.data
             self.expected += len(segment.data)
-            self._wake(writers=False)
+            if self.socket is not None:
+                self.socket.wake(readers=True, writers=False)
             return
         ahead.setdefault(segment.sequence, segment)
         while (following := ahead.pop(self.expected, None)) is not None:

@@ -207,7 +207,9 @@ class ThreadEngine:
             self.world.drive.use_threads()
         self.halted = False
         runnable, timers, now = self.runnable, self.timers, self.world.now + self.clock.ahead
-        for _ in range(_MAX_ROUNDS):
+        rounds = 0
+        while rounds < _MAX_ROUNDS:
+            rounds += 1
             while timers and (timers[0][0] <= now or timers[0][2].ticket != timers[0][3]):
                 _, _, thread, ticket = heappop(timers)
                 if thread.ticket == ticket:
@@ -225,7 +227,9 @@ class ThreadEngine:
                 self.world.trap.order(batch)
                 runnable.clear()
                 runnable.extend(reversed(batch))
-            for _ in range(len(runnable)):
+            remaining = len(runnable)
+            while remaining:  # faster than a range
+                remaining -= 1
                 self._enter(runnable.popleft())
                 if self.halted:
                     return None

@@ -291,7 +291,7 @@ ALLOWED = {
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
     ("sim/cpython/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
-    ("sim/interpose/threaded/asyncio_api.py", "time"): "the clock of event loops outside hosts",
+    ("sim/interpose/threaded/asyncio_turns.py", "time"): "the clock of event loops outside hosts",
     ("sim/interpose/process/interpreter.py", "threading"): "replaces its stack size for hosts",
     ("sim/interpose/process/unsupported.py", "time"): "refuses to set a clock",
     ("sim/sqlite/connections.py", "threading"): "a lock, which is simulated because a host creates it",

@@ -5,7 +5,7 @@ from __future__ import annotations
 import socket
 from typing import TYPE_CHECKING, Any
 
-from ...kernel.address import addresses_of, canonical, machine_at, resolve
+from ...kernel.address import addresses_of, canonical, machine_at, parse_numeric, resolve
 from ...runtime.patches import Patch, for_hosts
 
 if TYPE_CHECKING:
@@ -52,9 +52,9 @@ def getaddrinfo(
         if family not in (0, socket.AF_INET6 if v6 else socket.AF_INET):
             continue
         where: tuple[Any, ...] = (address, number, 0, 0) if v6 else (address, number)
-        canon = (name or "") if flags & socket.AI_CANONNAME and not infos else ""
+        canon = (name or "") if flags and flags & socket.AI_CANONNAME and not infos else ""
         infos += [
-            (socket.AddressFamily(socket.AF_INET6 if v6 else socket.AF_INET), kind, protocol, canon, where)
+            (socket.AF_INET6 if v6 else socket.AF_INET, kind, protocol, canon, where)
             for kind, protocol in _TYPES
             if type in (0, kind) and proto in (0, protocol)
         ]
@@ -74,10 +74,9 @@ def _map_to_v6(addresses: tuple[str, ...], flags: int) -> tuple[str, ...]:
 def _addresses(machine: Machine, name: str | None, flags: int) -> tuple[str, ...]:
     if not name:
         return ("0.0.0.0", "::") if flags & socket.AI_PASSIVE else ("127.0.0.1", "::1")  # noqa: S104  # the result of a passive lookup
-    try:
-        address = canonical(name)
-    except OSError:
-        return () if flags & socket.AI_NUMERICHOST else resolve(machine.world, name)
+    address = parse_numeric(name)
+    if address is None:
+        return () if flags and flags & socket.AI_NUMERICHOST else resolve(machine.world, name)
     return (f"::ffff:{address}" if ":" in name and ":" not in address else address,)
 
 

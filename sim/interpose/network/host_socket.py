@@ -422,6 +422,9 @@ class HostSocket(REAL_SOCKET):
         """Send `data`, or a part of it, and return the number of bytes."""
         handle = self._simulated
         if flags == 0 and not handle.timeout:
+            connection = handle.core.find_direct_connection(handle.descriptor)
+            if connection is not None and type(data) is bytes:
+                return connection.send(data)
             return handle.enter().send(as_bytes(data))
         return handle.send(as_bytes(data), flags)
 
@@ -456,10 +459,14 @@ class HostSocket(REAL_SOCKET):
     def recv(self, size: int, flags: int = 0, /) -> bytes:
         """Receive at most `size` bytes."""
         handle = self._simulated
-        size = _check_size(size, "recv")
+        if type(size) is not int or not 0 <= size <= sys.maxsize:
+            size = _check_size(size, "recv")
         if not size:
             return b""
         if flags == 0 and not handle.timeout:
+            connection = handle.core.find_direct_connection(handle.descriptor)
+            if connection is not None and (data := connection.receive(size)) is not None:
+                return data
             return handle.enter().recv(size)
         message = handle.receive(size, flags)
         return message.data.ljust(message.length, b"\0")

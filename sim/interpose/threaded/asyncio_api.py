@@ -7,16 +7,17 @@ hash by age.  Tasks are also numbered per incarnation.  The order of ready callb
 from __future__ import annotations
 
 import asyncio
+from contextvars import copy_context
 from itertools import count
-from time import monotonic
 from typing import Any
 
 from ...threaded.context import here
 from .asyncio_delays import adjust_next_poll, describe_timer
 from .asyncio_handlers import note_new_task, run_turn_and_cancel
+from .asyncio_turns import has_plain_handles, run_stock_turn, run_turn
 from .threading_api import hash_by_age
 
-__all__ = ["Future", "Task", "TimerHandle", "create_future", "loop_time", "run_once"]
+__all__ = ["Future", "Task", "TimerHandle", "create_future", "run_once"]
 
 
 class Task(asyncio.Task[Any]):
@@ -55,8 +56,14 @@ class TimerHandle(asyncio.TimerHandle):
     __slots__ = ("_number", "description")
     _when: float
 
-    def __init__(self, when: float, callback: Any, *args: Any, **kwargs: Any) -> None:
-        super().__init__(when, callback, *args, **kwargs)
+    def __init__(self, when: float, callback: Any, args: Any, loop: Any, context: Any = None) -> None:
+        if has_plain_handles(loop):
+            self._loop, self._context = loop, copy_context() if context is None else context
+            self._when, self._callback, self._args = when, callback, args
+            self._source_traceback = self._repr = None
+            self._cancelled = self._scheduled = False
+        else:
+            super().__init__(when, callback, args, loop, context)
         self._number = next(_timer_numbers)
         thread = here.thread
         if thread is not None and (delays := thread.engine.machine.delays) is not None:
@@ -68,8 +75,6 @@ class TimerHandle(asyncio.TimerHandle):
         return self._when < other._when  # type: ignore[no-any-return]
 
 
-_run_once = asyncio.BaseEventLoop._run_once  # type: ignore[attr-defined]
-
 # A loop calls these functions for every message, so they do without the generic `for_threads`.
 
 
@@ -78,27 +83,24 @@ def create_future(loop: asyncio.AbstractEventLoop) -> asyncio.Future[Any]:
     return asyncio.Future(loop=loop) if here.thread is None else Future(loop=loop)
 
 
-def loop_time(_loop: asyncio.AbstractEventLoop) -> float:
-    """Replace `loop.time`."""
-    thread = here.thread
-    return monotonic() if thread is None else thread.engine.clock.monotonic()
-
-
 def run_once(loop: asyncio.AbstractEventLoop) -> None:
     """Replace one turn of a loop, to collect lost tasks before it, to add timing noise and to cancel handlers."""
     thread = here.thread
     if thread is None:
-        _run_once(loop)
+        run_stock_turn(loop)
         return
     engine = thread.engine
-    machine = engine.machine
-    if engine.now() >= engine.task_collector.due:
+    machine, world = engine.machine, engine.world
+    if world.now + engine.clock.ahead >= engine.task_collector.due:
         engine.task_collector.collect(engine)
-    if engine.world.noise.observer is not None:
-        engine.world.noise.observer.on_switch(engine)
-    if machine.delays is not None or engine.world.exact_timers:
+    if world.noise.observer is not None:
+        world.noise.observer.on_switch(engine)
+    adjusts_poll = machine.delays is not None or world.exact_timers
+    if adjusts_poll:
         adjust_next_poll(thread, machine.delays, loop)
     if machine.cancellations is not None and machine.cancellations.waiting:
-        run_turn_and_cancel(machine, machine.cancellations, loop, _run_once)
+        run_turn_and_cancel(machine, machine.cancellations, loop, run_stock_turn)
+    elif adjusts_poll:
+        run_stock_turn(loop)
     else:
-        _run_once(loop)
+        run_turn(thread, loop)

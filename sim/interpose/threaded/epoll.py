@@ -3,15 +3,18 @@
 from __future__ import annotations
 
 from functools import partial
+from select import POLLIN
 from typing import Any
 
 from ...runtime.engine import Watch
 from ...threaded.context import here
 from ...threaded.thread import SimThread
 from ..current import machine_of
-from ..network.polling import Epoll
+from ..network.polling import ALWAYS, Epoll
 
 __all__ = ["ThreadEpoll"]
+
+_READ_EVENTS = POLLIN | ALWAYS
 
 
 class ThreadEpoll(Epoll):
@@ -45,8 +48,13 @@ class ThreadEpoll(Epoll):
         if thread is None:  # a finalizer during teardown
             return []
         if thread.unwinds:
+            thread.leave()  # before the check, because this object may be closed
+        return self.wait(thread, self._check_poll(timeout, maxevents), maxevents)
+
+    def wait(self, thread: SimThread, seconds: float | None, maxevents: int) -> list[tuple[int, int]]:
+        """Poll with arguments that are known to be valid."""
+        if thread.unwinds:
             thread.leave()  # dead sockets are always ready, so the cleanup of `asyncio.run` would spin
-        seconds = self._check_poll(timeout, maxevents)
         deadline = None
         while True:
             if self._kernel.looped:
@@ -68,21 +76,26 @@ class ThreadEpoll(Epoll):
 
     def _collect(self, maxevents: int) -> list[tuple[int, int]]:
         found, interests = [], self._interests
+        still_ready: dict[int, object] = {}
+        may_disarm = False
         for number in self._changed:
             interest = interests.get(number)
-            if interest is not None:
-                watch, mark = self._watches[number]
-                watch.wake = mark
-                if events := interest.find_events():
-                    found.append((number, events))
-        if not found:
-            self._changed.clear()
-            return found
+            if interest is None:
+                continue
+            watch, mark = self._watches[number]
+            watch.wake = mark
+            if interest.mask == POLLIN and interest.description.references:  # nearly every descriptor of an event loop
+                events = interest.description.read_events & _READ_EVENTS
+            else:
+                events, may_disarm = interest.find_events(), True
+            if events:
+                found.append((number, events))
+                still_ready[number] = None
+        self._changed = still_ready
         if 0 < maxevents < len(found):
             self._changed = dict(found[maxevents:] + found[:maxevents])  # the others come first next time
             del found[maxevents:]
-        else:
-            self._changed = dict(found)
-        for number, _ in found:
-            interests[number].note_report()
+        if may_disarm:
+            for number, _ in found:
+                interests[number].note_report()
         return found
