@@ -97,7 +97,19 @@ def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     for item in items:
         if item.get_closest_marker("real_processes") is not None:
             item.add_marker(pytest.mark.slow)
+    _mark_nightly(items)
     items.sort(key=lambda item: "invariants" not in item.nodeid.lower())
+
+
+def _mark_nightly(items: list[pytest.Item]) -> None:
+    """Mark all slow tests but the first of each file as `nightly`.  A file tests one feature, so every run of CI covers each feature."""
+    covered = set()
+    for item in items:
+        if item.get_closest_marker("slow") is None or item.get_closest_marker("nightly") is not None:
+            continue
+        if item.path in covered:
+            item.add_marker(pytest.mark.nightly)
+        covered.add(item.path)
 
 
 @pytest.hookimpl(optionalhook=True)

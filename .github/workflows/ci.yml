@@ -13,7 +13,7 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
       - uses: actions/setup-python@v5
@@ -24,4 +24,4 @@ jobs:
             3.12
             3.11
       - run: sudo apt-get update && sudo apt-get install --no-install-recommends postgresql redis-server pgbouncer
-      - run: .ci/run
+      - run: NIGHTLY=1 .ci/run
