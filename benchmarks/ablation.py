@@ -1,6 +1,6 @@
 """Switch each built-in nemesis off in turn, and measure what the default search loses, for docs/benchmarks/track-record.md.
 
-    python benchmarks/ablation.py [--seed 1] [--seconds 30] [--jobs 2] [--keep FOLDER] [SCENARIO ...]
+    python benchmarks/ablation.py [--seeds 3] [--seconds 20] [--jobs 2] [--keep FOLDER] [SCENARIO ...]
 
 Schedules are drawn independently, so a search without a nemesis is the default search without the schedules that use it.  One pass over the
 numbered schedules therefore serves all nemeses.  It ends when each of those searches has found the bug or has spent its CPU seconds.
@@ -12,6 +12,7 @@ nemeses were written.  Each bug's result is saved in the folder `--keep`, so the
 from __future__ import annotations
 
 import argparse
+import gc
 import itertools
 import sys
 import time
@@ -24,6 +25,7 @@ import track_record
 
 from killpoint.explore.catalog import find_scenario
 from killpoint.explore.generate import calibrate, generate_named
+from killpoint.explore.nemeses.default import DIRECTED, is_directed
 from killpoint.explore.nemeses.selection import available
 from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.scenario import Scenario
@@ -50,6 +52,9 @@ class Search(msgspec.Struct):
     found: bool = False
 
 
+Bug = tuple[str, str, int]
+"""A scenario's name, a mutant, and the seed of its searches."""
+
 Searches = dict[str, Search]
 """The searches for one bug, by the name of the nemesis that is off."""
 
@@ -63,24 +68,29 @@ def load_bug(name: str, mutant: str, keep: Path) -> tuple[type[Scenario], str | 
     return track_record.subject(track_record.Hunt(name, mutant, 0), keep / "programs")
 
 
-def search_bug(bug: tuple[str, str], options: argparse.Namespace) -> Searches:
+def search_bug(bug: Bug, options: argparse.Namespace) -> Searches:
     """Run all searches for one bug, or return their saved result."""
-    kept = options.keep / f"{bug[0]}-{bug[1]}-{options.seed}-{options.seconds:g}.json"
+    system, planted, seed = bug
+    kept = options.keep / f"{system}-{planted}-{seed}-{options.seconds:g}.json"
     if kept.exists():
         return msgspec.json.decode(kept.read_bytes(), type=Searches)
-    scenario, mutant = load_bug(*bug, options.keep)
+    scenario, mutant = load_bug(system, planted, options.keep)
     _ = calibrate(scenario).points  # calibrate outside the measured time
+    gc.collect()
+    gc.freeze()  # as in a search
     searches = {name: Search() for name in (NOTHING, *available())}
     for number in itertools.count():
         running = [name for name, each in searches.items() if not each.found and each.seconds < options.seconds]
         if not running or number >= 10_000:
             break
-        schedule, used = generate_named(scenario, options.seed, number, mutant=mutant)
+        if running == [DIRECTED] and is_directed(scenario, number):  # drawing it would cost a run
+            continue
+        began = time.process_time()
+        schedule, used, record = generate_named(scenario, seed, number, mutant=mutant)
         served = [searches[name] for name in running if name not in used]
         if not served:
             continue
-        began = time.process_time()
-        failed = run(schedule, scenario).failure is not None
+        failed = (record or run(schedule, scenario)).failure is not None
         for each in served:
             each.seconds += time.process_time() - began
             each.found = failed
@@ -88,21 +98,21 @@ def search_bug(bug: tuple[str, str], options: argparse.Namespace) -> Searches:
     return searches
 
 
-def list_bugs(names: list[str]) -> list[tuple[str, str]]:
-    """Return the scenario's name and the mutant of each bug."""
+def list_bugs(names: list[str], seeds: int) -> list[Bug]:
+    """Return each bug with each seed."""
     mutants = {name: list(each) for name, each in track_record.catalog()[0].items()}
     mutants |= {name: list(deep_bugs.load(name).TRIGGERS) for name in PROTOCOLS}
     mutants["stories"] = list(STORIES)
-    return [(name, mutant) for name in names or mutants for mutant in mutants[name]]
+    return [(name, mutant, seed) for seed in range(1, seeds + 1) for name in names or mutants for mutant in mutants[name]]
 
 
-def print_table(results: dict[tuple[str, str], Searches]) -> None:
+def print_table(results: dict[Bug, Searches]) -> None:
     """Print one row for each nemesis.  A miss counts with its full time."""
     print("| without | found | CPU seconds | lost, or twice as slow |\n| --- | --- | --- | --- |")
     for name in (NOTHING, *available()):
         found = sum(searches[name].found for searches in results.values())
         seconds = sum(searches[name].seconds for searches in results.values())
-        worse = [f"`{mutant}`" for (_, mutant), searches in results.items() if is_worse(searches[name], searches[NOTHING])]
+        worse = [f"`{mutant}`" for (_, mutant, _), searches in results.items() if is_worse(searches[name], searches[NOTHING])]
         print(f"| {name} | {found} of {len(results)} | {seconds:.0f} | {', '.join(worse)} |")
 
 
@@ -117,13 +127,13 @@ def main() -> None:
     """Run the searches, and print the table."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="SCENARIO")
-    parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--seconds", type=float, default=30.0, help="the CPU seconds of one search")
+    parser.add_argument("--seeds", type=int, default=3, help="search with the seeds 1 to N")
+    parser.add_argument("--seconds", type=float, default=20.0, help="the CPU seconds of one search")
     parser.add_argument("--jobs", type=int, default=2)
     parser.add_argument("--keep", type=Path, default=track_record.ROOT / "build" / "ablation")
     options = parser.parse_args()
     options.keep.mkdir(parents=True, exist_ok=True)
-    bugs, results = list_bugs(options.names), {}
+    bugs, results = list_bugs(options.names, options.seeds), {}
     with ProcessPoolExecutor(options.jobs) as pool:
         for bug, searches in zip(bugs, pool.map(search_bug, bugs, itertools.repeat(options)), strict=True):
             results[bug] = searches

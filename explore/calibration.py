@@ -26,12 +26,14 @@ from ..properties.history import Observe
 from ..sim.base.thread_observer import ThreadObserver, observe_threads
 from ..sim.execution import await_programs, find_returned, is_server
 from ..sim.faults import Kill
-from ..sim.record import Record
+from ..sim.noise import LATENCY
+from ..sim.record import FailoverTime, Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
-from ..sim.schedule import UNLIMITED, Inject, Place, Schedule
+from ..sim.schedule import UNLIMITED, Call, Inject, Place, Schedule
 from ..sim.session import Session, run
-from .inspection.cost import is_expensive
+from .inspection.cost import is_expensive, is_protocol
+from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
 
 __all__ = [
@@ -59,8 +61,7 @@ RUNS = 6
 EVENTS, EXPENSIVE_EVENTS = 200_000, 3_000
 """The number of traced events after which calibration ends, in general and for an expensive scenario without roles and phases."""
 
-STARTED, FAILOVER_TIMEOUT = 2.0, 6.0
-"""Virtual seconds to wait for the first leader, and for its successor after the leader is killed."""
+STARTED, FAILOVER_TIMEOUT = SETTLED, USUAL
 
 
 class InjectionPoint(msgspec.Struct, frozen=True, order=True):
@@ -167,6 +168,23 @@ class Calibration:
     def failover(self) -> FailoverMeasurement | None:
         """How the scenario replaces its leader, or None if it has no single leader."""
         return measure_failover(self.scenario)
+
+    @cached_property
+    def election_seconds(self) -> float | None:
+        """The virtual time that a failover takes, or None if there is none.  Without roles it is measured through the clients."""
+        scenario = self.scenario
+        if scenario.roles:
+            return None if self.failover is None else self.failover.seconds
+        if not is_protocol(scenario):
+            return None
+        calls = [[action for action in schedule.actions if isinstance(action, Call)] for schedule in self._schedules]
+        return measure_outage(scenario, max(calls, key=len))
+
+    def report_failover(self) -> FailoverTime | None:
+        """Return the failover time for a summary.  Return None if no schedule has needed it, or if the scenario can have none."""
+        if "election_seconds" not in vars(self) or not is_protocol(self.scenario):
+            return None
+        return FailoverTime(self.election_seconds, next(iter(self.scenario.roles), ""), self.scenario.calm)
 
     @cached_property
     def programs(self) -> ProgramMeasurement:
@@ -342,16 +360,16 @@ def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     """Measure the failover of the scenario's first role.  The duration is the median of three runs, and the points are their union.
 
     Return None if the scenario has no roles, no host takes over, a host hangs, or several hosts hold the role at once.  Cost: three traced
-    runs of a few virtual seconds without client calls.
+    runs without client calls, or one if the scenario is expensive.
     """
     if not scenario.roles:
         return None
     found: list[FailoverMeasurement] = []
-    for seed in range(3):
-        one, hung = _measure_one_failover(scenario, seed)
-        if hung:  # every further run would also wait for the watchdog
-            return None
-        found += [one] if one is not None else []
+    for seed in range(1 if is_expensive(scenario) else 3):
+        one = _measure_one_failover(scenario, seed)
+        if one is None:  # every further run would wait as long
+            break
+        found.append(one)
     found.sort()
     if not found:
         return None
@@ -360,26 +378,36 @@ def measure_failover(scenario: type[Scenario]) -> FailoverMeasurement | None:
     return FailoverMeasurement(found[len(found) // 2].seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
 
 
-def _measure_one_failover(scenario: type[Scenario], seed: int) -> tuple[FailoverMeasurement | None, bool]:
-    """Measure one failover.  Also return whether the run was aborted because a host hung or flooded the network."""
+def _measure_one_failover(scenario: type[Scenario], seed: int) -> FailoverMeasurement | None:
+    """Wait for a leader, kill it, and wait for its successor."""
     role = scenario.roles[0]
     session = Session(scenario, seed=seed, budget=UNLIMITED, judge=False, trace=True, reload=find_reloaded(scenario))
+    world = session.world
+
+    def count_leaders() -> int:
+        return sum(machine.alive and machine.observed.get("role") == role for machine in world.machines.values())
+
+    def has_leader() -> bool:
+        return count_leaders() > 0
+
     try:
-        session.advance_to(STARTED)
-        if sum(machine.observed.get("role") == role for machine in session.world.machines.values()) > 1:
-            return None, session.stopped
-        session.apply(Inject(STARTED, Kill(target=role)))
-        session.advance_to(STARTED + FAILOVER_TIMEOUT)
-        observations = (event for event in session.world.event_log.history if isinstance(event, Observe) and event.time > STARTED)
-        another = next((event for event in observations if event.values.get("role") == role), None)
-        if another is None:
-            return None, session.stopped
-        later = [
-            (event, point) for event, point in injection_point_hits(session.world.event_log.trace or (), scenario) if event.time > STARTED
-        ]
-        meanwhile = {point for event, point in later if event.index < another.index}
-        after = {point for event, point in later if event.index > another.index and point.role == role}
-        return FailoverMeasurement(another.time - STARTED, tuple(sorted(meanwhile)), tuple(sorted(after))), session.stopped
+        if not await_first(world, has_leader):
+            return None
+        let_settle(world)
+        if not await_successor(world, has_leader) or count_leaders() > 1:
+            return None
+        killed_at, killed_index = world.now, world.event_log.index
+        session.apply(Inject(killed_at, Kill(target=role)))
+        if session.stopped or not await_successor(world, has_leader):
+            return None
+        observations = (event for event in reversed(world.event_log.history) if isinstance(event, Observe))
+        elected = next(event for event in observations if event.values.get("role") == role)
+        seconds = max(elected.time - killed_at, LATENCY)
+        world.advance(min(seconds, SETTLED))
+        hits = list(injection_point_hits(world.event_log.trace or (), scenario))
+        meanwhile = {point for event, point in hits if killed_index < event.index < elected.index}
+        after = {point for event, point in hits if event.index > elected.index and point.role == role}
+        return FailoverMeasurement(seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
     finally:
         session.close()
 

@@ -5,6 +5,8 @@ of a nemesis.  The nemeses aim at the measured injection points, and use the mea
 
 The first `RUNS` schedules of a seed are its **opening**.  They need no measurement, because their faults come at fixed times, and they are
 numbered from the shortest to the longest.  The calibration runs are one such opening.
+
+The director (`nemeses/director/`) takes its share of the numbers, also of the first ones.  It draws a schedule by running it.
 """
 
 from __future__ import annotations
@@ -20,6 +22,7 @@ import msgspec
 from ..sim.execution import number_in_order
 from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
+from ..sim.record import Record
 from ..sim.scenario import Scenario
 from ..sim.schedule import Action, Inject, Schedule
 from ..sim.session import LINGER
@@ -28,7 +31,7 @@ from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
-from .nemeses.default import DEFAULT
+from .nemeses.default import DEFAULT, DIRECTED, is_directed
 from .nemeses.selection import THEFT, is_built_in, requested, select
 from .nemeses.window import fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -55,10 +58,17 @@ _calibrations: WeakKeyDictionary[type[Scenario], Calibration] = WeakKeyDictionar
 
 
 class Generated(NamedTuple):
-    """A schedule and the names of the nemeses that drew it, the main one first."""
+    """A schedule and the names of the nemeses that drew it, the main one first.  `record` is its run, if the director has made one."""
 
     schedule: Schedule
     nemeses: tuple[str, ...]
+    record: Record | None = None
+
+    def find_run(self, schedule: Schedule) -> Record | None:
+        """Return the director's run if it is a run of `schedule`, which spares a second one."""
+        if self.record is None or self.record.schedule.replace(scenario=schedule.scenario) != schedule:
+            return None
+        return msgspec.structs.replace(self.record, schedule=schedule)
 
 
 def calibrate(scenario: type[Scenario]) -> Calibration:
@@ -79,6 +89,8 @@ def generate(
     nemesis: str | NemesisLike | None = None,
 ) -> Schedule:
     """Return schedule `number` of a seed.  It depends only on the arguments and on the scenario's code.
+
+    Cost: one run for a schedule of the director.
 
     Args:
         scenario: The scenario class.
@@ -106,17 +118,25 @@ def generate_named(
     where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
+    may_direct: bool = True,
 ) -> Generated:
-    """Return the same schedule as `generate`, with the names of its nemeses.  `arguments` replaces the pools of argument values."""
+    """Return the same schedule as `generate`, with the names of its nemeses.
+
+    `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the director.
+    """
     scenario._private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
     has_default_nemeses = nemesis is None and scenario.mutant(mutant).nemesis is None
-    if 0 <= number < RUNS and has_default_nemeses and where is None and arguments is None:
+    directed = may_direct and is_directed(scenario, number)
+    is_opening = 0 <= number < RUNS and not directed
+    if is_opening and has_default_nemeses and where is None and arguments is None:
         own = scenario._private_hooks().own_schedule(seed, number, budget)
         if own is not None:
             return Generated(own, ())
         return _draw_opening(calibration, seed, mutant, budget)[number]
-    return draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments)
+    return draw_schedule(
+        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, directed=directed
+    )
 
 
 def draw_schedule(
@@ -129,17 +149,18 @@ def draw_schedule(
     where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
+    directed: bool = False,
 ) -> Generated:
-    """Draw one schedule of the calibrated scenario.  The arguments are those of `generate_named`, but no number is part of an opening."""
+    """Draw one schedule like `generate_named`, but never of an opening.  `directed` makes the default mix use the director."""
     scenario = calibration.scenario
     if (own := scenario._private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
-    ctx = _make_context(calibration, seed, number, mutant, budget, where)
+    ctx = _make_context(calibration, seed, number, mutant, budget, where, directed=directed)
     ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = apply_nemesis(ctx, DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis))
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
-    return Generated(schedule, tuple(ctx.used))
+    return Generated(schedule, tuple(ctx.used), ctx.record)
 
 
 def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str | None = None) -> None:
@@ -164,11 +185,20 @@ def check_nemesis(scenario: type[Scenario], nemesis: str | None, *, mutant: str 
 
 
 def _make_context(
-    calibration: Calibration, seed: int, number: int, mutant: str | None, budget: str | None, where: Sequence[InjectionPoint] | None
+    calibration: Calibration,
+    seed: int,
+    number: int,
+    mutant: str | None,
+    budget: str | None,
+    where: Sequence[InjectionPoint] | None,
+    *,
+    directed: bool = False,
 ) -> Context:
     def selects(key: str, count: int) -> bool:
         if where is not None or not count:
             return False
+        if key == DIRECTED:
+            return directed
         return (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
 
     return Context(
@@ -185,7 +215,10 @@ def _make_context(
 
 def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
     """Return the schedule with the context's header and the actions that the nemesis draws."""
-    actions = _fit(ctx, tuple(islice(nemesis(ctx) or (), MAX_ACTIONS)))
+    drawn = tuple(islice(nemesis(ctx) or (), MAX_ACTIONS))
+    if ctx.record is not None and drawn == ctx.record.schedule.actions:
+        return ctx.header.replace(actions=drawn)
+    actions = _fit(ctx, drawn)
     if ctx.has_calls and all(map(is_built_in, ctx.used)):  # a user's nemesis may choose a value, or use it in another call
         actions = number_in_order(ctx.scenario.mutant(ctx.header.mutant).operations(), actions)
     return ctx.header.replace(actions=actions)
@@ -223,7 +256,7 @@ def _draw_opening(calibration: Calibration, seed: int, mutant: str | None = None
     """Return the first `RUNS` schedules of a seed, the shortest first."""
     opening = []
     for number in range(RUNS):
-        schedule, nemeses = draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=())
+        schedule, nemeses, _ = draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=())
         opening.append(Generated(_for_calibration(schedule), nemeses))
     return sorted(opening, key=_rank_in_opening)
 

@@ -13,12 +13,13 @@
 from .explore.nemeses.base import Nemesis, any_of, chance, first_of, when, with_background, with_rewrites
 from .explore.nemeses.bridge_restart import bridge_restart
 from .explore.nemeses.bursts import bursts
-from .explore.nemeses.chains import chains, held_messages
 from .explore.nemeses.context import Context, NotApplicableError
 from .explore.nemeses.default import DEFAULT
+from .explore.nemeses.director.nemesis import chains, hand_overs
 from .explore.nemeses.double_crash import crash_pairs, double_crash
 from .explore.nemeses.evidence import read_again, stop_writing
 from .explore.nemeses.fault_pairs import fault_pairs
+from .explore.nemeses.held_messages import held_messages
 from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.late_messages import late_messages
 from .explore.nemeses.leader_churn import leader_churn, single_failover
@@ -43,6 +44,7 @@ __all__ = [
     "double_crash",
     "fault_pairs",
     "first_of",
+    "hand_overs",
     "held_messages",
     "key_theft",
     "late_messages",

@@ -198,7 +198,7 @@ class RealWorld(Membership[RealMachine]):
         index = self.strike_index = self.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
         self.strike_action, self.striking = number, fault
         result = inject_fault(fault, number, self.as_world()) if fault.for_real else _NOT_FOR_REAL
-        if result.effect == "struck" and isinstance(fault, Partition | Flap | Swizzle) and fault.clients:
+        if result.effect == "struck" and isinstance(fault, Partition | Flap | Swizzle) and fault.separates(self.clients):
             result = FaultOutcome(result.effect, result.hosts, _CLIENT_SOCKETS)
         self.diary.amend(index, outcome_detail(result))
         self.strike_index, self.strike_action, self.striking = outer

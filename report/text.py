@@ -296,10 +296,11 @@ def _describe_fault(fault: Fault) -> str:
 
 
 def _describe_partition(fault: Partition) -> str:
-    if fault.groups() == ("system",):
-        return _SHAPES[fault.shape].format(fault.target)
-    rest = " and ".join(_GROUPS[group] for group in fault.groups())
-    return _SHAPES_WITH_GROUPS[fault.shape].format(fault.target, rest)
+    side = " and ".join([fault.target, *fault.companions])
+    if fault.groups() == ("system",) and not fault.lost_clients:
+        return _SHAPES[fault.shape].format(side)
+    rest = " and ".join([*(_GROUPS[group] for group in fault.groups()), *fault.lost_clients])
+    return _SHAPES_WITH_GROUPS[fault.shape].format(side, rest)
 
 
 def strike_text(strike: Strike, *, at_length: bool = False, when: bool = False) -> str:

@@ -18,7 +18,7 @@ from .recording.outcomes import HandledError, Handling, LogLine, Strike
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
 
-__all__ = ["ENDED", "CodeUse", "HandledError", "Handling", "KeyUse", "LogLine", "Record", "Statistics", "Strike"]
+__all__ = ["ENDED", "CodeUse", "FailoverTime", "HandledError", "Handling", "KeyUse", "LogLine", "Record", "Statistics", "Strike"]
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""
@@ -44,6 +44,20 @@ class KeyUse(msgspec.Struct, frozen=True, omit_defaults=True):
     def add(self, other: KeyUse) -> KeyUse:
         """Return the sum of both counts."""
         return KeyUse(*map(sum, zip(msgspec.structs.astuple(self), msgspec.structs.astuple(other), strict=True)))
+
+
+class FailoverTime(msgspec.Struct, frozen=True):
+    """The measurement by which a search has scaled its faults.
+
+    Attributes:
+        seconds: The virtual time that replacing a killed leader took, or None if there was no failover.
+        role: The leader's role, or "" if the scenario has no roles.
+        calm: The scenario's time for recovery.
+    """
+
+    seconds: float | None
+    role: str
+    calm: float
 
 
 class Statistics(msgspec.Struct, frozen=True):
@@ -107,6 +121,8 @@ class Record(msgspec.Struct, frozen=True):
     """If faults had a `Trigger`, the schedule with those that took effect as ordinary actions."""
     read_back: tuple[int, ...] = ()
     """The ids of the operations that read keys back."""
+    failover: FailoverTime | None = None
+    """The failover time, if the run was part of a campaign that had measured it."""
 
     @property
     def failure(self) -> Verdict | None:

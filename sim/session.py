@@ -13,7 +13,8 @@ from __future__ import annotations
 import gc
 import inspect
 import weakref
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from functools import partial
 
 from msgspec.structs import asdict, replace
@@ -42,7 +43,7 @@ from .execution.shared_state import shared_state_of
 from .execution.triggers import TriggerQueue
 from .execution.validation import first_scenario_problem
 from .execution.warm_up import warm_up
-from .fault import ANY, FaultOutcome
+from .fault import ANY, Fault, FaultOutcome
 from .faults import PowerLoss
 from .faults.cancellation import Cancellation
 from .fs.models import LEGACY, MODELS
@@ -61,12 +62,15 @@ from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedu
 from .state.resets import Resets
 from .world import World
 
-__all__ = ["LINGER", "Session", "run"]
+__all__ = ["LINGER", "Session", "run", "run_with"]
 
 LINGER = 1.0
 """The virtual seconds between the last action and the recovery phase.  Armed faults can still be injected during this time."""
 
 _ENDED = {outcome: str(outcome) for outcome in Outcome}
+
+_OBSERVED = "observed"
+"""A key in `Machine.armed` that makes the machine report its boundaries."""
 
 _holders = 0
 _collecting = True
@@ -174,6 +178,7 @@ class Session:
         self._strikes: list[Strike] = []
         self._waiting: dict[int, Inject] = {}
         self._triggers: TriggerQueue | None = None
+        self._on_outcome: Callable[[str, Outcome], None] | None = None
         self._canceller = Canceller()
         self._operations = 0
         self._read_back_ids: list[int] = []
@@ -339,6 +344,50 @@ class Session:
         else:
             self._arm(number, action)
 
+    @contextmanager
+    def report_events(
+        self, on_boundary: Callable[[Machine, str, str, object], None] | None, on_outcome: Callable[[str, Outcome], None]
+    ) -> Iterator[None]:
+        """Report events while the block runs.  That does not change the run.
+
+        Args:
+            on_boundary: Gets the machine, the event, the peer and the message of each boundary.
+            on_outcome: Gets the client's name and the outcome of each call that ends.
+        """
+        world = self.world
+        machines = [machine for name, machine in world.machines.items() if name not in world.clients]
+        world.targeting.observer, self._on_outcome = on_boundary, on_outcome
+        for machine in machines:
+            machine.armed[_OBSERVED] = []
+        try:
+            with world.drive:
+                yield
+        finally:
+            world.targeting.observer = self._on_outcome = None
+            for machine in machines:
+                machine.armed.pop(_OBSERVED, None)
+
+    def apply_at_hit(self, action: Inject) -> None:
+        """Inject a fault at the boundary that `report_events` is reporting.
+
+        Args:
+            action: Its time is now, and its boundary counts the hits of this instant, as a replay does.
+        """
+        self._actions.append(action)
+        self._arm(len(self._actions) - 1, action, hits=1)
+
+    def set_duration(self, number: int, duration: float) -> None:
+        """Change the duration of an active fault, in the run and in its schedule.
+
+        Args:
+            number: The position of an `Inject` without a boundary.  Its fault must use its duration only for `end_later`.
+            duration: Virtual seconds from the injection.  They must not be over yet.
+        """
+        action = self._actions[number]
+        assert isinstance(action, Inject)
+        self._actions[number] = replace(action, fault=replace(action.fault, duration=duration))
+        self.world.move_end(number, action.at + duration)
+
     def _create_trigger_queue(self) -> TriggerQueue:
         def list_open() -> list[Invoke]:
             return [client.open for client in self._clients.values() if client.open is not None]
@@ -425,7 +474,7 @@ class Session:
         self._strikes.append(replace(strike, cancelled=result.cancelled))
         world.note((Tag.FAULT, world.now, number, result.effect, result.detail))
 
-    def _arm(self, number: int, action: Inject) -> None:
+    def _arm(self, number: int, action: Inject, hits: int | None = None) -> None:
         """Arm a fault at a boundary: on the named host, or on all system hosts if the boundary names a role or `any`."""
         boundary = action.boundary
         assert boundary is not None
@@ -438,7 +487,7 @@ class Session:
             self._strike(number, action)
 
         role = None if machine is not None or boundary.host == ANY else boundary.host
-        armed = ArmedFault(number, boundary.event, role, boundary.phase, max(boundary.ordinal, 1), reached)
+        armed = ArmedFault(number, boundary.event, role, boundary.phase, hits or max(boundary.ordinal, 1), reached)
         for machine in machines:
             machine.arm(armed)
 
@@ -498,6 +547,8 @@ class Session:
             self._last_unanswered = world.now
         elif self._triggers is not None:
             self._triggers.count_success()
+        if self._on_outcome is not None:
+            self._on_outcome(client.machine.name, ended)
         if ended is INFO:
             client.processes += 1
             client.process = f"{client.machine.name}.{client.processes}"
@@ -797,11 +848,26 @@ def run(
     session.world.may_lose_power = any(map(_may_cut_power, schedule.actions))
     if trace_to is not None:
         session.world.event_log.trace_to(trace_to)
+
+    def apply_all(session: Session) -> None:
+        for action in schedule.actions:
+            session._apply(action)
+
+    return _play_to_end(session, apply_all)
+
+
+def run_with(play: Callable[[Session], None], header: Schedule, scenario: type[Scenario], faults: Iterable[Fault]) -> Record:
+    """Execute a run whose actions the function `play` applies.  `faults` has an example of each kind that it may inject."""
+    session = _BatchSession.under(header, scenario)
+    session.world.may_lose_power = any(_may_cut_power(Inject(0.0, fault)) for fault in faults)
+    return _play_to_end(session, play)
+
+
+def _play_to_end(session: Session, play: Callable[[Session], None]) -> Record:
     try:
         with session.world.drive:  # entering once, not per action, halves the time of a run with many short actions
             Session._begin(session)
-            for action in schedule.actions:
-                session._apply(action)
+            play(session)
             session.calm()
             if not session._may_hang() and not session.stopped:
                 session._tear_down()  # teardown also needs the drive

@@ -410,6 +410,12 @@ class World:
                     hosts.update(dict.fromkeys(self.injected[action][1]))
                 end()
 
+    def move_end(self, action: int, time: float) -> None:
+        """Let the fault of action number `action` end at `time` instead of its scheduled time."""
+        for _action, end in self._take_timed_ends(action.__eq__):
+            self._ends += 1
+            heappush(self.heap, (time, FAULT_ENDS, action, self._ends, self._end, end))
+
     def end_action(self, action: int) -> bool:
         """End now the fault of action number `action`.  Return False if it was not active."""
         outer, self.strike_action = self.strike_action, action

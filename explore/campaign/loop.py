@@ -50,17 +50,18 @@ def search(
         for number in range(first, examples):
             if stop():
                 return None
-            schedule, nemeses = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
+            generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
+            schedule, nemeses = generated.schedule, generated.nemeses
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
             if execute is not None:
                 record = execute(schedule)
             elif nemeses:
-                record = calibrate(scenario).run(schedule, number)
+                record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)
             else:  # a script or a marked test draws its own schedules, and needs no calibration
                 record = run(schedule, scenario)
             if record.failure is None and not check_watcher.stopped:
                 record = find_fault_free_failure(scenario, number, record) or record
-            record = msgspec.structs.replace(pin_failure(record, scenario), nemeses=nemeses)
+            record = msgspec.structs.replace(pin_failure(record, scenario), nemeses=nemeses, failover=calibrate(scenario).report_failover())
             each(number, record)
             if record.failure is not None:
                 return record

@@ -8,9 +8,10 @@ from __future__ import annotations
 
 from ...sim.scenario import Scenario
 
-__all__ = ["is_expensive"]
+__all__ = ["is_expensive", "is_protocol"]
 
-_PROCESS_PACKAGES = ("killpoint.sim.apps.", "killpoint.sim.servers.")
+_SERVERS = "killpoint.sim.servers."
+_PROCESS_PACKAGES = ("killpoint.sim.apps.", _SERVERS)
 """The packages whose host programs start a whole application or server.  They are named here so that asking does not import them."""
 
 
@@ -18,3 +19,11 @@ def is_expensive(scenario: type[Scenario]) -> bool:
     """Return True if a host is an `app` or a real server.  A run then typically takes 100 ms or more."""
     programs = (*scenario.hosts.values(), *scenario.outsiders.values())
     return any(type(program).__module__.startswith(_PROCESS_PACKAGES) for program in programs)
+
+
+def is_protocol(scenario: type[Scenario]) -> bool:
+    """Return True if several hosts may stand in for each other, which makes long runs pay.  An application with its database does not."""
+    if len(scenario.hosts) < 2:
+        return False
+    programs = (*scenario.hosts.values(), *scenario.outsiders.values())
+    return bool(scenario.roles) or not any(type(program).__module__.startswith(_SERVERS) for program in programs)

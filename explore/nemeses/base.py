@@ -12,7 +12,7 @@ from __future__ import annotations
 import heapq
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from itertools import chain, islice
+from itertools import islice
 from typing import Any, TypeAlias
 
 from ...sim.base.frames import defined_at
@@ -72,9 +72,10 @@ class Nemesis:
 
     def __call__(self, ctx: Context, *actions: Sequence[Action]) -> Iterable[Action] | None:
         """Draw the actions, or return None if the nemesis does not apply."""
+        place = len(ctx.used)
         found = self.draw(ctx, *actions)
         if found is not None and self.name and self.name not in ctx.used:
-            ctx.used.append(self.name)
+            ctx.used.insert(place, self.name)
         return found
 
     def __repr__(self) -> str:
@@ -253,10 +254,13 @@ def with_background(main: NemesisLike, *backgrounds: NemesisLike) -> Nemesis:
     first, others = as_nemesis(main), [replace(as_nemesis(each), part=BACKGROUND) for each in backgrounds]
 
     def draw(ctx: Context) -> Iterable[Action] | None:
-        actions = first(ctx)
+        outer = len(ctx.backgrounds)
+        ctx.backgrounds += others
+        actions = first(ctx)  # the director draws the backgrounds itself, because it must see their effect
         if actions is None:
+            del ctx.backgrounds[outer:]
             return None
-        added = sorted(chain.from_iterable(other(ctx) or () for other in others), key=_time_of)
+        added = ctx.draw_backgrounds(outer)
         return heapq.merge(added, actions, key=_time_of)
 
     return Nemesis(draw, children=(first, *others))

@@ -50,6 +50,17 @@ class CallDrawer:
         self._unique = 0
         self._subjects: dict[int, dict[str, Value]] = {}
 
+    def continue_after(self, unique: int, keys: KeyDrawer) -> None:
+        """Draw the later calls of a run that has used the `unique` numbers up to this one, and these keys."""
+        self._unique, self._keys = unique, keys
+
+    def collect_examples(self) -> None:
+        """Draw once from each Hypothesis strategy.  The first draw runs Hypothesis, which must not happen in the middle of a run."""
+        for spec in self._operations:
+            for description in spec.arguments.values():
+                if hasattr(description, "example"):
+                    self.arguments(Random(0), description)
+
     def any_call(self, at: float, random: Random) -> Call:
         """Draw a call of any operation."""
         (spec,) = random.choices(self._operations, self._weights)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from random import Random
 from typing import Protocol
 
@@ -12,6 +12,7 @@ from ...properties.history import Value
 from ...sim.execution import allows_fault, first_scenario_problem, restrict_noise
 from ...sim.fault import Fault, FaultMix, draw_from_mix
 from ...sim.noise import keyed_integer
+from ...sim.record import Record
 from ...sim.scenario import Scenario, ScenarioError
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Action, Boundary, Call, Inject, Schedule
 from ..calibration import Calibration, FailoverMeasurement, InjectionPoint
@@ -29,6 +30,9 @@ __all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"
 
 MAX_ACTIONS = 200
 """A schedule ends after this many actions, so a nemesis may yield for ever."""
+
+USUAL_FAILOVERS = 0.1, 0.7
+"""The range of failover times, in seconds, for which the durations of the fault mixes are meant."""
 
 
 class NotApplicableError(Exception):
@@ -107,9 +111,13 @@ class Context:
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
         self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
         """Whether faults outside the mix may be added.  They are not if the mix is empty or was chosen with `--faults`."""
-        self.swarm = Swarm(random, self.kinds, operations, calibration.points if where is None else where)
+        self.swarm = Swarm(random, self.kinds, operations, lambda: calibration.points if where is None else where)
         self.place = Placement(self.cast, self.swarm)
         self.calls = CallDrawer(scenario, operations, self.swarm.weights, arguments, KeyDrawer(self._operations, self.stream("keys")))
+        self.backgrounds: list[Callable[[Context], Iterable[Action] | None]] = []
+        """The background nemeses that have not drawn their faults yet."""
+        self.record: Record | None = None
+        """The run that the director has made to draw this schedule."""
         self.used: list[str] = []
         """The names of the nemeses that have contributed to this schedule."""
         self.refusals: dict[str, str] = {}
@@ -226,6 +234,25 @@ class Context:
     def failover(self) -> FailoverMeasurement | None:
         """The calibration's measurement of a change of leader, or None if there is no single leader."""
         return None if self.calibrating else self.calibration.failover
+
+    @property
+    def election_seconds(self) -> float | None:
+        """The failover time like `failover_seconds`, but also of a system that declares no roles."""
+        return None if self.calibrating else self.calibration.election_seconds
+
+    @property
+    def time_scale(self) -> float:
+        """The factor for times that are drawn in plain seconds.  It is 1 for a failover time within `USUAL_FAILOVERS`."""
+        seconds = self.election_seconds
+        if seconds is None:
+            return 1.0
+        least, most = USUAL_FAILOVERS
+        return max(seconds / min(max(seconds, least), most), 0.1)
+
+    def draw_backgrounds(self, first: int = 0) -> list[Action]:
+        """Take the background nemeses from position `first` on, and return their actions in order of time."""
+        nemeses, self.backgrounds = self.backgrounds[first:], self.backgrounds[:first]
+        return sorted((action for nemesis in nemeses for action in nemesis(self) or ()), key=lambda action: action.at)
 
     def with_tag(self, *tags: str) -> list[Kind]:
         """Return the entries of the mix that have at least one of the tags."""

@@ -5,15 +5,16 @@ Each key of `ONE_IN` is part of a hash.  Changing one changes which numbered sch
 
 from __future__ import annotations
 
-from ..inspection.cost import is_expensive
+from ...sim.scenario import Scenario
+from ..inspection.cost import is_protocol
 from .base import Nemesis, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart
 from .bursts import bursts
-from .chains import chains, held_messages
-from .context import Context
+from .director.nemesis import chains, hand_overs
 from .double_crash import crash_pairs, double_crash
 from .evidence import read_again, stop_writing
 from .fault_pairs import fault_pairs
+from .held_messages import held_messages
 from .late_messages import late_messages
 from .leader_churn import leader_churn, single_failover
 from .leader_pause import leader_pause
@@ -23,12 +24,15 @@ from .quorum_contention import can_contend, partial_broadcasts, quorum_contentio
 from .slow_disk import slow_disk
 from .stale_leader import stale_leader
 
-__all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "ONE_IN"]
+__all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "DIRECTED", "ONE_IN", "is_directed"]
+
+DIRECTED = "hand-overs"
+"""The key that selects the schedules for which `is_directed` holds."""
 
 ONE_IN = {"limp": 2, "straggle": 6, "relapse rounds": 16, "partial": 6, "bridge": 10, "burst": 8}
-ONE_IN |= {"chains": 2, "other chains": 8, "held": 2, "stop writing": 4, "read again": 3}
+ONE_IN |= {DIRECTED: 1}  # of the schedules for which `is_directed` holds
 # No search of `benchmarks/ablation.py` was slower without these.  They run when they are named, or when a `Context` selects their key.
-ONE_IN |= dict.fromkeys(("sleep", "once", "rivals", "contention", "relapse"), 0)
+ONE_IN |= dict.fromkeys(("sleep", "once", "rivals", "contention", "relapse", "chains", "held", "stop writing", "read again"), 0)
 """For each key, the N such that the key selects one schedule in N.  With 0 it selects none."""
 
 
@@ -37,10 +41,13 @@ def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
     return when(lambda ctx: ctx.selects(key, ONE_IN[key]), nemesis)
 
 
-def _is_chained(ctx: Context) -> bool:
-    """Return True for the schedules that `chains` draws.  They are long, and gain most where several cheap hosts run a protocol."""
-    is_protocol = len(ctx.hosts) > 1 and not is_expensive(ctx.scenario)
-    return ctx.selects("chains", ONE_IN["chains"] if is_protocol else ONE_IN["other chains"])
+def is_directed(scenario: type[Scenario], number: int) -> bool:
+    """Return True if the director draws schedule `number`.  Its runs are long, and gain most where several hosts run a protocol."""
+    if not ONE_IN[DIRECTED] or not scenario.faults or not scenario._draws_calls():
+        return False
+    if is_protocol(scenario):
+        return number % 2 == 1
+    return number % 8 == 7
 
 
 _TIMED = first_of(
@@ -64,20 +71,19 @@ _BACKGROUNDS = (
     when(lambda ctx: ctx.adds_faults, _if_selected("partial", partial_broadcasts)),
 )
 
-DEFAULT_MAIN = first_of(when(_is_chained, chains), _TIMED)
+DEFAULT_MAIN = first_of(_if_selected(DIRECTED, hand_overs), _TIMED)
 
 DEFAULT_WITHOUT_REWRITES = with_background(_TIMED, when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)), *_BACKGROUNDS)
 
-# The other rewrites and a slow disk would undo the aim of a chain.
-_CHAINS = with_rewrites(with_background(chains, *_BACKGROUNDS), when(lambda ctx: ctx.adds_faults, _if_selected("held", held_messages)))
-
-_FAULTS = first_of(
-    when(_is_chained, _CHAINS),
+# A rewrite would undo the aim of the director.
+DEFAULT = first_of(
+    with_background(first_of(_if_selected(DIRECTED, hand_overs), _if_selected("chains", chains)), *_BACKGROUNDS),
     with_rewrites(
         DEFAULT_WITHOUT_REWRITES,
         when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
+        _if_selected("held", held_messages),
         _if_selected("burst", bursts),
+        _if_selected("stop writing", stop_writing),
+        _if_selected("read again", read_again),
     ),
 )
-
-DEFAULT = with_rewrites(_FAULTS, _if_selected("stop writing", stop_writing), _if_selected("read again", read_again))

@@ -47,11 +47,11 @@ PATTERNS = (("late", "cut"), ("late", "cut"), ("cut", "crash"), ("crash", "crash
 def fault_pairs(ctx: Context) -> Iterator[Action]:
     """Hit one host with one or two related faults, then write and read the same key within milliseconds."""
     random = ctx.random
-    failover = ctx.failover_seconds
+    failover = ctx.election_seconds
     if failover is None:
         failover = log_uniform(random, 0.1, 2.0)
     gap = failover * random.choice([1.0, 3.0])
-    span = max(log_uniform(random, 5.0, 20.0), 3 * failover)
+    span = max(log_uniform(random, 5.0, 20.0) * ctx.time_scale, 3 * failover)
     rounds = FaultPairs(random, ctx.kinds, ctx.cast, failover, ctx.place.at_target, ctx.calls.writes_then_reads, ctx.place.can_retarget)
     return ctx.repeat(rounds, gap=gap, span=span, write_first=True)
 

@@ -34,11 +34,11 @@ def late_messages(ctx: Context) -> list[Action] | None:
     kinds = [kind for kind in KINDS if ctx.allows(kind)]
     if not kinds:
         return None
-    return [inject_late_messages(ctx.hosts, ctx.end, ctx.scenario.calm, ctx.stream("straggle"), kinds)]
+    return [inject_late_messages(ctx.hosts, ctx.end, ctx.scenario.calm, ctx.stream("straggle"), kinds, ctx.time_scale)]
 
 
 def inject_late_messages(
-    hosts: Sequence[str], until: float, calm: float, random: Random, kinds: Sequence[type[Duplicate | Reorder]] = KINDS
+    hosts: Sequence[str], until: float, calm: float, random: Random, kinds: Sequence[type[Duplicate | Reorder]] = KINDS, scale: float = 1.0
 ) -> Inject:
     """Return the fault that delays messages of one host, or of all, from the start to `until` seconds.
 
@@ -46,5 +46,5 @@ def inject_late_messages(
     """
     kind = random.choice(kinds)
     target = random.choice([random.choice(hosts), "all"]) if len(hosts) > 1 else hosts[0]
-    seconds = round(min(log_uniform(random, LEAST, MOST), calm / 3), 3)
+    seconds = round(min(log_uniform(random, LEAST, MOST) * scale, calm / 3), 3)
     return Inject(0.0, kind(target=target, rate=random.choice(RATES), seconds=seconds, duration=round(until, 4)))

@@ -20,6 +20,11 @@ __all__ = ["poisson", "targeted"]
 @built_in()
 def poisson(ctx: Context) -> Iterator[Action]:
     """Inject faults and call operations at independent random times."""
+    ctx.swarm.scale_times(ctx.time_scale)
+    return _draw_actions(ctx)
+
+
+def _draw_actions(ctx: Context) -> Iterator[Action]:
     swarm = ctx.swarm
     fault_rate, call_rate = 1.0 / swarm.fault_gap if swarm.faults else 0.0, 1.0 / swarm.call_gap
     stolen: set[str] = set()
@@ -41,7 +46,9 @@ def _draw_fault(ctx: Context, stolen: set[str]) -> Fault:
         fault = draw_from_mix(random.choice([other for other in swarm.faults if other[1] is not kind[1]]), random, ctx.cast)
     if isinstance(fault, CompromiseKey):
         stolen.add(fault.issuer)
-    duration = max(round(fault.duration * swarm.duration_scale, 4), AT_ONCE)
+    duration = AT_ONCE
+    if fault.duration > AT_ONCE:
+        duration = max(round(fault.duration * swarm.duration_scale, 4), AT_ONCE)
     if "crash" in fault.tagged() and random.random() < swarm.restarts_at_once:
         duration = AT_ONCE
     if swarm.role is None:

@@ -16,7 +16,7 @@ __all__ = ["available", "is_built_in", "requested", "select"]
 THEFT = "theft"
 """The key for which `generate` selects every third schedule exactly, instead of one in three at random."""
 
-_THEFTS = when(lambda ctx: ctx.selects(THEFT, 3), key_theft)
+_THEFTS = when(lambda ctx: ctx.selects(THEFT, 3) and ctx.record is None, key_theft)
 _STANDARD = with_rewrites(DEFAULT, _THEFTS)
 _BUILT_IN = frozenset(_STANDARD.named())
 

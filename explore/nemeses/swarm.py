@@ -6,7 +6,8 @@ mixture, because some bugs need a fault *not* to happen.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import cached_property
 from random import Random
 
 import msgspec
@@ -26,7 +27,11 @@ class Swarm:
     """The rates and probabilities of one schedule.  A nemesis may adjust them before it draws.  Times are virtual seconds."""
 
     def __init__(
-        self, random: Random, kinds: Sequence[Kind], operations: Sequence[OperationSpec], points: Sequence[InjectionPoint]
+        self,
+        random: Random,
+        kinds: Sequence[Kind],
+        operations: Sequence[OperationSpec],
+        find_points: Callable[[], Sequence[InjectionPoint]],
     ) -> None:
         self.faults = [kind for kind in kinds if random.random() < 0.6] or ([random.choice(kinds)] if kinds else [])
         self.call_gap = log_uniform(random, 0.02, 0.4)
@@ -42,12 +47,33 @@ class Swarm:
         self.weights = [spec.weight * random.choice([0.25, 1.0, 1.0, 3.0]) for spec in operations]
         self.start = random.choice([0.0, 0.4, 0.4])
         """The time of the first action.  Most schedules let the system start up first."""
-        self.points = points
-        self.uses_disk = any(point.sort == "disk" for point in points)
-        self.at_unsynced = random.choice([0.0, 0.5, 1.0]) if self.uses_disk else 0.0
-        """The share of power losses that wait until the disk holds unsynced data."""
+        self._find_points = find_points
+        self._at_unsynced = random.choice([0.0, 0.5, 1.0])
         self.role: str | None = None
         """If set, all faults target the host with this role."""
+
+    def scale_times(self, factor: float) -> None:
+        """Multiply all times and durations, for a system whose timeouts are unusually long or short."""
+        self.start *= factor
+        self.span *= factor
+        self.call_gap *= factor
+        self.fault_gap *= factor
+        self.duration_scale *= factor
+
+    @cached_property
+    def points(self) -> Sequence[InjectionPoint]:
+        """The injection points to aim at.  They are measured only when a schedule needs them."""
+        return self._find_points()
+
+    @property
+    def uses_disk(self) -> bool:
+        """True if the hosts use their disks."""
+        return any(point.sort == "disk" for point in self._find_points())
+
+    @property
+    def at_unsynced(self) -> float:
+        """The share of power losses that wait until the disk holds unsynced data."""
+        return self._at_unsynced if self.uses_disk else 0.0
 
 
 def draw_noise(random: Random) -> Noise:

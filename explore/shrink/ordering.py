@@ -96,7 +96,13 @@ def _count_parameters(fault: Fault) -> int:
     if isinstance(fault, Partition | Flap | Swizzle):
         plain["system"] = fault.system and len(fault.groups()) == 1  # a cut from fewer groups is simpler, whichever they are
     needs_other_build = isinstance(fault, Preemption) and fault.free_threaded  # worse than any other parameter
-    return 1 + needs_other_build + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
+    placed = len(fault.companions) + len(fault.lost_clients) if isinstance(fault, Partition) else 0
+    return (
+        1
+        + needs_other_build
+        + placed
+        + sum(getattr(fault, name) != value for name, value in plain.items() if name not in ("duration", "target"))
+    )
 
 
 def _count_fault_digits(action: Inject) -> int:

@@ -200,6 +200,11 @@ def simpler_faults(fault: Fault) -> Iterator[Fault]:
             yield msgspec.structs.replace(fault, keep="all")
     if isinstance(fault, Partition) and fault.shape != "isolate":
         yield msgspec.structs.replace(fault, shape="isolate")
+    if isinstance(fault, Partition):
+        for field in ("lost_clients", "companions"):
+            names = getattr(fault, field)
+            for name in reversed(names):
+                yield msgspec.structs.replace(fault, **{field: tuple(other for other in names if other != name)})
     if isinstance(fault, Partition | Flap | Swizzle) and len(fault.groups()) > 1:
         for group in reversed(fault.groups()):
             yield msgspec.structs.replace(fault, **{group: False})

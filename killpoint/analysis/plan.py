@@ -52,22 +52,25 @@ class Plan:
 
     def generate(self, number: int) -> Generated:
         """Return the schedule of a run and the names of its nemeses."""
-        schedule, nemeses = generate_named(self.scenario, self.seed, number, mutant=self.mutant, budget=self.budget, nemesis=self.nemesis)
-        schedule = schedule.replace(scenario=self.reference)
-        return Generated(schedule if self.load is None else self.load.apply(schedule, self.scenario), nemeses)
+        may_direct = self.load is None  # the director aims at its own calls, which a load would replace
+        generated = generate_named(
+            self.scenario, self.seed, number, mutant=self.mutant, budget=self.budget, nemesis=self.nemesis, may_direct=may_direct
+        )
+        schedule = generated.schedule.replace(scenario=self.reference)
+        return generated._replace(schedule=schedule if self.load is None else self.load.apply(schedule, self.scenario))
 
     def rows(self, number: int) -> Rows:
         """Execute a run and return its rows.  An exception gets a note that names the run."""
         try:
-            schedule, nemeses = self.generate(number)
-            record = run(schedule, self.scenario)
+            generated = self.generate(number)
+            record = generated.find_run(generated.schedule) or run(generated.schedule, self.scenario)
         except Exception as error:
             error.add_note(f"Raised in run {number} of the sample with seed={self.seed}.")
             raise
         kind = self.scenario.mutant(self.mutant).fitted(record.schedule.settings)
         skipped = skipped_table(record)
         tables = {
-            "runs": Table([self._summary(record, nemeses, len(skipped))]),
+            "runs": Table([self._summary(record, generated.nemeses, len(skipped))]),
             "operations": operation_table(record.history),
             "faults": fault_table(record),
             "verdicts": Verdicts(record.verdicts).table(),

@@ -103,7 +103,7 @@ def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
     details = ["checked", "novelty", "threads"]
     if len(explored) <= _DETAILED:
-        details = ["struck", *details, "background"]
+        details = ["struck", *details, "failover", "background"]
     lines = []
     for nodeid, notes in explored:
         lines.append(f"{prefix}{nodeid.removesuffix('::runTest')}: {notes['summary']}")

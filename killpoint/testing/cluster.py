@@ -640,6 +640,14 @@ class Cluster:
                     self._session.apply(action)
         self._raise_if_violated()
 
+    def _play(self, play: Callable[[Session], None]) -> None:
+        """Let a function apply actions to the session, as one step."""
+        self._ensure_open()
+        play(self._session)
+        self._reserve_unique(*self._session.schedule.actions)
+        self._session.advance_to(round(self.now + TICK, 6))
+        self._raise_if_violated()
+
     def _ensure_open(self) -> None:
         if self._closed:
             if self._unreported:

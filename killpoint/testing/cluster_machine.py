@@ -14,8 +14,8 @@ from hypothesis.stateful import initialize, precondition, rule
 
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import BACKGROUND, Nemesis
-from ..explore.nemeses.chains import held_messages
 from ..explore.nemeses.context import fault_mix
+from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.selection import is_built_in, select
 from ..explore.support.options import current
@@ -27,7 +27,7 @@ from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
 from .cluster import Cluster
-from .cluster_strategies import FaultDrawer, Step, draw_noisy_header, keys, measure
+from .cluster_strategies import SEEDS, FaultDrawer, Step, draw_noisy_header, keys, measure
 from .machine import BaseMachine
 from .schedule_strategy import uniform_integers
 
@@ -40,6 +40,9 @@ NOISE = Noise(latency=2.0, loss=0.02, duplicate=0.05, reorder=0.1, tasks=0.1, di
 
 DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
 """The seconds that `advance` draws.  Hypothesis shrinks towards the first."""
+
+PHASES = st.integers(1, 16)
+"""The phases of one step of the rule `hand_over`."""
 
 _RESERVED = ("self", "wait", "target", "targets")
 """An operation's argument with one of these names gets a trailing underscore in its rule."""
@@ -72,7 +75,7 @@ class ClusterMachine(BaseMachine):
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
     not apply does nothing here, so that Hypothesis can delete any step while it shrinks.
 
-    `inject_at` and `inject_chain` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
+    `inject_at` and `hand_over` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
     `inject_background`, the machine injects only the kinds of fault in the mix.
     """
 
@@ -91,7 +94,7 @@ class ClusterMachine(BaseMachine):
         super().__init__()
         self._stolen: list[str] = []
         self._background_end = 0.0
-        drawn_rules = (self.inject_at, self.inject_chain, self.inject_background)
+        drawn_rules = (self.inject_at, self.hand_over, self.inject_background)
         if currently_in_test_context() and any(map(_is_generated, drawn_rules)):
             measure(self.scenario)
 
@@ -254,21 +257,45 @@ class ClusterMachine(BaseMachine):
         """
         self.cluster.inject(*step)
 
+    def hand_over(self, phases: int, variant: int) -> None:
+        """Let impaired hosts return, and then let the director pass the work from one bare majority to the next.
+
+        Args:
+            phases: The number of majorities.
+            variant: The seed for the director's choices.
+
+        Raises:
+            ScenarioError: No standard rule is left for a fault, or none for an operation.
+        """
+        drawer, operations = _create_drawer(type(self)), _list_standard_operations(type(self))
+        if not drawer.kinds or not operations:
+            raise ScenarioError(f"hand_over needs a fault and an operation whose rules {type(self).__name__} has not replaced or removed")
+        for undo, hosts in ((self.restart, self.cluster.down), (self.resume, self.cluster.paused)):
+            if _is_generated(undo):
+                for host in hosts:
+                    undo(host)
+        if self.cluster.cuts and _is_generated(self.heal):
+            self.heal()
+        ctx = drawer.make_context(variant)
+        ctx.calls.continue_after(self.cluster._unique, self._key_drawer)
+        ctx.calls.collect_examples()
+        self._note_nemeses([hand_overs.name])
+        self.cluster._play(lambda session: play_phases(ctx, session, operations, phases))
+
     def inject_chain(self, chain: Sequence[Action]) -> None:
         """Queue faults that follow the events of the run, and make the calls that cause such events.
 
-        Faults that are still waiting after the last call strike during the next steps, or else before the recovery phase.
+        Faults that are still waiting after the last call strike during the next steps, or else before the recovery phase.  This
+        method is for your own rules.  Overriding or removing it also removes the rule `hand_over`.
 
         Args:
-            chain: Actions whose times count from now.  Hypothesis draws them from the nemesis `chains`.  A busy client's call is skipped.
+            chain: Actions whose times count from now.  A busy client's call is skipped.
         """
         cluster, start = self.cluster, self.cluster.now
         for action in chain:
             cluster.advance(max(start + action.at - cluster.now, 0.0))
             if isinstance(action, Inject):
                 cluster.inject(action.fault, action.boundary)
-                if isinstance(action.fault, faults.Hold):
-                    self._note_nemeses([held_messages.name])
             elif cluster._session.is_idle(action.client):
                 cluster._start(action.operation, action.client, dict(action.arguments))
 
@@ -341,45 +368,58 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     if "compromise-key" in kinds:
         rules.append(rule(key=st.sampled_from(list(scenario.keys)))(base.compromise_key))
         rules.append(_undo_rule(base.notice_theft, "key", lambda state: state._stolen))
-    with_rules = [name for name in _RULES_OF_KIND if name != "partition"]
-    if len(scenario.hosts) > 1 and not scenario.outsiders:
-        with_rules.append("partition")  # otherwise the mix also draws them, because the rule cuts only links within the system
-    others = [kind for kind in mix if kind[0] not in with_rules]
+    others = [kind for kind in mix if not _has_own_rules(cls, kind[0])]
     if others:
         choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
         rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
-    rules += _nemesis_rules(cls, mix, with_rules)
+    rules += _nemesis_rules(cls)
     return {each.__name__: each for each in rules}
 
 
-def _nemesis_rules(cls: type[ClusterMachine], mix: FaultMix, with_rules: Sequence[str]) -> list[Callable[..., Any]]:
-    """Return the rules whose faults the nemeses draw.  `with_rules` names the kinds that the rule `inject` does not draw."""
+def _has_own_rules(cls: type[ClusterMachine], kind: str) -> bool:
+    """Return False if the rule `inject` draws this kind of fault."""
+    if kind == "partition":  # its rule cuts only links within the system
+        return len(cls.scenario.hosts) > 1 and not cls.scenario.outsiders
+    return kind in _RULES_OF_KIND
+
+
+def _list_standard_operations(cls: type[ClusterMachine]) -> dict[str, OperationSpec]:
+    operations = cls.scenario.mutant(cls.mutant).operations()
+    return {name: spec for name, spec in operations.items() if spec.weight > 0 and _is_standard(cls, f"call_{name}")}
+
+
+def _list_adding_nemeses(cls: type[ClusterMachine]) -> dict[str, Nemesis]:
+    """Return the scenario's nemeses by name, or none if the machine may inject only the kinds in the mix."""
+    if not _is_standard(cls, "inject_background") or getattr(cls.scenario, "chosen_faults", False):
+        return {}
+    return select(cls.scenario.mutant(cls.mutant)).named()
+
+
+def _create_drawer(cls: type[ClusterMachine]) -> FaultDrawer:
+    """Return a drawer for the kinds of fault whose rules the user has left alone."""
     kinds = []
-    for kind in mix:
+    for kind in fault_mix(cls.scenario, cls.mutant):
         names = list(_RULES_OF_KIND.get(kind[0], ()))
-        if kind[0] not in with_rules:
+        if not _has_own_rules(cls, kind[0]):
             names.append("inject")
         if all(_is_standard(cls, name) for name in names):
             kinds.append(kind)
-    if not kinds:
+    return FaultDrawer(cls.scenario, cls.mutant, kinds, holds_messages=hand_overs.name in _list_adding_nemeses(cls))
+
+
+def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
+    """Return the rules whose faults the nemeses draw."""
+    drawer = _create_drawer(cls)
+    if not drawer.kinds:
         return []
-    scenario = cls.scenario.mutant(cls.mutant)
-    backgrounds: list[Nemesis] = []
-    holds_messages = False
-    if _is_standard(cls, "inject_background") and not getattr(cls.scenario, "chosen_faults", False):
-        nemeses = select(scenario).named()
-        backgrounds = [each for name, each in nemeses.items() if each.part == BACKGROUND and is_built_in(name)]
-        holds_messages = held_messages.name in nemeses
-    drawer = FaultDrawer(cls.scenario, cls.mutant, kinds, holds_messages=holds_messages)
+    backgrounds = [each for name, each in _list_adding_nemeses(cls).items() if each.part == BACKGROUND and is_built_in(name)]
     rules = [rule(step=drawer.steps())(ClusterMachine.inject_at)]
     if backgrounds:
         # Overlapping duplicates would multiply, and flood a protocol that answers every message.
         after_the_last = precondition(lambda state: state.cluster.now >= state._background_end)
         rules.append(after_the_last(rule(background=drawer.backgrounds(backgrounds))(ClusterMachine.inject_background)))
-    if scenario._draws_calls() and scenario._duration() is None:
-        operations = {name: spec for name, spec in scenario.operations().items() if _is_standard(cls, f"call_{name}")}
-        chains = st.runner().flatmap(lambda state: drawer.chains(operations, state._key_drawer))
-        rules.append(rule(chain=chains)(ClusterMachine.inject_chain))
+    if _list_standard_operations(cls) and _is_standard(cls, "inject_chain"):
+        rules.append(rule(phases=PHASES, variant=SEEDS)(ClusterMachine.hand_over))
     return rules
 
 

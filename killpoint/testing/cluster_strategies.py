@@ -2,19 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 from math import inf
 from random import Random
 from typing import Any, TypeAlias
 
 from hypothesis import strategies as st
-from msgspec.structs import replace
 
 from ..explore.generate import calibrate, draw_schedule
 from ..explore.inspection.arguments import draw_argument
 from ..explore.nemeses.base import Nemesis
-from ..explore.nemeses.chains import chains, held_messages
 from ..explore.nemeses.context import Context
 from ..explore.nemeses.evidence import read_again
 from ..explore.nemeses.keys import KeyDrawer
@@ -22,8 +20,8 @@ from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.poisson import poisson
 from ..properties.history import Value
 from ..sim.fault import Fault
-from ..sim.scenario import OperationSpec, Scenario, Unique, any_key
-from ..sim.schedule import Action, Boundary, Call, Inject, Schedule, Trigger
+from ..sim.scenario import OperationSpec, Scenario
+from ..sim.schedule import Boundary, Inject, Schedule
 from .hypothesis_adapter import WeightedStrategy
 
 __all__ = ["FaultDrawer", "Step", "draw_noisy_header", "keys", "measure"]
@@ -32,14 +30,8 @@ Step: TypeAlias = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
 
 SEEDS = st.integers(0, 2**16)
-KEPT = 0.9
-"""The probability of keeping each fault of a chain.  The shrinker drops a fault by changing that choice."""
-MOST_CALLS = 40
-"""The most calls during one chain."""
 AFTER_READ_BACK = 0.1
 """The share of single faults that wait for the read-back, if the scenario has one."""
-HELD = 0.5
-"""The share of chains whose partitions may hold their messages instead of dropping them."""
 BACKGROUND_SHARE = 0.5
 """The probability that a background nemesis takes part in one step of the rule `inject_background`."""
 
@@ -47,7 +39,7 @@ BACKGROUND_SHARE = 0.5
 def measure(scenario: type[Scenario]) -> None:
     """Take the measurements that drawing a fault needs.  They run the scenario, so take them before a cluster starts."""
     calibration = calibrate(scenario)
-    _ = calibration.points, calibration.failover
+    _ = calibration.points, calibration.election_seconds
 
 
 def draw_noisy_header(scenario: type[Scenario], mutant: str | None, seed: int) -> Schedule:
@@ -73,21 +65,17 @@ class _Built(WeightedStrategy[Any]):
 
 
 class FaultDrawer:
-    """Draws faults of these `kinds` from the nemeses.  If `holds_messages`, a chain may replace its partitions with `Hold`."""
+    """Draws faults of these `kinds` from the nemeses.  If `holds_messages`, the director may use `Hold` for a partition."""
 
     def __init__(self, scenario: type[Scenario], mutant: str | None, kinds: Sequence[Kind], *, holds_messages: bool) -> None:
         self._holds_messages = holds_messages
         self._scenario = scenario
         self._mutant = mutant
-        self._kinds = list(kinds)
+        self.kinds = list(kinds)
 
     def steps(self) -> st.SearchStrategy[Step]:
         """Return a strategy for one fault, which usually waits for an injection point."""
         return _Built(self._draw_step)
-
-    def chains(self, operations: Mapping[str, OperationSpec], drawer: KeyDrawer) -> st.SearchStrategy[list[Action]]:
-        """Return a strategy for one chain of faults, and the calls of `operations` that cause its events.  Times count from 0."""
-        return _Built(partial(self._draw_chain, operations, drawer))
 
     def backgrounds(self, nemeses: Sequence[Nemesis]) -> st.SearchStrategy[dict[str, Fault]]:
         """Return a strategy for the faults of some of these built-in background nemeses, by the name of each."""
@@ -96,7 +84,7 @@ class FaultDrawer:
     def _draw_background(
         self, nemeses: Sequence[Nemesis], draw: Callable[..., Any], draw_boolean: Callable[[float], bool]
     ) -> dict[str, Fault]:
-        ctx = self._make_context(draw(SEEDS))
+        ctx = self.make_context(draw(SEEDS))
         background = {}
         for nemesis in nemeses:
             for action in nemesis(ctx) or ():
@@ -106,8 +94,8 @@ class FaultDrawer:
         return background
 
     def _draw_step(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Step:
-        ctx = self._make_context(draw(SEEDS))
-        ctx.swarm.faults = self._kinds
+        ctx = self.make_context(draw(SEEDS))
+        ctx.swarm.faults = self.kinds
         ctx.swarm.span = inf  # so that a fault is sure to come
         action = next(each for each in poisson(ctx) or () if isinstance(each, Inject))
         if draw_boolean(AFTER_READ_BACK):
@@ -116,32 +104,7 @@ class FaultDrawer:
             action = last
         return action.fault, action.boundary
 
-    def _draw_chain(
-        self, operations: Mapping[str, OperationSpec], drawer: KeyDrawer, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]
-    ) -> list[Action]:
-        ctx = self._make_context(draw(SEEDS))
-        actions = list(_take_first_chain(chains(ctx) or ()))
-        if self._holds_messages and draw_boolean(HELD):
-            actions = list(held_messages(ctx, actions) or actions)
-        injections = [each for each in actions if isinstance(each, Inject) and draw_boolean(KEPT)]
-        calls = [each for each in actions if isinstance(each, Call)]
-        # One number for all calls shrinks in a few runs.  Deleting a single call would usually move the events that the faults wait for.
-        count = draw(st.integers(0, MOST_CALLS))
-
-        def adopt(drawn: Iterable[Call]) -> tuple[Call, ...]:
-            allowed = [call for call in drawn if call.operation in operations]
-            return tuple(_continue_workload(call, operations[call.operation], drawer, ctx.random) for call in allowed)
-
-        steady = adopt(calls[:count])
-        chain: list[Action] = []
-        for action in injections:
-            trigger = action.boundary
-            assert isinstance(trigger, Trigger)
-            following = trigger.calls if trigger.calls and draw_boolean(KEPT) else ()
-            chain.append(replace(action, boundary=replace(trigger, calls=adopt(following))))
-        return [*chain, *steady]
-
-    def _make_context(self, seed: int) -> Context:
+    def make_context(self, seed: int) -> Context:
         """Return a context whose header is dropped.  The cluster's own budget decides whether a fault strikes."""
         ctx = Context(
             calibrate(self._scenario),
@@ -153,27 +116,6 @@ class FaultDrawer:
             selects=lambda _key, _count: False,
             arguments=draw_argument,
         )
-        ctx.kinds = self._kinds
+        ctx.kinds = self.kinds
+        ctx.adds_faults = self._holds_messages
         return ctx
-
-
-def _take_first_chain(actions: Iterable[Action]) -> Iterator[Action]:
-    """Yield the actions before the second chain, with times from 0.  All faults of one chain are queued at the same time."""
-    start = None
-    for action in actions:
-        start = action.at if start is None else start
-        at = round(action.at - start, 4)
-        if isinstance(action, Inject) and at > 0:
-            return
-        yield replace(action, at=at)
-
-
-def _continue_workload(call: Call, spec: OperationSpec, drawer: KeyDrawer, random: Random) -> Call:
-    """Return the call with keys that follow those of the earlier steps.  The cluster fills in its `unique` arguments."""
-    arguments = {}
-    for name, description in spec.arguments.items():
-        if description is any_key:
-            arguments[name] = drawer.draw(spec, name, random, None)
-        elif not isinstance(description, Unique):
-            arguments[name] = call.arguments[name]
-    return replace(call, arguments=arguments)

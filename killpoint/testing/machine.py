@@ -16,7 +16,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
 
 from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import reference_to
-from ..explore.generate import Generated, check_nemesis
+from ..explore.generate import Generated, calibrate, check_nemesis
 from ..explore.nemeses.base import NemesisLike
 from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
@@ -168,7 +168,7 @@ class BaseMachine(RuleBasedStateMachine):
         """Count the run and remember it if it failed."""
         state = self._machine_run
         if isinstance(run, Record):
-            run = msgspec.structs.replace(run, nemeses=self._nemeses)
+            run = msgspec.structs.replace(run, nemeses=self._nemeses, failover=calibrate(self.scenario).report_failover())
             if currently_in_test_context():
                 for name in events_of(run):
                     event(name)
@@ -269,7 +269,7 @@ class ScenarioMachine(BaseMachine):
     @initialize(schedule=st.runner().flatmap(_draw_schedule))  # type: ignore[untyped-decorator, unused-ignore]
     def begin(self, schedule: _Drawn) -> None:
         """Start the cluster under a generated schedule."""
-        drawn, self._nemeses = schedule.generated
+        drawn, self._nemeses, _ = schedule.generated
         self._actions: deque[Action] = deque(drawn.actions)
         self._delay = 0.0
         self._open(Cluster.from_schedule(self.scenario, drawn.replace(actions=())), simplest=schedule.simplest)

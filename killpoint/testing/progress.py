@@ -8,6 +8,7 @@ from collections.abc import Iterator
 
 from ..explore.campaign.coverage import Novelty
 from ..report.campaigns.checked import describe_judged
+from ..report.campaigns.failover import describe_failover
 from ..report.campaigns.stats import Tally
 from ..report.failures.shared_state import describe_shared_state
 from ..report.formatting import format_count
@@ -77,6 +78,7 @@ class Progress:
             idle.append(self._describe_shortfall())
         notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
+        notes["failover"] = describe_failover(tally.failover)
         notes["background"] = tally.describe_background(self._background_switch)
         notes["shared"] = "".join(describe_shared_state(tally.shared_state))
         if not failed:

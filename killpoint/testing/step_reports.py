@@ -9,6 +9,7 @@ from ..explore.campaign.loop import pin_failure
 from ..explore.explain.failure import explain_failure
 from ..explore.findings.finding import format_saved_notice
 from ..explore.findings.regressions import SavedFailure
+from ..explore.nemeses.default import DIRECTED
 from ..explore.storage.schedule_files import UNSHRUNK, file_name, write_failure
 from ..explore.support.options import ExploreOptions
 from ..report.formatting import clean
@@ -52,14 +53,14 @@ class FirstFailure:
 def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) -> BaseException:
     """Save and describe a failing example.
 
-    Hypothesis cannot take a chain or the noise apart.  If `shrinks` and a property has failed, Killpoint's shrinker does that afterwards.
+    Hypothesis cannot take hand-overs, triggers or the noise apart.  If `shrinks` and a property has failed, Killpoint's shrinker does.
     """
     error, run = failure.error, failure.run
     notes = {STEPS: failure.steps} if failure.steps else {}
     if not isinstance(run, Record):
         name = file_name(reporter.name, f"{crc32(failure.steps.encode()):08x}")
     else:
-        is_reducible = run.pinned is not None or bool(run.schedule.noise)
+        is_reducible = run.pinned is not None or bool(run.schedule.noise) or DIRECTED in run.nemeses
         run = pin_failure(run, reporter.scenario)
         if shrinks and is_reducible and isinstance(error, PropertyFailedError):
             finding = reporter.shrink(run, file_notes=notes)

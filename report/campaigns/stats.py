@@ -20,12 +20,13 @@ import msgspec
 from ...properties.history import Complete, Invoke, Observe, Outcome
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
-from ...sim.record import Handling, KeyUse, Record
+from ...sim.record import FailoverTime, Handling, KeyUse, Record
 from ...sim.recording import list_last_output
 from ...sim.schedule import READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, describe_refusals, label_call_error, label_error
 from .checked import describe_idle, describe_unmet
+from .failover import list_failover_warnings
 from .key_use import describe_key_use, describe_unreadable
 from .threaded_code import describe_unpreempted
 
@@ -116,6 +117,7 @@ class Tally(msgspec.Struct):
     unreadable_runs: int = 0
     first_unreadable: str = ""
     mix: list[str] | None = None
+    failover: FailoverTime | None = None
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -209,6 +211,7 @@ class Tally(msgspec.Struct):
         self.shared_state = list(dict.fromkeys([*self.shared_state, *record.statistics.shared_state]))
         for name in record.statistics.servers:
             _count(self.servers, name, name not in record.statistics.unused_servers)
+        self.failover = self.failover or record.failover
         for name in record.nemeses:
             _count(self.nemeses, name)
         for name, held in record.statistics.conditions.items():
@@ -266,6 +269,7 @@ class Tally(msgspec.Struct):
         self.key_use = self.key_use.add(other.key_use)
         self.unreadable_runs += other.unreadable_runs
         self.first_unreadable = self.first_unreadable or other.first_unreadable
+        self.failover = self.failover or other.failover
         if self.mix is None:
             self.mix = other.mix
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
@@ -381,6 +385,7 @@ class Tally(msgspec.Struct):
                     found.append(f"No {function} was ok{f' of {tried:,}' if tried else ': it was never called'}.")
         if not cut_short or any(outcomes.get("ok") for outcomes in self.operations.values()):
             found += self.unused_servers
+        found += list_failover_warnings(self.failover)
         for aim, number in self.aims.items():
             if not number and self.schedules > SOON and aim.removeprefix("kill point ") not in self.boundaries:
                 found.append(f"The scenario names the {aim}, but no host ever reported it.  Check the spelling.")

@@ -15,6 +15,7 @@ from ..failures.shared_state import describe_shared_state
 from ..formatting import clean, format_count
 from ..handled import describe_errors
 from .checked import describe_judged
+from .failover import describe_failover
 from .stats import NO_PHASE, Tally
 
 __all__ = ["short_summary", "summary_table"]
@@ -146,7 +147,13 @@ def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
     colour = "red" if tally.status is Status.INVALID else "yellow"
     background = tally.describe_background("--faults KINDS or --nemesis NAMES")
-    notes = (background, *describe_errors(tally.errors), *tally.unpreempted, *describe_shared_state(tally.shared_state))
+    notes = (
+        describe_failover(tally.failover),
+        background,
+        *describe_errors(tally.errors),
+        *tally.unpreempted,
+        *describe_shared_state(tally.shared_state),
+    )
     lines: list[RenderableType] = [Text(line) for line in notes if line]
     lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
     lines += [Text(line) for line in tally.call_error_lines]

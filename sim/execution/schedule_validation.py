@@ -11,6 +11,7 @@ from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING
 
 from ..fault import ANY
+from ..faults.partition import Partition
 from ..faults.scripted import Split
 from ..schedule import READ_BACK, Action, Call, CollectionNoise, MessageNoise, Override, Schedule, TcpNoise, Trigger
 
@@ -82,6 +83,9 @@ def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, 
     for host in action.fault.hosts if isinstance(action.fault, Split) else ():
         if host not in (*scenario.hosts, *scenario.spares):
             yield f"there is no host {host!r}{_list_choices(scenario.hosts)}"
+    if isinstance(action.fault, Partition):
+        for names, known in ((action.fault.companions, hosts), (action.fault.lost_clients, scenario.client_names())):
+            yield from (f"a partition cannot place {name!r}{_list_choices(dict.fromkeys(known))}" for name in names if name not in known)
     if action.boundary is not None and not isinstance(action.boundary, Trigger) and scenario.killpoints:
         events = dict.fromkeys(("send", "deliver", "disk", *scenario.killpoints))
         if action.boundary.event not in (*events, READ_BACK) and not action.boundary.event.startswith("disk:"):

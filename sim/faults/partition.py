@@ -60,6 +60,11 @@ class _Cut(Fault, frozen=True, kw_only=True):
         """Return the names of the selected groups of hosts."""
         return tuple(group for group in GROUPS if getattr(self, group))
 
+    def separates(self, clients: Sequence[str]) -> bool:
+        """Return True if any of the `clients` loses a link."""
+        placed = (*getattr(self, "companions", ()), *getattr(self, "lost_clients", ()))
+        return self.clients or any(name in clients for name in placed)
+
     def _describe_groups(self) -> str:
         """Return a suffix such as ` from outsiders and clients`, or "" if only links within the system are cut."""
         if self.groups() == ("system",):
@@ -71,12 +76,17 @@ class _Cut(Fault, frozen=True, kw_only=True):
         links, inside = _links(shape, world.system, name)
         if not self.system:
             links = []
+        others = self._list_others(world)
+        return _Links((*links, *_between(shape, inside, others)), tuple(inside), external=bool(others))
+
+    def _list_others(self, world: World) -> list[str]:
+        """Return the selected hosts outside the system."""
         others: list[str] = []
         if self.outsiders:
             others += [machine.name for machine in world.machines.values() if machine.role == "outsider"]
         if self.clients:
             others += world.clients
-        return _Links((*links, *_between(shape, inside, others)), tuple(inside), external=bool(others))
+        return others
 
 
 class Partition(_Cut, frozen=True):
@@ -92,11 +102,16 @@ class Partition(_Cut, frozen=True):
 
     The rest consists of the other system hosts if `system` is true, the outsiders if `outsiders` is true, and the clients if `clients`
     is true.  `bridge` and `majorities-ring` cut only links within the system.
+
+    With `isolate`, two more fields place single hosts.  `companions` are the hosts and clients on the target's side, which reach only
+    that side.  `lost_clients` reach only the other side.
     """
 
     tags: ClassVar[Collection[str]] = ("halt", "cut")
     target: str
     shape: str = "isolate"
+    companions: tuple[str, ...] = ()
+    lost_clients: tuple[str, ...] = ()
 
     def __post_init__(self) -> None:
         super().__post_init__()
@@ -104,6 +119,10 @@ class Partition(_Cut, frozen=True):
             raise ValueError(f"{self.shape!r} is not a partition shape; use {', '.join(SHAPES[:-1])} or {SHAPES[-1]}")
         if self.shape in ("bridge", "majorities-ring") and (self.outsiders or self.clients):
             raise ValueError(f"the shape {self.shape} cuts only links within the system; use isolate to cut off outsiders or clients")
+        if self.shape != "isolate" and (self.companions or self.lost_clients):
+            raise ValueError(f"the shape {self.shape} takes neither companions nor lost_clients; use isolate")
+        if isinstance(self.companions, str) or isinstance(self.lost_clients, str):
+            raise ValueError('companions and lost_clients are tuples of names, such as ("c1",)')  # noqa: TRY004  # as for other fields
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
@@ -114,7 +133,18 @@ class Partition(_Cut, frozen=True):
 
     def describe(self) -> str:
         """Return a description such as `partition n1 isolate` or `partition n1 isolate from clients`."""
-        return f"{self.kind()} {self.target} {self.shape}{self._describe_groups()}"
+        text = f"{self.kind()} {' '.join([self.target, *self.companions])} {self.shape}{self._describe_groups()}"
+        return f"{text}, also from {' '.join(self.lost_clients)}" if self.lost_clients else text
+
+    def _plan(self, world: World, shape: str, name: str) -> _Links:
+        if not self.companions and not self.lost_clients:
+            return super()._plan(world, shape, name)
+        side = [host for host in dict.fromkeys((name, *self.companions)) if host in world.machines]
+        inside = [host for host in side if host in world.system]
+        rest = [host for host in world.system if host not in side] if self.system else []
+        others = [host for host in dict.fromkeys((*self._list_others(world), *self.lost_clients)) if host in world.machines]
+        others = [host for host in others if host not in (*side, *rest)]
+        return _Links((*_between(shape, side, rest), *_between(shape, inside, others)), tuple(inside), external=bool(others))
 
     def strike(self, world: World) -> FaultOutcome:
         """Cut the links for `duration` seconds."""

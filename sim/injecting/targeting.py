@@ -89,6 +89,8 @@ class Targeting(Generic[_Machine]):
         """Stops a simulated thread at the injection point where its host was killed or paused."""
         self.watcher: Callable[[_Machine, str, str, object], Callable[[], None] | None] | None = None
         """Sees each boundary with its peer and message, and may return a function that injects a fault there."""
+        self.observer: Callable[[_Machine, str, str, object], None] | None = None
+        """Sees each boundary just before the armed faults count it, so it can arm a fault for that very boundary."""
 
     def resolve(self, target: str) -> _Machine | None:
         """Return the live machine that a host name or a role such as `leader` refers to, or None.
@@ -124,6 +126,11 @@ class Targeting(Generic[_Machine]):
         if self.watcher is not None and (strike := self.watcher(machine, events[-1], peer, body)) is not None:
             self._strike(machine, strike, events[0])
             return
+        if self.observer is not None:
+            try:
+                self.observer(machine, events[-1], peer, body)
+            except Exception as error:  # noqa: BLE001  # it must not reach the host's code
+                self.world.fail(error)
         ready: ArmedFault | None = None
         if UNSYNCED in machine.armed and any(armed.counts(machine) for armed in machine.armed[UNSYNCED]) and self.has_unsynced(machine):
             events = (*events, UNSYNCED)

@@ -6,7 +6,6 @@ from killpoint.explore.nemeses.default import ONE_IN
 
 
 @pytest.fixture
-def without_chains(monkeypatch):
+def without_director(monkeypatch):
     """Leave all schedules of the default mix to the nemeses that place faults by time."""
-    for key in ("chains", "other chains", "stop writing", "read again"):
-        monkeypatch.setitem(ONE_IN, key, 10**9)
+    monkeypatch.setitem(ONE_IN, "hand-overs", 0)

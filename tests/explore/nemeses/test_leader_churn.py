@@ -69,14 +69,14 @@ def test_calibration_finds_the_points_during_and_after_a_failover() -> None:
     assert "raft-after-commit" in {crossing.event for crossing in known.after}
 
 
-@pytest.mark.usefixtures("without_chains")
+@pytest.mark.usefixtures("without_director")
 def test_many_schedules_replace_leaders_again_and_again() -> None:
     schedules = [generate(CivicTrust, 3, number) for number in range(200)]
     blows = [[a.fault for a in one.actions if isinstance(a, Inject) and a.at > 0] for one in schedules]  # without the background faults
     assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 7
 
 
-@pytest.mark.usefixtures("without_chains")
+@pytest.mark.usefixtures("without_director")
 def test_some_schedules_disturb_the_leader_once_and_then_only_call(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setitem(ONE_IN, "once", 3)
     single = 0

@@ -129,7 +129,7 @@ class Killed(Tickets):
     faults = faults.kills()
 
 
-@pytest.mark.usefixtures("without_chains")
+@pytest.mark.usefixtures("without_director")
 def test_the_nemesis_needs_a_leader_that_can_be_paused(monkeypatch: pytest.MonkeyPatch) -> None:
     before = [generate(Killed, 1, number) for number in range(10)]
     monkeypatch.setitem(ONE_IN, "sleep", 1)

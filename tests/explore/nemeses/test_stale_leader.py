@@ -125,7 +125,7 @@ def rivalries(scenario, examples):
     return (generate(scenario, 0, number, nemesis="stale-leader") for number in range(examples))
 
 
-@pytest.mark.usefixtures("without_chains")
+@pytest.mark.usefixtures("without_director")
 def test_planned_calls_mostly_share_a_key_and_the_network_is_not_slow():
     keys = []
     for schedule in rivalries(Replicated, 30):

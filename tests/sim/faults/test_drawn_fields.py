@@ -22,6 +22,8 @@ FIXED = {
     "out-of-memory": {"duration"},
     "bit-rot": {"duration", "file"},
     "truncated-file": {"duration", "file"},
+    # The director draws these, because they depend on the run.
+    "partition": {"companions", "lost_clients"},
     # The scenario promises these values to its programs, through the arguments of the mix.
     "cancellation": {"duration", "handler"},
     "graceful-stop": {"grace"},

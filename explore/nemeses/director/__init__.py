@@ -1,0 +1,15 @@
+"""The director: a nemesis that draws its actions while the run proceeds.
+
+Most deep bugs share one shape.  A bare majority does very little, the excluded host returns, and the one shared host restarts.  A schedule
+that is drawn beforehand meets each of these relations only by chance.  The director watches the run, so it meets them on purpose.
+
+| module | job |
+| --- | --- |
+| `phases` | the order of hand-overs, reads and writes |
+| `hand_overs`, `allowed_faults` | which hosts are excluded and restarted, and by which faults |
+| `calls` | operations, keys and outcomes |
+| `steps`, `interruptions` | the steps of an unknown protocol, and faults between them |
+| `style` | the probabilities of one run |
+| `live_run` | recording all that as ordinary actions |
+| `nemesis` | the entry points |
+"""

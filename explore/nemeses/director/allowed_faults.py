@@ -1,0 +1,100 @@
+"""Draw faults for chosen hosts, within what the scenario's mix allows.
+
+A mix is a list of functions, so its limits are found by sampling.  A mix that never kills a certain host, or never cuts a client off,
+stands for a system that does not promise to survive that.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from functools import lru_cache
+from random import Random
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ....sim.fault import Cast, Fault, draw_from_mix
+from ....sim.faults import Partition
+from ..kinds import Kind, tags_of
+
+__all__ = ["AllowedFaults", "list_examples"]
+
+_SAMPLES = 30
+"""The faults that are drawn from an entry of the mix for each host."""
+
+
+class _Limits(NamedTuple):
+    """What one entry of a mix draws.  `hosts` are the system hosts that it can hit alone."""
+
+    tags: frozenset[str]
+    hosts: tuple[str, ...]
+    splits: bool
+    cuts_clients: bool
+    cuts_outsiders: bool
+    examples: tuple[Fault, ...]
+
+
+@lru_cache(maxsize=256)
+def _find_limits(kind: Kind, cast: Cast) -> _Limits:
+    random = Random(0)
+    samples = [draw_from_mix(kind, random, cast) for _ in range(_SAMPLES * len(cast.hosts))]
+    targets = {getattr(fault, "target", None) for fault in samples}
+    hosts = tuple(host for host in cast.hosts if host in targets)
+    cuts = [fault for fault in samples if isinstance(fault, Partition)]
+    splits = any(cut.system and cut.shape in ("isolate", "halves") for cut in cuts)
+    examples = tuple({fault.kind(): fault for fault in samples}.values())
+    return _Limits(tags_of(kind, cast), hosts, splits, any(cut.clients for cut in cuts), any(cut.outsiders for cut in cuts), examples)
+
+
+def list_examples(kinds: Sequence[Kind], cast: Cast) -> list[Fault]:
+    """Return a fault of each kind that these entries of a mix draw."""
+    return [fault for kind in kinds for fault in _find_limits(kind, cast).examples]
+
+
+class AllowedFaults:
+    """The entries `kinds` of a scenario's mix."""
+
+    def __init__(self, kinds: Sequence[Kind], cast: Cast, random: Random) -> None:
+        self._cast = cast
+        self._random = random
+        self._entries = [(kind, _find_limits(kind, cast)) for kind in kinds]
+        self.cuts_clients = any(limits.cuts_clients for _, limits in self._entries)
+        self.cuts_outsiders = any(limits.cuts_outsiders for _, limits in self._entries)
+
+    def can_split(self, hosts: Sequence[str]) -> bool:
+        """Return True if these hosts may be cut off from the others in both directions."""
+        return any(limits.splits and set(hosts) <= set(limits.hosts) for _, limits in self._entries)
+
+    def draw_for(self, host: str, tag: str, duration: float) -> Fault | None:
+        """Draw a fault with a tag, or of a kind, that hits one host.  Return None if the mix has none."""
+        kinds = [kind for kind, limits in self._entries if host in limits.hosts and (tag == kind[0] or tag in limits.tags)]
+        fault = self._draw(kinds)
+        if fault is None or not hasattr(fault, "target"):
+            return None
+        return replace(fault, target=host, duration=duration)
+
+    def draw_theft(self) -> Fault | None:
+        """Draw the theft of a key, if the mix has one."""
+        return self._draw([kind for kind, limits in self._entries if "theft" in limits.tags])
+
+    def draw_other(self, preferred: str) -> Fault | None:
+        """Draw a fault that neither excludes nor restarts a chosen host, such as a clock jump.  It usually hits the preferred host."""
+        others = [(kind, limits) for kind, limits in self._entries if _is_other(limits)]
+        if not others:
+            return None
+        kind, limits = self._random.choice(others)
+        fault = draw_from_mix(kind, self._random, self._cast)
+        if preferred in limits.hosts and hasattr(fault, "target") and self._random.random() < 0.6:
+            return replace(fault, target=preferred)
+        return fault
+
+    def _draw(self, kinds: Sequence[Kind]) -> Fault | None:
+        if not kinds:
+            return None
+        return draw_from_mix(self._random.choice(kinds), self._random, self._cast)
+
+
+def _is_other(limits: _Limits) -> bool:
+    if "theft" in limits.tags:
+        return False
+    return not limits.hosts or limits.tags.isdisjoint(("crash", "halt", "cut"))

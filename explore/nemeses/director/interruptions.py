@@ -1,0 +1,68 @@
+"""Choose the step at which an election or a write is interrupted, by a crash or by the next hand-over."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from random import Random
+
+from ....sim.schedule import Boundary
+from .steps import Stage
+from .style import Style
+
+__all__ = ["Interruptions"]
+
+_MOST = 16
+"""The latest step or effect that is drawn.  A longer stage mostly repeats itself."""
+
+
+class Interruptions:
+    """Plans the interruptions of one sort of stage.  It learns their lengths from those that have run to their end."""
+
+    def __init__(self, random: Random, style: Style, crash_at: Callable[[Boundary], None], *, elects: bool) -> None:
+        self._random = random
+        self._style = style
+        self._crash_at = crash_at
+        self._elects = elects
+        self._completed = [Stage(steps=5, effects=6, syncs=3)]
+
+    def learn(self, stage: Stage) -> None:
+        """Remember the length of a stage that has just ended."""
+        stage.on_effect = None
+        if stage.steps > 1:
+            self._completed.append(Stage(stage.steps, stage.effects, stage.syncs))
+
+    def plan(self, stage: Stage) -> Callable[[], bool]:
+        """Perhaps arm a crash in a stage that is beginning.  Return the condition on which the next hand-over comes early."""
+        random = self._random
+        usual = random.choice(self._completed)
+        if random.random() < self._style.crash * (0.5 if self._elects else 1.0):
+            has_crashed = self._arm_crash(stage, usual)
+            if random.random() < 0.5:
+                return has_crashed
+        if random.random() >= self._style.interrupt:
+            return bool
+        if self._elects and random.random() < 0.5:
+            further = random.choice([0, 0, 0, 1, 2])
+            return lambda: stage.elected_at is not None and stage.steps >= stage.elected_at + further
+        step = self._draw_ordinal(usual.steps)
+        return lambda: stage.steps >= step
+
+    def _arm_crash(self, stage: Stage, usual: Stage) -> Callable[[], bool]:
+        """Crash the host of a drawn effect.  Return a condition that holds at the crash, or a few steps later."""
+        counts_syncs = usual.syncs > 0 and self._random.random() < 0.5
+        ordinal = self._draw_ordinal(usual.syncs if counts_syncs else usual.effects)
+        further = self._random.choice([0, 2])
+        crashed_at: int | None = None
+
+        def crash_if_due(boundary: Boundary) -> None:
+            nonlocal crashed_at
+            count = stage.syncs if counts_syncs else stage.effects
+            if count == ordinal:
+                stage.on_effect, crashed_at = None, stage.steps
+                self._crash_at(boundary)
+
+        stage.on_effect = crash_if_due
+        return lambda: crashed_at is not None and stage.steps >= crashed_at + further
+
+    def _draw_ordinal(self, length: int) -> int:
+        return self._random.randint(1, min(max(length, 1), _MOST))

@@ -1,0 +1,107 @@
+"""Add actions to a run in progress, in such a way that its schedule repeats it exactly."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Callable, Iterable
+from math import inf
+
+from msgspec.structs import replace
+
+from ....sim.fault import Fault
+from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss
+from ....sim.schedule import Action, Boundary, Call, Inject
+from ....sim.session import Session
+
+__all__ = ["LiveRun"]
+
+_DIGITS = 5
+_TICK = 10.0**-_DIGITS
+"""The least seconds between an event and the action that reacts to it.  A replay applies an action before the events of its instant."""
+
+_OPEN_ENDED = (CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss)
+"""The kinds that use their duration only to schedule their end, so that it can be decided later."""
+_UNDECIDED = 1e8
+"""The duration of a fault whose end is not decided yet."""
+
+
+class LiveRun:
+    """A session that takes at most `most_actions` further actions, none of them after the virtual time `until`.
+
+    `planned` holds actions that were drawn beforehand, in order of time.  They are applied while the run waits.
+    """
+
+    def __init__(self, session: Session, most_actions: int, until: float = inf, planned: Iterable[Action] = ()) -> None:
+        self.session = session
+        self.world = session.world
+        self._most_actions = session.applied + most_actions
+        self._until = until
+        self._planned = deque(planned)
+        self._open: list[int] = []
+
+    @property
+    def is_over(self) -> bool:
+        """True if the run takes no more actions."""
+        return self.world.stopped or self.session.applied >= self._most_actions or self.world.now + 2 * _TICK > self._until
+
+    def wait(self, seconds: float, until: Callable[[], bool] = bool) -> None:
+        """Process events for `seconds`, or until a condition holds."""
+        world = self.world
+        deadline = min(world.now + seconds, self._until)
+        while self._planned and self._planned[0].at <= deadline + _TICK and not self.is_over:
+            if world.run_until(until, within=self._planned[0].at - _TICK - world.now):
+                return
+            self._apply(self._planned.popleft())
+        if not self.is_over:
+            world.run_until(until, within=deadline - world.now)
+
+    def call(self, call: Call) -> None:
+        """Start a call now."""
+        self._apply(call)
+
+    def inject(self, fault: Fault) -> None:
+        """Inject a fault now.  It ends after its duration."""
+        self._apply(Inject(self.world.now, fault))
+
+    def inject_here(self, fault: Fault, boundary: Boundary) -> None:
+        """Inject a fault at the boundary that a host is reaching.  Its ordinal counts the host's hits in this instant."""
+        if not self.is_over:
+            self.session.apply_at_hit(Inject(self.world.now, fault, boundary))
+
+    def begin(self, fault: Fault) -> int | None:
+        """Inject a fault that lasts until `end` is called with the result.  Return None if it ends after its own duration instead."""
+        if type(fault) not in _OPEN_ENDED:
+            self.inject(fault)
+            return None
+        number = self._apply(Inject(self.world.now, replace(fault, duration=_UNDECIDED)))
+        if number is not None:
+            self._open.append(number)
+        return number
+
+    def end(self, numbers: Iterable[int | None], after: float = 0.0) -> None:
+        """End faults of `begin` after some seconds.  With 0, they have ended when this method returns."""
+        time = self._next_time()
+        for number in numbers:
+            if number is not None and number in self._open:
+                self._open.remove(number)
+                self.session.set_duration(number, round(time + after - self.session.schedule.actions[number].at, _DIGITS))
+        self.world.run_to(time + _TICK / 4)
+
+    def close(self, after: float) -> None:
+        """Let all faults of `begin` end after some seconds."""
+        self.end(list(self._open), after)
+
+    def _next_time(self) -> float:
+        return round(self.world.now + _TICK, _DIGITS)
+
+    def _apply(self, action: Action) -> int | None:
+        """Apply an action at the next tick.  Return its position, or None if the run is over."""
+        if self.is_over:
+            return None
+        time = self._next_time()
+        self.world.run_to(time)  # a fault at a boundary before that time must get the earlier position
+        number = self.session.applied
+        if self.is_over:
+            return None
+        self.session.apply(replace(action, at=time))
+        return number

@@ -1,0 +1,86 @@
+"""The entry points of the director: two nemeses, and the rule of `ClusterMachine`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+
+from ....sim.noise import LATENCY
+from ....sim.scenario import OperationSpec
+from ....sim.schedule import Action, Inject, Noise
+from ....sim.session import Session, run_with
+from ...calibration import log_uniform
+from ...inspection.cost import is_expensive
+from ..base import built_in
+from ..context import MAX_ACTIONS, Context
+from ..swarm import SLOW_NETWORK
+from .allowed_faults import list_examples
+from .live_run import LiveRun
+from .phases import Director
+from .style import Style, draw_style
+
+__all__ = ["chains", "hand_overs", "play_phases"]
+
+PHASES, EXPENSIVE_PHASES = 24, 6
+_PHASE_UNITS = 2.5
+"""A generous estimate of the length of a phase, in failover times."""
+
+
+@built_in("faults and operations")
+def hand_overs(ctx: Context) -> Sequence[Action] | None:
+    """Watch the run, and pass the work from one bare majority to the next."""
+    return _direct(ctx, _draw_style(ctx))
+
+
+@built_in("faults and operations")
+def chains(ctx: Context) -> Sequence[Action] | None:
+    """Play hand-overs in which most faults strike while the system still reacts to the one before."""
+    return _direct(ctx, _draw_style(ctx)._replace(interrupt=0.6, crash=0.6, rest=0.0))
+
+
+def play_phases(ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
+    """Direct some phases of a run that has begun already, with calls of these `operations`."""
+    Director(ctx, LiveRun(session, MAX_ACTIONS), operations, _draw_style(ctx), _draw_unit(ctx)).play(phases)
+
+
+def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
+    """Run a whole schedule, and return its actions.  Its header and its record are left in the context."""
+    if not ctx.kinds or not ctx.has_calls or ctx.calibrating:
+        return None
+    scenario = ctx.scenario.mutant(ctx.header.mutant)
+    if not scenario.survives() or ctx.random.random() < (0.4 if scenario.liveness else 0.8):
+        ctx.unlimited()
+    _reduce_noise(ctx)
+    unit = _draw_unit(ctx)
+    phases = EXPENSIVE_PHASES if is_expensive(scenario) else PHASES
+    until = scenario._duration() or inf
+    ctx.swarm.start, ctx.swarm.span = 0.0, min(phases * _PHASE_UNITS * unit, until)
+    background = ctx.draw_backgrounds()
+    ctx.calls.collect_examples()
+
+    def play(session: Session) -> None:
+        run = LiveRun(session, MAX_ACTIONS, until, background)
+        Director(ctx, run, session.operations, style, unit).play(phases)
+        session.end_faults_at(round(session.now + 2 * unit, 4))
+
+    examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
+    ctx.record = run_with(play, ctx.header, ctx.scenario, examples)
+    ctx.header = ctx.record.schedule.replace(actions=())
+    return ctx.record.schedule.actions
+
+
+def _draw_style(ctx: Context) -> Style:
+    return draw_style(ctx.random, has_leader=ctx.election_seconds is not None, is_expensive=is_expensive(ctx.scenario))
+
+
+def _draw_unit(ctx: Context) -> float:
+    unit = ctx.election_seconds or log_uniform(ctx.random, 0.1, max(0.6, ctx.scenario.calm / 4))
+    return max(unit, 15 * LATENCY)
+
+
+def _reduce_noise(ctx: Context) -> None:
+    """Remove the noise of most runs.  It blurs the steps of the protocol, and multiplies the cost of a message."""
+    if ctx.random.random() < 0.9 or ctx.header.noise.latency >= SLOW_NETWORK:
+        ctx.header = ctx.header.replace(noise=Noise(), overrides=())
+        ctx.set_noise(latency=ctx.random.choice([0.0, 0.0, 0.2]))
+    ctx.set_noise(threads=0.0)

@@ -1,0 +1,29 @@
+"""Describe the failover time by which a search has scaled its faults."""
+
+from __future__ import annotations
+
+from ...sim.record import FailoverTime
+from ..formatting import clean
+
+__all__ = ["describe_failover", "list_failover_warnings"]
+
+
+def describe_failover(failover: FailoverTime | None) -> str:
+    """Return one line for a summary, or "" if nothing was measured."""
+    if failover is None:
+        return ""
+    if failover.seconds is not None:
+        killed = clean(failover.role, 40) or "busiest host"
+        return f"Failover takes {failover.seconds:.3g} s after the {killed} is killed.  Faults are scaled to that time."
+    if failover.role:
+        return f"No failover was measured: there was no single {clean(failover.role, 40)}, or no host replaced it."
+    return "No failover was measured: after a kill, calls succeeded at once or not at all."
+
+
+def list_failover_warnings(failover: FailoverTime | None) -> list[str]:
+    """Return a warning if the recovery phase is too short for a failover."""
+    if failover is None or failover.seconds is None or failover.seconds < failover.calm:
+        return []
+    return [
+        f"The final operations begin after {failover.calm:g} s of recovery, before a failover ends.  Set `calm = {3 * failover.seconds:.3g}`."
+    ]
