@@ -1,6 +1,7 @@
 """The examples give the results that their docstrings and docs/explanation/bugs-found.md describe.
 
 The tests of old releases need the folder of `pip install --target DIR -r examples/bugs/requirements.txt` in KILLPOINT_OLD_PACKAGES.
+Install examples/bugs/raft-requirements.txt there too, with `--no-deps`.
 """
 
 import json
@@ -44,6 +45,15 @@ SCHEDULES = {
     "redis-cancellation.json": "a read returned 'OK'",
 }
 
+RAFT_SCHEDULES = {
+    "consensual-latency.json": "AssertionError: broadcast time",
+    "consensual-old-term.json": "Agreement(decided) fails",
+    "consensual-rejected-vote.json": "object has no attribute 'new'",
+    "oxidedb-power-loss.json": "a get returned None",
+    "raftos-missing-write.json": "a get returned None",
+    "raftos-request-id.json": "KeyError: 'request_id'",
+}
+
 
 def run_python(*arguments, packages=None):
     paths = [path for path in (packages, os.environ.get("PYTHONPATH")) if path]
@@ -85,6 +95,20 @@ def test_the_old_release_fails(schedule, old_packages):
 @pytest.mark.parametrize("schedule", SCHEDULES)
 def test_the_current_release_passes(schedule):
     code, output = run_killpoint("replay", f"examples/schedules/{schedule}")
+    assert code == 0, output
+
+
+@pytest.mark.parametrize("schedule", RAFT_SCHEDULES)
+def test_the_raft_library_fails(schedule, old_packages):
+    code, output = run_killpoint("replay", f"examples/schedules/{schedule}", packages=old_packages)
+    assert code == 1, output
+    assert RAFT_SCHEDULES[schedule] in output
+
+
+def test_oxidedb_passes_without_power_losses(old_packages, tmp_path):
+    code, output = run_killpoint(
+        "explore", "examples/bugs/oxidedb_store.py:Store", "--examples=2", f"--out={tmp_path}", packages=old_packages
+    )
     assert code == 0, output
 
 
