@@ -372,11 +372,13 @@ class _ModeMonitor:
     """Each node's latest `mode` observation since its last start."""
     nodes: set[str] = field(default_factory=set)
 
-    kinds = (Observe,)
+    kinds = (Incident, Observe)
     observations = ("mode", "phase")
 
     def feed(self, event: Event) -> Verdict | None:
-        if isinstance(event, Observe):
+        if isinstance(event, Incident) and event.kind == "remove" and event.host is not None:
+            self.reported.pop(event.host, None)
+        elif isinstance(event, Observe):
             if "mode" in event.values:
                 self.reported[event.host] = event
                 self.nodes.add(event.host)

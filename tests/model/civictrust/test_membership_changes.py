@@ -38,6 +38,11 @@ def test_a_node_that_starts_after_the_others_left_does_not_lead_alone():
     assert not [event for event in told if isinstance(event, Observe) and event.host == "n2" and event.values.get("role") == "leader"]
 
 
+def test_a_node_that_is_removed_while_cut_off_need_not_work_again():
+    told = history(Inject(0.0, Partition(target="n3")), Inject(1.0, RemoveHost(target="n3")))
+    assert any(isinstance(event, Observe) and event.host == "n3" and event.values.get("mode") == "minority" for event in told)
+
+
 class TwoSpares(CivicTrust):
     spares = dict.fromkeys(("n4", "n5"), CivicTrust.spares["n4"])
 
