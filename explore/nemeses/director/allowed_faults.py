@@ -77,9 +77,9 @@ class AllowedFaults:
         """Draw the theft of a key, if the mix has one."""
         return self._draw([kind for kind, limits in self._entries if "theft" in limits.tags])
 
-    def draw_other(self, preferred: str) -> Fault | None:
-        """Draw a fault that neither excludes nor restarts a chosen host, such as a clock jump.  It usually hits the preferred host."""
-        others = [(kind, limits) for kind, limits in self._entries if _is_other(limits)]
+    def draw_other(self, preferred: str, *, may_impair: bool) -> Fault | None:
+        """Draw a fault such as a clock jump, usually for the preferred host.  Only with `may_impair` can it stop or cut off a host."""
+        others = [(kind, limits) for kind, limits in self._entries if _is_other(limits, may_impair=may_impair)]
         if not others:
             return None
         kind, limits = self._random.choice(others)
@@ -94,7 +94,7 @@ class AllowedFaults:
         return draw_from_mix(self._random.choice(kinds), self._random, self._cast)
 
 
-def _is_other(limits: _Limits) -> bool:
+def _is_other(limits: _Limits, *, may_impair: bool) -> bool:
     if "theft" in limits.tags:
         return False
-    return not limits.hosts or limits.tags.isdisjoint(("crash", "halt", "cut"))
+    return may_impair or not limits.hosts or limits.tags.isdisjoint(("crash", "halt", "cut"))

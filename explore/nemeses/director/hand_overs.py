@@ -78,7 +78,8 @@ class HandOvers:
             self._run.wait(2 * AT_ONCE, lambda: affords(self._world, excluded))
             self._exclude()
         if random.random() < 0.4:
-            self._inject(self._faults.draw_other(random.choice(excluded or majority)))
+            # A single server is never excluded, so it gets its pauses and partitions here.
+            self._inject(self._faults.draw_other(random.choice(excluded or majority), may_impair=not excluded))
 
     def reunite(self) -> None:
         """Let the excluded hosts return, and exclude no others."""

@@ -55,6 +55,11 @@ class LiveRun:
         if not self.is_over:
             world.run_until(until, within=deadline - world.now)
 
+    def apply_remaining(self) -> None:
+        """Wait for the planned actions that have not been applied yet."""
+        if self._planned:
+            self.wait(self._planned[-1].at - self.world.now)
+
     def call(self, call: Call) -> None:
         """Start a call now."""
         self._apply(call)

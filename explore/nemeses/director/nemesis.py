@@ -61,6 +61,7 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
     def play(session: Session) -> None:
         run = LiveRun(session, MAX_ACTIONS, until, background)
         Director(ctx, run, session.operations, style, unit).play(phases)
+        run.apply_remaining()
         session.end_faults_at(round(session.now + 2 * unit, 4))
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]

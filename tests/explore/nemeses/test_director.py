@@ -6,9 +6,10 @@ from pathlib import Path
 
 import pytest
 import trio
+from explore_scenarios import OneServer
 
 import killpoint
-from killpoint import Call, Cluster, Failed, Inject, Scenario, ScenarioError, faults, operation
+from killpoint import Call, Cluster, Failed, Inject, Scenario, ScenarioError, faults, nemeses, operation
 from killpoint.explore.campaign import search
 from killpoint.explore.generate import calibrate, generate_named
 from killpoint.properties import NoDuplicates, Progress
@@ -107,12 +108,29 @@ def test_a_directed_schedule_needs_no_injection_points():
     assert "points" not in vars(calibrate(fresh))
 
 
-def test_only_the_kinds_and_hosts_of_the_mix_are_hit():
+@pytest.mark.parametrize("nemesis", ["hand-overs", "chains"])
+def test_only_the_kinds_and_hosts_of_the_mix_are_hit(nemesis):
     class Narrow(Paxos):
         faults = killpoint.faults.FaultMix([("kill", lambda random, _: faults.Kill(target=random.choice(["n1", "n2"]), duration=1.0))])
 
-    drawn = list_faults(*(direct(Narrow, number) for number in range(3)))
+    drawn = list_faults(*(direct(Narrow, number, nemesis) for number in range(3)))
     assert {(fault.kind(), fault.target) for fault in drawn} == {("kill", "n1"), ("kill", "n2")}
+
+
+def test_a_single_server_is_paused_and_cut_off():
+    class Alone(OneServer):
+        faults = killpoint.faults.pauses() | killpoint.faults.partitions()
+
+    strikes = [strike for number in range(10) for strike in direct(Alone, number).strikes]
+    assert {strike.fault for strike in strikes if strike.struck} == {"pause", "partition"}
+
+
+def test_a_background_action_after_the_last_phase_is_kept():
+    late = Inject(500.0, faults.Pause(target="n1", duration=0.1))
+    quiet = type("Quiet", (Leaderless,), {"clients": 1, "faults": faults.pauses()})
+    record = direct(quiet, 0, nemeses.with_background(nemeses.hand_overs, lambda _: [late]))
+    assert record.schedule.actions[-1] == late
+    assert run(record.schedule, quiet).digest == record.digest
 
 
 def test_a_quorum_safe_run_stays_within_its_budget_and_checks_liveness():
