@@ -25,10 +25,12 @@ from subprocess import DEVNULL
 
 import msgspec
 
+from ...sim import codec
 from ..calibration import InjectionPoint
 from ..campaign.coverage import make_empty_tally
 from ..catalog import find_scenario, with_faults
-from ..generate import calibrate
+from ..generate import calibrate, generate
+from ..nemeses.default import is_directed
 from ..support.workers import Worker, WorkerDiedError, WorkerError, messages
 from .confirm import foreign_environment, fresh_environment
 from .job import Event, Request, ScheduleResult, run_schedules
@@ -144,9 +146,12 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     faults: str | None
     python: Path | None
     hash_seeds: tuple[int, int]
+    traced_schedule: str = ""
 
     def request(self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, stack_at: int | None = None) -> Request:
-        return Request(self.scenario, self.seed, tuple(numbers), self.mutant, unlike, traced, self.census, self.faults, stack_at)
+        return Request(
+            self.scenario, self.seed, tuple(numbers), self.mutant, unlike, traced, self.census, self.faults, stack_at, self.traced_schedule
+        )
 
     def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> ScheduleResult:
         """Run schedules in a fresh process, and return the traced result of the last one."""
@@ -213,6 +218,8 @@ def check_determinism(
     divergence = None
     if number is not None:
         left, right = answers[0][number], answers[1][number]
+        if is_directed(kind, number):  # the director reacts to a difference, so only replays of one schedule can locate it
+            parameters = msgspec.structs.replace(parameters, traced_schedule=codec.encode(generate(kind, seed, number, mutant=mutant)))
         try:
             divergence = _diagnose(parameters, left, right)
         except DeterminismWorkerError:
@@ -228,6 +235,7 @@ def check_determinism(
 # -- diagnosing a difference ---------------------------------------------------------------------------
 
 
+_SCHEDULES = "the schedules themselves: the scenario's operations generate different calls in each process"
 _WORLD = "the outside world: it differs even under identical conditions; look for a clock, unseeded randomness or an address"
 _HASHES = "the hash seed: look for iteration over a set of strings, or a call of hash()"
 _INTERPRETER = "the interpreter: the other version of Python or of a library behaves differently"
@@ -250,8 +258,8 @@ def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: Schedul
     """Find the cause of a difference by changing one factor at a time until the runs differ."""
     number = left.number
     digests = (left.digest, right.digest)
-    if left.schedule != right.schedule:
-        return Divergence(number, digests, "the schedules themselves: the scenario's operations generate different calls in each process")
+    if left.schedule != right.schedule and not parameters.traced_schedule:
+        return Divergence(number, digests, _SCHEDULES)
     one, other = parameters.hash_seeds
     reference = _Conditions((number,), one)
     alone = parameters.last_answer(reference)
@@ -271,6 +279,8 @@ def _diagnose(parameters: _CheckParameters, left: ScheduleResult, right: Schedul
         answer = parameters.last_answer(how)
         if answer.digest != alone.digest:
             return _with_stacks(parameters, _compare_traces(number, digests, cause, alone, answer), reference, how)
+    if left.schedule != right.schedule:
+        return Divergence(number, digests, _SCHEDULES)
     return Divergence(
         number, digests, f"something that did not happen again: it differed once, and in {len(circumstances)} more processes it did not"
     )

@@ -16,14 +16,17 @@ from random import Random
 
 import msgspec
 
+from ...sim import codec
 from ...sim.base.frames import is_program
 from ...sim.control.patching import rebind_imported_names
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
+from ...sim.scenario import Scenario
 from ...sim.session import run
 from ..calibration import InjectionPoint
 from ..catalog import find_scenario, with_faults
-from ..generate import generate
+from ..generate import Generated, generate_named
+from ..nemeses.default import is_directed
 from .leaks import Leaks
 
 __all__ = ["Event", "Request", "ScheduleResult", "run_schedules"]
@@ -37,7 +40,8 @@ class Request(msgspec.Struct, frozen=True):
 
     `traced` selects the schedule whose events are returned, and `stack_at` the event whose stack is captured.  `faults` overrides the
     scenario's fault kinds (see `catalog.with_faults`).  `census` holds the calibrated injection points, so that all workers generate the
-    same schedules even if calibration is nondeterministic.
+    same schedules even if calibration is nondeterministic.  The director's schedules follow the run, so they may still differ.
+    `traced_schedule` is an encoded schedule that replaces the one with the number `traced`.
     """
 
     scenario: str
@@ -49,6 +53,7 @@ class Request(msgspec.Struct, frozen=True):
     census: tuple[InjectionPoint, ...] = ()
     faults: str | None = None
     stack_at: int | None = None
+    traced_schedule: str = ""
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -91,10 +96,14 @@ def run_schedules(request: Request, parent: Connection) -> None:
     gc.collect()
     gc.freeze()
     for done, number in enumerate(request.numbers):
-        schedule = generate(scenario, request.seed, number, mutant=request.mutant, where=request.census).replace(scenario=request.scenario)
+        generated = _select_schedule(request, scenario, number)
+        schedule = generated.schedule.replace(scenario=request.scenario)
         traced = number == request.traced
         stack: list[str] = []
-        record = run(schedule, scenario, trace=traced, trace_to=_StackCapturingTrace(request.stack_at, stack) if traced else None)
+        if traced:
+            record = run(schedule, scenario, trace=True, trace_to=_StackCapturingTrace(request.stack_at, stack))
+        else:
+            record = generated.find_run(schedule) or run(schedule, scenario)
         struck = tuple(sorted({strike.fault for strike in record.strikes if strike.struck}))
         crossed = tuple(sorted(name for name, count in record.statistics.boundaries.items() if count))
         answer = ScheduleResult(number, record.digest, crc32(repr(schedule).encode()), stack=tuple(stack), struck=struck, crossed=crossed)
@@ -109,6 +118,13 @@ def run_schedules(request: Request, parent: Connection) -> None:
         if done % COLLECT_EVERY == COLLECT_EVERY - 1:
             gc.freeze()  # the survivors are in caches, so later collections can skip them
     scattered.clear()
+
+
+def _select_schedule(request: Request, scenario: type[Scenario], number: int) -> Generated:
+    if number == request.traced and request.traced_schedule:
+        return Generated(codec.decode(request.traced_schedule.encode(), f"schedule {number}", scenario).schedule, ())
+    where = None if is_directed(scenario, number) else request.census
+    return generate_named(scenario, request.seed, number, mutant=request.mutant, where=where)
 
 
 def scatter() -> list[bytes]:
