@@ -24,7 +24,8 @@ from unittest.mock import patch
 from deep_bugs import HELD_OUT, load
 
 from killpoint import Scenario, Schedule
-from killpoint.explore.generate import generate
+from killpoint.explore.generate import calibrate, generate, generate_named
+from killpoint.explore.nemeses.default import is_directed
 from killpoint.sim.record import Record
 from killpoint.sim.session import run
 
@@ -420,9 +421,22 @@ def attach(probe: Probe, scenario: type[Scenario]) -> Iterator[None]:
 
 
 def observe(schedule: Schedule, scenario: type[Scenario], probe: Probe) -> Record:
-    """Run a schedule with a probe.  Exit if a host crashes, because an error in a hook would look like a find."""
+    """Run a schedule with a probe."""
     with attach(probe, scenario.mutant(schedule.mutant)):
-        record = run(schedule, scenario)
+        return refuse_crash(run(schedule, scenario), probe)
+
+
+def observe_numbered(scenario: type[Scenario], seed: int, number: int, mutant: str | None, probe: Probe) -> Record:
+    """Draw a schedule and run it with a probe.  The director's own run is observed, which spares a second one."""
+    if not is_directed(scenario, number):
+        return observe(generate(scenario, seed, number, mutant=mutant), scenario, probe)
+    _ = calibrate(scenario).election_seconds  # the probe must not see the calibration runs
+    with attach(probe, scenario.mutant(mutant)):
+        return refuse_crash(generate_named(scenario, seed, number, mutant=mutant).record, probe)
+
+
+def refuse_crash(record: Record, probe: Probe) -> Record:
+    """Return the record.  Exit if a host has crashed, because an error in a hook would look like a find."""
     if record.failure is not None and record.failure.name == "NoCrash":
         sys.exit(f"a host crashed under {type(probe).__name__}; check its hooks: {record.failure.reason}")
     return record
@@ -454,8 +468,8 @@ def count_states(protocol: str, mutant: str, options: argparse.Namespace) -> Cou
     scenario, counts = load(protocol).SCENARIO, Counts()
     for number in range(options.schedules):
         probe = PROBES[protocol, mutant]()
-        schedule = generate(scenario, options.seed, number, mutant=None if options.correct else mutant)
-        is_seen = observe(schedule, scenario, probe).failure is not None
+        record = observe_numbered(scenario, options.seed, number, None if options.correct else mutant, probe)
+        is_seen = record.failure is not None
         counts.reached += probe.is_reached
         counts.seen += is_seen
         counts.unexplained += is_seen and not probe.is_reached

@@ -8,8 +8,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
+from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario
-from killpoint.explore.generate import generate
 from killpoint.sim.faults import Kill, Pause, PowerLoss
 from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Action, Boundary, Call, DiskNoise, Inject, MessageNoise, Noise, Schedule
@@ -49,7 +49,14 @@ def searched(reference: str, schedules: Callable[[type[Scenario]], Iterable[Sche
 
 def generated(reference: str, nemesis: str | None = None) -> Case:
     """Return the case of the first failing schedule of seed 0.  `nemesis` has the names of the nemeses that draw the schedules."""
-    return searched(reference, lambda scenario: (generate(scenario, 0, number, nemesis=nemesis) for number in range(2000)))
+
+    def find() -> tuple[type[Scenario], Schedule]:
+        scenario = load(reference)
+        record = search(scenario, seed=0, examples=2000, nemesis=nemesis)
+        assert record is not None, f"no schedule of {reference} fails"
+        return scenario, record.schedule
+
+    return find
 
 
 def kill(at: float, target: str, duration: float, point: str = "") -> Inject:

@@ -35,14 +35,13 @@ from killpoint.cli.scenarios import installed
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import find_scenario, reference_to
 from killpoint.explore.findings.finding import LIMIT
-from killpoint.explore.generate import calibrate, generate
+from killpoint.explore.generate import calibrate
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.ordering import READABLE
 from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim import codec
 from killpoint.sim.record import Record
 from killpoint.sim.scenario import Scenario
-from killpoint.sim.session import run
 
 ROOT = Path(__file__).resolve().parent.parent
 PAGE = ROOT / "docs" / "benchmarks" / "track-record.md"
@@ -135,8 +134,8 @@ def hunt(kept: Path, job: Hunt, limits: Limits, *, shrinks: bool, again: bool) -
         write_atomically(kept, [msgspec.json.encode(result), b"\n"])
     if result.found and shrinks and (again or not result.shrunk):
         # Schedule n of a seed is always the same, so it can be regenerated.
-        record = record or run(generate(scenario, result.seed, result.schedules - 1, mutant=mutant), scenario)
-        if record.failure is None:
+        record = record or search(scenario, seed=result.seed, first=result.schedules - 1, examples=result.schedules, mutant=mutant)
+        if record is None:
             raise RuntimeError(f"{kept} is outdated: schedule {result.schedules - 1} of seed {result.seed} passes now; delete it")
         began = time.process_time()
         smaller = Shrinker(scenario, record, stop=lambda: time.process_time() - began >= LIMIT).shrink()

@@ -23,7 +23,7 @@ they import only what its `__init__.py` exports.
 - To describe a run: `schedule`, `noise`, `record`, `recording.trace`, `codec`.
 - To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
 - To look inside it: `disk/`, `recording`, `state`, `runtime`, `runtime.debugging`, `runtime.stacks`, `runtime.host_threads`, `threaded`,
-  `threaded.blocking`, `interpose/`.
+  `threaded.blocking`, `interpose/`, `injecting.message_kinds`.
 - Helpers: `base/`, `cpython/`.
 - Only for real/, which does not simulate: `apps.imports`, `devices.memory`, `execution/`, `fs.filesystem`, `fs.paths`, `injecting/`,
   `recording.payload`, `sqlite.library`, `threaded.waiter`, `threaded.wrappers`.

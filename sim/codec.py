@@ -76,7 +76,7 @@ __all__ = [
 ]
 
 FORMAT = "killpoint.schedule/1"
-BEHAVIOUR = 5
+BEHAVIOUR = 6
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")

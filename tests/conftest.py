@@ -81,6 +81,14 @@ def worlds_of_a_test_are_torn_down() -> Iterator[None]:
     yield from _torn_down()
 
 
+@pytest.fixture
+def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""
+    from killpoint.explore.nemeses.default import DIRECTED, ONE_IN
+
+    monkeypatch.setitem(ONE_IN, DIRECTED, 0)
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Collect no garbage while the test modules are compiled and imported."""

@@ -10,6 +10,7 @@ from random import Random
 import pytest
 from effort import effort
 from explore_scenarios import Rough
+from explore_schedules import draw_many
 from replicated_register import ReplicatedRegister
 
 from killpoint.explore.generate import generate
@@ -40,8 +41,8 @@ def documents() -> list[str]:
 
 @pytest.mark.parametrize("scenario", [Rough, ReplicatedRegister, CivicTrust])
 def test_schedules_are_read_back_as_they_were_written(scenario: type[Scenario]) -> None:
-    for number in range(60):
-        schedule = generate(scenario, 11, number).replace(overrides=OVERRIDES)
+    for drawn in draw_many(scenario, 11, 60):
+        schedule = drawn.replace(overrides=OVERRIDES)
         filed = codec.decode(codec.encode(schedule, code="0f").encode(), "it", scenario)
         assert filed.schedule == schedule
         assert filed.failure is None

@@ -8,6 +8,7 @@ from typing import ClassVar
 
 import pytest
 from explore_scenarios import OneServer, Rough, store
+from explore_schedules import draw_many
 from replicated_register import ReplicatedRegister
 
 from killpoint import faults
@@ -30,13 +31,13 @@ def test_a_schedule_depends_on_its_seed_and_number_only() -> None:
 
 @pytest.mark.parametrize("scenario", [OneServer, Rough, ReplicatedRegister, CivicTrust])
 def test_schedules_use_only_what_the_scenario_declares(scenario: type[Scenario]) -> None:
-    for number in range(MANY // 3):
-        assert list(find_unknown_names(generate(scenario, 1, number), scenario)) == []
+    for schedule in draw_many(scenario, 1, MANY // 3):
+        assert list(find_unknown_names(schedule, scenario)) == []
 
 
 def test_times_rise_and_actions_are_bounded() -> None:
-    for number in range(MANY):
-        times = [action.at for action in generate(Rough, 2, number).actions]
+    for schedule in draw_many(Rough, 2, MANY):
+        times = [action.at for action in schedule.actions]
         assert times == sorted(times)
         assert len(times) <= MAX_ACTIONS
 

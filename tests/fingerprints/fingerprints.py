@@ -12,7 +12,7 @@ import sys
 from pathlib import Path
 
 from killpoint.explore.catalog import find_scenario, with_faults
-from killpoint.explore.generate import generate
+from killpoint.explore.generate import generate_named
 from killpoint.sim.session import run
 
 HERE = Path(__file__).resolve().parent
@@ -20,7 +20,7 @@ sys.path.append(str(HERE.parent / "explore"))  # a scenario in a folder below it
 RECORDED = HERE / "fingerprints.json"
 # Schedules depend on the last bits of the C library's logarithms, so each platform has its own values.
 PLATFORM = f"{sys.platform}-{platform.machine()}"
-SEED, SCHEDULES, RUNS = 1, 1000, 10
+SEED, SCHEDULES, RUNS, DIRECTED_RUNS = 1, 1000, 10, 3
 
 # No scenario here draws arguments from a Hypothesis strategy: those values depend on the version of Hypothesis.
 SCENARIOS = {
@@ -34,13 +34,17 @@ SCENARIOS = {
 
 
 def fingerprint(name):
-    """Return the hash of a scenario's first schedules, and the digests of its first runs."""
+    """Return the hash of a scenario's first schedules, and the digests of its first runs.
+
+    The director's runs have their own entry.  Their schedules change with the simulator, so `behaviour.py` would miss that change.
+    """
     reference, faults = SCENARIOS[name]
     scenario = with_faults(find_scenario(reference), faults)
-    schedules = [generate(scenario, SEED, number) for number in range(SCHEDULES)]
+    schedules = [generate_named(scenario, SEED, number, may_direct=False).schedule for number in range(SCHEDULES)]
     return {
         "schedules": hashlib.sha256(repr(schedules).encode()).hexdigest()[:32],
         "runs": [run(schedule, scenario).digest for schedule in schedules[:RUNS]],
+        "directed": [generate_named(scenario, SEED, number, nemesis="hand-overs").record.digest for number in range(DIRECTED_RUNS)],
     }
 
 

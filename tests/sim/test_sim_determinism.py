@@ -14,14 +14,14 @@ import pytest
 import trio
 from sim_worlds import ROUGH, Register, gossip, open_world
 
-from killpoint.explore.generate import generate
+from killpoint.explore.generate import generate, generate_named
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.schedule import Noise
 from killpoint.sim.session import run
 
 HERE = Path(__file__).parent
 
-NUMBERS = (0, 3, 7)
+NUMBERS = (0, 4, 8)
 
 
 async def herd(host):
@@ -68,6 +68,7 @@ def digests():
         with open_world(herd, noise=noise) as world:
             world.advance(1.0)
             found.append(world.event_log.digest.hexdigest())
+    found.append(generate_named(Register, 2, 0, nemesis="hand-overs").record.digest)
     found += [run(generate(Register, 2, number).replace(noise=ROUGH), Register).digest for number in NUMBERS]
     found += [run(generate(CivicTrust, 2, number), CivicTrust).digest for number in NUMBERS]
     return found

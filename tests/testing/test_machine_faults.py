@@ -10,6 +10,7 @@ from small_systems import Correct
 
 import killpoint
 from killpoint import (
+    Call,
     Cluster,
     ClusterMachine,
     Inject,
@@ -108,20 +109,22 @@ def list_faults(*schedules):
 
 
 @pytest.mark.slow
-def test_a_chain_finds_a_crash_during_recovery_and_is_saved_as_ordinary_actions():
+def test_a_hand_over_finds_a_crash_during_recovery_and_is_shrunk_and_saved_as_ordinary_actions(records):
     class Planted(Steps):
         mutant = "in-place"
-        inject_at = None
+        inject_at = inject_background = None
 
     with pytest.raises(PropertyFailedError, match="Linearizable") as caught:
         explore(Planted, 500, steps=3, shrinks=True)
     steps = [line for line in str(caught.value).splitlines() if line.startswith("state.")]
     assert len(steps) <= 4
+    assert any(step.startswith("state.hand_over(") for step in steps)
     replayed = killpoint.load(caught.value.path)
     assert replayed.identical
     injected = list_faults(replayed.schedule)
     assert len(injected) == 2
     assert len(replayed.schedule.actions) <= 4
+    assert len(replayed.schedule.actions) < len(records[-1].schedule.actions)
     assert not any(isinstance(action.boundary, Trigger) for action in injected)
     assert "Shrunk from" in str(caught.value)
 
@@ -136,17 +139,17 @@ def test_a_chain_finds_a_crash_during_recovery_and_is_saved_as_ordinary_actions(
 def test_faults_between_steps_miss_the_crash_during_recovery():
     class Planted(Steps):
         mutant = "in-place"
-        inject_at = inject_chain = None
+        inject_at = hand_over = None
 
     explore(Planted, 30)
 
 
 @pytest.mark.slow
-def test_the_correct_store_passes_with_chains_and_both_kinds_of_keys_and_its_runs_replay(records):
+def test_the_correct_store_passes_with_hand_overs_and_both_kinds_of_keys_and_its_runs_replay(records):
     explore(Steps, 30)
     injected = list_faults(*(record.schedule for record in records))
     assert {action.fault.kind() for action in injected} == {"kill", "duplicate", "reorder", "slow-disk"}
-    assert any(isinstance(action.boundary, Trigger) for action in injected)
+    assert any("hand-overs" in record.nemeses for record in records)
     assert any(map(follows_read_back, injected))
     written = [[call.arguments["key"] for call in record.schedule.actions if getattr(call, "operation", "") == "put"] for record in records]
     assert any(len(set(keys)) == len(keys) > 3 for keys in written)
@@ -158,7 +161,7 @@ def test_the_correct_store_passes_with_chains_and_both_kinds_of_keys_and_its_run
         assert Cluster.from_schedule(Store, record.schedule)._finish().digest == record.digest
 
 
-def test_chains_obey_the_budget(records):
+def test_drawn_faults_obey_the_budget(records):
     class Safe(Steps):
         scenario = type("Fragile", (Store,), {"tolerates": 0})
         budget = "quorum-safe"
@@ -182,17 +185,21 @@ def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
     explore(Gentle, 18)
     injected = list_faults(*(record.schedule for record in records))
     assert {action.fault.target for action in injected if action.fault.kind() == "pause"} == {"n3"}
-    assert {action.fault.kind() for action in injected if isinstance(action.boundary, Trigger)} == {"partition"}
+    assert {action.fault.kind() for action in injected if action.boundary} == {"partition"}
     assert {each.function for record in records for each in record.history.operations} == {"read"}
 
 
 def test_a_failed_invariant_saves_the_faults_that_struck():
     class Watched(Steps):
-        inject_at = inject_background = None
+        inject = inject_at = inject_background = None
+
+        @rule()
+        def kill_at_a_message(self):
+            self.inject_chain([Inject(0.0, faults.Kill(target="db"), Trigger("any", "deliver")), Call(0.1, "c1", "get", {"key": "k1"})])
 
         @invariant()
         def no_chain_has_struck(self):
-            assert not (self.cluster.down and all(action.boundary for action in list_faults(self.cluster.schedule)))
+            assert not self.cluster.down
 
     with pytest.raises(AssertionError):
         explore(Watched, 50)
@@ -254,7 +261,7 @@ class Repeating(Scenario):
 def test_a_late_duplicate_exposes_a_write_that_is_not_idempotent():
     class Quiet(ClusterMachine):
         scenario = Repeating
-        inject_at = inject_chain = None
+        inject_at = hand_over = None
 
         @initialize(variant=st.integers(1, 2**32))
         def start(self, variant):

@@ -342,16 +342,17 @@ def test_the_rules_follow_the_scenario_and_can_be_removed():
         scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks()})
         call_write = None
 
-    drawn = {"inject_at", "inject_background", "inject_chain"}
+    drawn = {"inject_at", "inject_background", "hand_over"}
     assert rules_of(Steps) == {"advance", "call_read", "call_write", "pause", "resume", "partition", "heal", *drawn}
     assert rules_of(Other) == {"advance", "call_read", "kill", "kill_at", "restart", "inject", *drawn}
+    assert rules_of(type("Earlier", (Steps,), {"inject_chain": None})) == rules_of(Steps) - {"hand_over"}
     assert "clock-" in run_test(Other, examples=10)["struck"]
 
 
 def test_an_argument_named_like_a_keyword_of_rule_is_drawn_too():
     class Reading(ClusterMachine):
         scenario = StaleReads
-        inject_chain = None  # a chain makes its own reads
+        hand_over = None  # the director makes its own reads
 
     Reading.TestCase.settings = own(phases=[Phase.generate])
     assert "state.call_read(target_='n" in str(failure(Reading, seed=1))

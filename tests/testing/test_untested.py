@@ -144,7 +144,7 @@ def test_a_monitor_of_an_observation_that_healthy_hosts_never_make_only_warns():
     class Alarm(Own):
         observations = ("corrupted",)
 
-    assert explore(with_members(properties=[Alarm()]))["vacuous"] == "Own judged nothing."
+    assert explore(with_members(properties=[Alarm()]))["vacuous"].startswith("Own judged nothing.")
 
 
 def test_a_misspelt_observation_that_a_monitor_declares_fails_the_test():

@@ -142,12 +142,14 @@ def test_messages_are_not_delayed_where_the_faults_were_chosen():
 
 
 @pytest.mark.parametrize("scenario", [OneServer, with_faults(Paxos, "partition"), with_faults(Paxos, "kill")])
+@pytest.mark.usefixtures("without_director")
 def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario, monkeypatch):
     before = [generate(scenario, 1, number) for number in range(20)]
     monkeypatch.setitem(ONE_IN, "bridge", 1)
     assert [generate(scenario, 1, number) for number in range(20)] == before
 
 
+@pytest.mark.usefixtures("without_director")
 def test_calls_on_one_key_go_to_different_hosts():
     pairs = [[action.arguments for action in schedule.actions if isinstance(action, Call)][:2] for schedule in bridged(Paxos, 400)]
     about_one_slot = [(one, other) for one, other in pairs if one["slot"] == other["slot"]]

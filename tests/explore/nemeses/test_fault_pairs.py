@@ -66,7 +66,12 @@ def test_durations_follow_the_systems_time_scale() -> None:
 def test_a_fault_for_an_external_host_keeps_its_target() -> None:
     drawn = FaultMix([("elsewhere", lambda random, _cast: PowerLoss(target="registry", duration=random.random()))])
     outside = type("Outside", (Leased,), {"faults": drawn | faults.kills()})
-    actions = [action for number in range(60) for action in generate(outside, 2, number).actions if isinstance(action, Inject)]
+    actions = [
+        action
+        for number in range(60)
+        for action in generate(outside, 2, number, nemesis="fault-pairs").actions
+        if isinstance(action, Inject)
+    ]
     losses = [action for action in actions if isinstance(action.fault, PowerLoss)]
     assert len(losses) > 100
     assert {action.fault.target for action in losses if isinstance(action.fault, PowerLoss)} == {"registry"}

@@ -121,7 +121,7 @@ class Tickets(Scenario):
 
 @pytest.mark.slow
 def test_a_write_after_an_expired_lease_is_found_quickly() -> None:
-    found = [search(Tickets, seed=seed, examples=400) for seed in range(3)]
+    found = [search(Tickets, seed=seed, examples=400, nemesis="leader-pause") for seed in range(3)]
     assert [record is not None and record.failure.name for record in found] == ["NoDuplicates(<lambda>)"] * 3
 
 

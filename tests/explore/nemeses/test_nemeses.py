@@ -136,6 +136,7 @@ def test_a_nemesis_that_does_not_apply_is_refused_by_name_and_reported_otherwise
 
 
 @pytest.mark.parametrize("scenario", [CivicTrust, type("Custom", (CivicTrust,), {"nemesis": nemeses.leader_churn})])
+@pytest.mark.usefixtures("without_director")
 def test_a_third_of_the_schedules_steal_a_key_if_the_scenario_declares_that(scenario):
     schedules = [generate(scenario, 5, number) for number in range(60)]
     thefts = [any(isinstance(getattr(action, "fault", None), faults.CompromiseKey) for action in each.actions) for each in schedules]

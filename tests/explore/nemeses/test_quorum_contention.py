@@ -107,12 +107,14 @@ def partial_faults(scenario):
     return [action.fault for action in actions if isinstance(action, Inject) and isinstance(action.fault, PartialBroadcast)]
 
 
+@pytest.mark.usefixtures("without_director")
 def test_a_share_of_the_schedules_has_partial_broadcasts():
     found = partial_faults(Paxos)
     assert 120 / ONE_IN["partial"] / 2 < len(found) < 120 / ONE_IN["partial"] * 2
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 
+@pytest.mark.usefixtures("without_director")
 def test_no_broadcast_is_partial_with_one_server_or_where_other_faults_or_none_were_chosen():
     assert partial_faults(OneServer) == []
     assert partial_faults(with_faults(Paxos, "pause")) == []

@@ -14,7 +14,7 @@ class Correct(CivicTrustMachine):
 
 TestCivicTrustMachineInvariants = Correct.TestCase
 
-FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject", "inject_at", "inject_chain")
+FAULT_RULES = ("kill", "kill_at", "power_loss", "pause", "partition", "compromise_key", "inject", "inject_at", "hand_over")
 
 
 @pytest.mark.slow

@@ -24,6 +24,7 @@ MIXES = {
 }
 
 
+@pytest.mark.usefixtures("without_director")
 def test_every_kind_of_fault_is_injected_in_some_generated_schedule_and_some_do_nothing():
     struck, effects = set(), set()
     for number in range(200):
@@ -37,6 +38,7 @@ def test_every_kind_of_fault_is_injected_in_some_generated_schedule_and_some_do_
     assert number < 60
 
 
+@pytest.mark.usefixtures("without_director")
 def test_dead_and_paused_hosts_do_nothing_in_generated_runs():
     """The only exception is a host that is paused at a send, which finishes its current step."""
     assert sum(events_beside_the_dead_and_the_paused(number) for number in range(12)) > 1000

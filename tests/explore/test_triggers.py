@@ -1,4 +1,4 @@
-"""Faults that follow the events of a run, and the nemesis that chains them."""
+"""Faults that follow the events of a run."""
 
 # ruff: noqa: RUF012  # scenarios are declared as users do
 
@@ -6,7 +6,6 @@ import pytest
 import trio
 
 from killpoint import Call, Inject, Scenario, Schedule, Trigger, any_key, faults, operation, unique
-from killpoint.explore.generate import generate
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill, Pause
 from killpoint.sim.injecting.message_kinds import classify_message
@@ -130,15 +129,12 @@ def test_an_unknown_event_is_refused():
         Trigger("any", "vote")
 
 
-@pytest.mark.parametrize("number", range(4))
-def test_a_chain_obeys_the_mix_and_its_pinned_faults_strike_at_the_same_times(number):
-    schedule = generate(Pair, 1, number, nemesis="chains", budget="unlimited")
-    injections = [action for action in schedule.actions if isinstance(action, Inject)]
-    assert {action.fault.kind() for action in injections} <= {"kill", "pause"}
-    assert all(isinstance(action.boundary, Trigger) for action in injections)
-    record = run(schedule, Pair)
+@pytest.mark.parametrize("event", ["send", "deliver", "sync", "role"])
+def test_pinned_faults_strike_at_the_same_times(event):
+    pause = Inject(0.05, Pause(target="any", duration=0.1), Trigger("any", "restart"))
+    record = run_with(kill_at(event), pause, kill_at("deliver", delay=0.001))
     first, second = ([(one.fault, one.time) for one in each.strikes if one.struck] for each in (record, run(record.pinned, Pair)))
-    assert first
+    assert len(first) == 3
     assert first == second
 
 
