@@ -46,6 +46,8 @@ class RealMachine:
     slow = 0.0
     disk_troubles = ActiveDiskEffects()
     """Always empty, because disk errors cannot be injected into a real disk."""
+    last_loss = None
+    """Always None, because a power loss cannot discard the unsynced writes of a real disk."""
 
     def __init__(self, name: str, role: str, folder: Path, setup: Callable[[RealMachine], Setup], hash_seed: int = 0) -> None:
         self.name = name

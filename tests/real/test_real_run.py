@@ -14,7 +14,7 @@ from killpoint.properties.history import Incident, Observe
 from killpoint.properties.verdict import Status
 from killpoint.real.run import FolderError, run_for_real
 from killpoint.sim import codec
-from killpoint.sim.faults import ClockJump, ClockSkew, Flap, Kill, Loss, MemoryLimit, Partition, Pause
+from killpoint.sim.faults import ClockJump, ClockSkew, Flap, Kill, Loss, MemoryLimit, Partition, Pause, PowerLoss
 from killpoint.sim.faults.disk import BitRot, DiskFull, TruncatedFile
 from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.scenario import ScenarioError
@@ -335,3 +335,12 @@ def test_the_trace_records_the_outcome_of_every_fault(tmp_path):
     strikes = [event.detail for event in real.trace if event.kind == "strike"]
     assert [detail["effect"] for detail in strikes] == ["struck", "nothing", "nothing"]
     assert strikes[2]["why"] == real.strikes[2].detail != ""
+
+
+def test_a_power_loss_acts_as_a_kill(tmp_path):
+    actions = Call(0.1, "c1", "write", {"value": 1}), Inject(0.5, PowerLoss(target="n1", duration=0.1))
+    record = run_for_real(Schedule(KEPT, 0, actions, budget="unlimited"), find_scenario(KEPT), tmp_path / "run", reference=KEPT)
+    (strike,) = record.strikes
+    assert (strike.effect, strike.hosts, strike.losses) == ("struck", ("n1",), ())
+    assert strike.detail.startswith("as a kill")
+    assert record.failure is None
