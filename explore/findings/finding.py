@@ -26,6 +26,7 @@ from ..campaign.abandon import RunAbandoned
 from ..campaign.check_timeout import seconds_in
 from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
 from ..explain.failure import FailureReport, command_lines, explain_failure
+from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
 from ..storage.schedule_files import ORIGINALS, UNSHRUNK, file_name, save, write_failure
@@ -121,8 +122,11 @@ class _UnshrunkFile:
         self._due = time.monotonic() + SAVE_EVERY
 
     def improve(self) -> None:
-        """Save the best schedule so far if it has changed and `SAVE_EVERY` seconds have passed."""
-        if time.monotonic() >= self._due and self._shrinker.best is not self._saved:
+        """Save the best schedule so far if it is smaller and `SAVE_EVERY` seconds have passed."""
+        if time.monotonic() < self._due:
+            return
+        # Some passes hold a larger schedule for a while.
+        if size(self._shrinker.best.schedule, self._scenario) < size(self._saved.schedule, self._scenario):
             with suppress(OSError):  # the old file is intact, and the final save reports the error
                 self._save()
 
