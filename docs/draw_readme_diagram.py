@@ -27,7 +27,7 @@ def main() -> int:
         folder = Path(name)
         shutil.copy(ROOT / "examples" / "test_register_invariants.py", folder)
         python = [sys.executable, "-m"]
-        subprocess.run([*python, "pytest", "-q", "--killpoint-seed=4"], cwd=folder, check=False)
+        subprocess.run([*python, "pytest", "-q", "--killpoint-seed=1"], cwd=folder, check=False)
         (schedule,) = folder.glob(".killpoint/*.json")
         subprocess.run([*python, "killpoint", "replay", str(schedule), "--html", "run.html"], cwd=folder, check=False)
         # The sidebar repeats the verdict, so hide it as the key `s` does.

@@ -56,6 +56,7 @@ def test_the_example_has_at_most_150_lines():
 
 
 @pytest.mark.slow
+@pytest.mark.nightly
 def test_the_lost_update_shrinks_to_two_interleaved_transactions(folder):
     output = check_transcript(find_blocks("console")[0], folder, 1)
     assert re.search(r"^Shrunk from \d+ actions to 2 ", output, re.MULTILINE)

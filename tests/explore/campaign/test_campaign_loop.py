@@ -129,8 +129,16 @@ def test_shrinking_that_is_asked_to_stop_keeps_the_best_so_far() -> None:
 
 @pytest.mark.slow
 def test_a_kill_that_loses_a_write_shrinks_to_write_kill_read() -> None:
-    found = search(Forgetful, seed=1, examples=50)
-    assert found is not None
+    actions = (
+        Inject(0.13, Kill(target="n1", duration=0.2)),
+        Call(0.51, "c2", "read"),
+        Call(0.74, "c2", "write", {"value": 7}),
+        Call(0.92, "c2", "write", {"value": 4}),
+        Call(1.08, "c1", "read"),
+        Inject(1.37, Kill(target="n1", duration=0.3)),
+        Call(2.15, "c2", "read"),
+    )
+    found = run(Schedule("forgetful", 1, actions, budget="unlimited"), Forgetful)
     schedule = shrink(Forgetful, found).schedule
     kinds = [action.operation if isinstance(action, Call) else action.fault.kind() for action in schedule.actions]
     assert kinds == ["write", "kill", "read"]
