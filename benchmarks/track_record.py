@@ -5,10 +5,12 @@
 By default it covers all mutants of all installed scenarios and of the guide's examples (`guide_mutants.py`).  That takes hours, so the work
 can be resumed.  A *hunt* is the search for one mutant under one seed.  Its result is saved in the folder `--keep` after the search and
 again after shrinking, so an interruption loses only the hunts in progress.  Each invocation prints the table for everything in that folder,
-and `--page` also writes it to the document.  The text above the heading `HEADING` is written by hand, and is kept.
+and `--page` writes its totals to the document.  The text above the heading `HEADING` is written by hand, and is kept.
 
-Results on the bugs that the generator was tuned on say little about new bugs.  So the table lists the mutants in `TUNED` separately.  If
+Results on the bugs that the generator was tuned on say little about new bugs.  So the totals count the mutants in `TUNED` separately.  If
 you tune with another mutant, add it there.
+
+*Minimal* is the number of actions in the trigger that the mutant documents.  It is not a proven minimum, so a shrunk run can be shorter.
 
 Seconds are CPU time on one core.  Shrinking has the same time limit as in `killpoint explore`, and saves its schedules in the subfolder
 `shrunk`.  Systems without a planted bug are explored too, and a failure in one makes the exit code 1.
@@ -254,27 +256,39 @@ def row(scenario: str, mutant: str, hunts: Sequence[Hunt], minimal: int) -> str:
     )
 
 
-def half(scenarios: Mutants, hunts: Sequence[Hunt], *, tuned: bool) -> Iterator[str]:
-    """Yield the table and summary of the mutants that were used for tuning, or of the others."""
-    rows, medians, seeds, successes = [], [], 0, 0
+def group_hunts(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[tuple[str, str, list[Hunt]]]:
+    """Yield each scenario's name, each of its mutants, and the hunts for that mutant."""
     for name, mutants in scenarios.items():
-        for mutant, minimal in sorted(mutants.items()):
-            if (mutant in TUNED.get(name, ())) != tuned:
-                continue
-            own = [hunt for hunt in hunts if (hunt.scenario, hunt.mutant) == (name, mutant)]
-            rows.append(row(name, mutant, own, minimal))
-            medians += [statistics.median(hunt.seconds for hunt in own)] if own else []
-            seeds, successes = seeds + len(own), successes + sum(bool(hunt.found) for hunt in own)
-    yield from (*HEAD, *rows, "")
-    if medians:
-        yield f"Found in {successes:,} of {seeds:,} searches; the median of the medians is {statistics.median(medians):.1f} s."
+        for mutant in sorted(mutants):
+            yield name, mutant, [hunt for hunt in hunts if (hunt.scenario, hunt.mutant) == (name, mutant)]
+
+
+def format_totals(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
+    """Yield a table with the totals of the mutants that were used for tuning and of the others, and then the missed mutants."""
+    yield "| bugs | searches that found the bug | seconds, median | slowest |"
+    yield "| --- | --- | --- | --- |"
+    for title, is_tuned in (("not used for tuning", False), ("used for tuning", True)):
+        own = [hunt for hunt in hunts if (hunt.mutant in TUNED.get(hunt.scenario, ())) == is_tuned]
+        if not own:
+            continue
+        found = sum(bool(hunt.found) for hunt in own)
+        median = statistics.median(hunt.seconds for hunt in own)
+        slowest = max(own, key=lambda hunt: hunt.seconds)
+        yield f"| {title} | {found} of {len(own)} | {median:.1f} | {slowest.scenario} `{slowest.mutant}`, {slowest.seconds:.0f} s |"
+    missed = []
+    for name, mutant, own in group_hunts(scenarios, hunts):
+        if not own:
+            missed.append(f"{name} `{mutant}` (not searched)")
+        elif not all(hunt.found for hunt in own):
+            missed.append(f"{name} `{mutant}`")
+    yield ""
+    yield f"Missed: {', '.join(missed) or 'none'}."
 
 
 def shrinking(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
     """Yield the table that summarizes shrinking.  It names the failures that stayed large or noisy."""
     shrunk = [hunt for hunt in hunts if hunt.shrunk and hunt.scenario in scenarios]
     if not shrunk:
-        yield "Nothing has been shrunk yet."
         return
     sizes: dict[tuple[str, str], list[int]] = {}
     for hunt in shrunk:
@@ -292,6 +306,7 @@ def shrinking(scenarios: Mutants, hunts: Sequence[Hunt]) -> Iterator[str]:
     yield f"| mutants whose median is above twice the minimal trigger | {', '.join(above) or 'none'} |"
     yield f"| median cost | {statistics.median(runs):,.0f} runs, {statistics.median(seconds):.1f} s |"
     yield f"| ended by the limit of {LIMIT:g} s | {sum(each >= LIMIT for each in seconds):,} |"
+    yield ""
 
 
 def survivors(scenarios: Iterable[str], hunts: Sequence[Hunt]) -> Iterator[str]:
@@ -310,7 +325,7 @@ def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits, command: str
     lines = [
         HEADING,
         "",
-        "These tables show how fast `killpoint explore` finds the planted bugs that `killpoint mutants` describes. Each search uses the",
+        "The table shows how fast `killpoint explore` finds the planted bugs that `killpoint mutants` describes. Each search uses the",
         f"default generator, for at most {limits.seconds:g} CPU seconds or {limits.examples:,} schedules.",
         "",
         f"    {command}",
@@ -318,22 +333,10 @@ def page(scenarios: Mutants, hunts: Sequence[Hunt], limits: Limits, command: str
         "Schedule counts are the same on every machine. Seconds are CPU time on one core of [this machine](performance.md), and include",
         "searches that found nothing.",
         "",
-        "*Minimal* is the number of actions in the trigger that the mutant documents. It is not a proven minimum, so a shrunk run",
-        "can be shorter. `--shrink N` shrinks only N finds per mutant, so with 1 the median and the worst shrunk size are the same.",
-        "",
-        "### Not used for tuning",
-        "",
-        *half(scenarios, hunts, tuned=False),
-        "",
-        "### Used for tuning the generator",
-        "",
-        *half(scenarios, hunts, tuned=True),
-        "",
-        "### Shrinking",
+        *format_totals(scenarios, planted),
         "",
         *shrinking(scenarios, planted),
-        "",
-        "### Systems without a planted bug",
+        "Without a planted bug:",
         "",
         *survivors(scenarios, hunts),
         "",
@@ -394,7 +397,10 @@ def main() -> int:
     hunts = all_of(options.keep)
     chosen = f"--seeds {options.seeds} --shrink {options.shrink} --seconds {options.seconds:g} --clean {options.clean}"
     text = page(scenarios, hunts, limits, f"python benchmarks/track_record.py {chosen} --page")
-    print(text)
+    print(*HEAD, sep="\n")
+    for name, mutant, own in group_hunts(scenarios, hunts):
+        print(row(name, mutant, own, scenarios[name][mutant]))
+    print(f"\n{text}")
     if options.page:
         kept_text = PAGE.read_text(encoding="utf-8").partition(f"{HEADING}\n")[0]
         write_atomically(PAGE, [(kept_text + text).encode()])

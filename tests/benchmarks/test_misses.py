@@ -15,8 +15,5 @@ def test_every_probe_passes_its_validation() -> None:
     assert done.returncode == 0, done.stderr
     rows = done.stdout.splitlines()[2:]
     probed = {row.split("`")[1] for row in rows}
-    page = (COMMAND.parents[1] / "docs" / "benchmarks" / "track-record.md").read_text(encoding="utf-8")
-    missed = {line.split("`")[1] for line in page.splitlines() if "` | no |" in line}
-    assert missed
-    assert missed <= probed
+    assert {"unsynced-recovery", "reused-stamp", "fence-in-memory", "forgotten-vote"} <= probed
     assert not any(row.endswith("| held out |") for row in rows if row.startswith("| leases "))
