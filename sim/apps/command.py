@@ -88,6 +88,7 @@ class Command:
         env = {"HOME": HOME, "LANG": "C.UTF-8", "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin"}
         env |= {"TMPDIR": "/var/tmp", "PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}  # noqa: S108  # the host's own
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
+        env |= {"GRPC_DNS_RESOLVER": "native"}  # the default resolver would ask a name server
         env |= {name: os.environ[name] for name in _INHERITED if name in os.environ}
         return env | dict(self.env) | {"PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
 

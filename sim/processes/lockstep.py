@@ -12,7 +12,6 @@ import _socket
 import os
 import select
 import socket
-import struct
 from collections.abc import Callable, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass, field
@@ -20,12 +19,11 @@ from pathlib import Path
 
 from .fork_server import HostGroup
 from .protocol import DUMP_STACKS, HEADER, NEVER, RUN, Answer, Message, Report, receive
-from .stuck import PATIENCE, TurnWatch, await_end
+from .stuck import TurnWatch, await_end
 
 __all__ = ["Lockstep", "Process"]
 
 _PARKED, _THREAD_ENDED, _WOKE, _SIGNALLED, _EXECUTED, _STARTED, _KILLED = map(int, list(Report)[:7])
-_RECEIVE_TIMEOUT = struct.pack("ll", 0, round(PATIENCE * 1e6))
 _NO_SIGNAL = int(socket.MSG_NOSIGNAL)
 _CHUNK = 1 << 16
 
@@ -195,7 +193,8 @@ class Lockstep:
             if command:
                 with suppress(ConnectionError):
                     thread.channel.send(command, _NO_SIGNAL)
-            message = self._receive(thread)
+            self._watch.await_message(thread.channel.fileno(), thread.process.pid)
+            message = receive(thread.channel)
             if message is None:
                 self._remove_process(thread.process)
                 return
@@ -206,15 +205,6 @@ class Lockstep:
                 self._end_thread(thread, message.first)
                 return
             command = self._handle(thread, message)
-
-    def _receive(self, thread: _Thread) -> Message | None:
-        waits = 0
-        while True:
-            try:
-                return receive(thread.channel)
-            except BlockingIOError:
-                waits += 1
-                self._watch.check(thread.process.pid, waits)
 
     def _handle(self, thread: _Thread, message: Message) -> bytes:
         """Act on a message, and return the answer or b"" if it needs none."""
@@ -265,7 +255,6 @@ class Lockstep:
 
     def _add_thread(self, number: int, process: Process, channel: _socket.socket, poller: int) -> None:
         channel.setblocking(True)  # whatever the default timeout is
-        channel.setsockopt(socket.SOL_SOCKET, socket.SO_RCVTIMEO, _RECEIVE_TIMEOUT)
         thread = self._threads[number] = self.runnable[number] = _Thread(number, process, channel, poller)
         process.threads.append(thread)
         self.watch(poller, lambda _events: self.runnable.__setitem__(number, thread))

@@ -75,11 +75,7 @@ Answer = int | bytes
 
 
 def receive(channel: _socket.socket) -> Message | None:
-    """Return the next message, or None if the sender has ended.
-
-    Raises:
-        BlockingIOError: The channel's timeout has passed.
-    """
+    """Return the next message, or None if the sender has ended."""
     try:
         data, attached, _, _ = channel.recvmsg(_MAX_SIZE, _ATTACHED, _CLOSE_ON_EXEC)
     except ConnectionError:

@@ -12,7 +12,7 @@ from pathlib import Path
 from ..base.c_library import BuildError, list_macros
 from .errors import StuckError
 
-__all__ = ["PATIENCE", "TurnWatch", "await_end"]
+__all__ = ["TurnWatch", "await_end"]
 
 PATIENCE = 0.2
 """The real seconds between two looks at a process that has the turn."""
@@ -36,6 +36,20 @@ class TurnWatch:
         self._limit = limit
         self._on_wait = on_wait
         self._blocked = 0
+
+    def await_message(self, channel: int, pid: int) -> None:
+        """Wait until the channel of the process that has the turn is readable.
+
+        Raises:
+            StuckError: See `check`.
+        """
+        # A socket's own timeout would start again after each signal, and a search samples itself with SIGALRM.
+        poller = select.poll()
+        poller.register(channel, select.POLLIN)
+        looks = 0
+        while not poller.poll(PATIENCE * 1000):
+            looks += 1
+            self.check(pid, looks)
 
     def check(self, pid: int, looks: int) -> None:
         """Look at the process that has the turn.  `looks` counts the looks of this turn.

@@ -43,6 +43,22 @@ int posix_spawn_file_actions_adddup2(posix_spawn_file_actions_t *actions, int fi
     return REAL(posix_spawn_file_actions_adddup2)(actions, file, target);
 }
 
+/* Return the path of a command on PATH, which may name the host's own folders, or else `name`.  `buffer` has PATH_MAX bytes. */
+static const char *find_command(const char *name, char *buffer) {
+    const char *folder = getenv("PATH");
+    if (!is_scheduled() || !folder || strchr(name, '/')) return name;
+    for (;; folder++) {
+        int size = strcspn(folder, ":");
+        snprintf(buffer, PATH_MAX, "%.*s/%s", size ?: 1, size ? folder : ".", name);
+        const char *path = LOCATED(buffer);
+        struct stat status;
+        int is_file = sys(SYS_newfstatat, AT_FDCWD, path, &status, 0) == 0 && S_ISREG(status.st_mode);
+        if (is_file && sys(SYS_faccessat, AT_FDCWD, path, X_OK) == 0) return buffer;
+        folder += size;
+        if (!*folder) return name;
+    }
+}
+
 typedef int executor(const char *, char *const[], char *const[]);
 
 static int execute(executor *real, const char *path, char *const arguments[], char *const given[]) {
@@ -57,7 +73,9 @@ static int execute(executor *real, const char *path, char *const arguments[], ch
 }
 
 int execve(const char *path, char *const arguments[], char *const variables[]) { return execute(REAL(execve), path, arguments, variables); }
-int execvpe(const char *name, char *const arguments[], char *const variables[]) { return execute(REAL(execvpe), name, arguments, variables); }
+int execvpe(const char *name, char *const arguments[], char *const variables[]) {
+    return execute(REAL(execvpe), find_command(name, (char[PATH_MAX]){0}), arguments, variables);
+}
 int execv(const char *path, char *const arguments[]) { return execve(path, arguments, environ); }
 int execvp(const char *name, char *const arguments[]) { return execvpe(name, arguments, environ); }
 
@@ -107,7 +125,7 @@ int posix_spawn(pid_t *pid, const char *path, const posix_spawn_file_actions_t *
 
 int posix_spawnp(pid_t *pid, const char *name, const posix_spawn_file_actions_t *actions, const posix_spawnattr_t *attributes,
                  char *const arguments[], char *const variables[]) {
-    return spawn(REAL(posix_spawnp), pid, name, actions, attributes, arguments, variables);
+    return spawn(REAL(posix_spawnp), pid, find_command(name, (char[PATH_MAX]){0}), actions, attributes, arguments, variables);
 }
 
 int system(const char *command) {
@@ -118,12 +136,4 @@ int system(const char *command) {
     if (error) return fail(error);
     while (waitpid(child, &status, 0) < 0 && errno == EINTR) {}
     return status;
-}
-
-/* The child would run in real time, beside the host.  Python's os.popen does not use this function. */
-FILE *popen(const char *command, const char *mode) {
-    if (!is_attached() && !is_app()) return REAL(popen)(command, mode);
-    note("missing", "popen");
-    errno = ENOSYS;
-    return NULL;
 }

@@ -5,7 +5,6 @@
 #include <sys/statfs.h>
 #include <sys/statvfs.h>
 #include <sys/time.h>
-#include <sys/xattr.h>
 #include <utime.h>
 
 #define LOCATE(path) char path##_room[PATH_MAX]; path = locate(path, path##_room)
@@ -66,7 +65,6 @@ int statfs(const char *path, struct statfs *status) { LOCATE(path); return sys(S
 ALIAS(statfs64, statfs);
 int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REAL(statvfs)(path, status); }
 ALIAS(statvfs64, statvfs);
-ssize_t listxattr(const char *path, char *list, size_t size) { LOCATE(path); return sys(SYS_listxattr, path, list, size); }
 
 ssize_t readlinkat(int folder, const char *path, char *target, size_t size) {
     LOCATE(path);
@@ -159,11 +157,6 @@ int fchownat(int folder, const char *path, uid_t user, gid_t group, int flags) {
 int chown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, 0); }
 int lchown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, AT_SYMLINK_NOFOLLOW); }
 int fchown(int file, uid_t user, gid_t group) { return CHANGE(file, NULL, CHANGES, sys(SYS_fchown, file, user, group)); }
-
-int setxattr(const char *path, const char *name, const void *value, size_t size, int flags) {
-    LOCATE(path);
-    return CHANGE(AT_FDCWD, path, access_for(0), sys(SYS_setxattr, path, name, value, size, flags));
-}
 
 static int set_times(int folder, const char *path, const struct timespec times[2], int flags) {
     LOCATE(path);

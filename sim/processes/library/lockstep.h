@@ -40,6 +40,7 @@
 #define UNUSED __attribute__((unused))
 #define REAL(name) ({ static __typeof__(name) *found; if (!found) found = dlsym(RTLD_NEXT, #name); found; })
 #define ALIAS(name, target) __asm__(".globl " #name "\n.type " #name ", %function\n.set " #name ", " #target)
+#define LOCATED(path) locate(path, (char[PATH_MAX]){0}) /* valid until the end of the block */
 #define SIGNAL_BIT(number) (1ULL << ((number) - 1))
 
 /* Make a system call without the C library, whose `syscall` is replaced too.  Return -1 and set errno on failure. */
