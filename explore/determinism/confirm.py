@@ -55,7 +55,10 @@ INTERRUPTED = Confirmation(False, "not replayed in a fresh process")
 
 
 def fresh_environment(hash_seed: int) -> dict[str, str]:
-    """Return the environment for a child Python with this process's import path and the given hash seed."""
+    """Return the environment for a child Python with this process's import path and the given hash seed.
+
+    Start the child with `-P`, or the working directory would come before that path.
+    """
     paths = os.pathsep.join(path or str(Path.cwd()) for path in sys.path)
     return {**os.environ, "PYTHONHASHSEED": str(hash_seed), "PYTHONPATH": paths}
 
@@ -79,7 +82,7 @@ def confirm(path: Path, record: Record) -> Confirmation:
 @contextmanager
 def confirm_meanwhile(path: Path, record: Record, stop: Callable[[], bool] = lambda: False) -> Iterator[Callable[[], Confirmation]]:
     """Replay a schedule file in a fresh process while the block runs.  Yield a function that waits for the result."""
-    command = [sys.executable, "-m", "killpoint", "replay", "--json", "--unexplained", "--", str(path)]
+    command = [sys.executable, "-P", "-m", "killpoint", "replay", "--json", "--unexplained", "--", str(path)]
     streams: dict[str, Any] = {"stdin": subprocess.DEVNULL, "stdout": subprocess.PIPE, "stderr": subprocess.PIPE}
     try:
         process = subprocess.Popen(command, env=fresh_environment(other_hash_seed()), text=True, errors="replace", **streams)  # noqa: S603

@@ -34,7 +34,7 @@ def restart_with_hash_seed(seed: int, arguments: Sequence[str] | None) -> int:
     sys.stderr.flush()
     if arguments is None:
         os.execve(sys.executable, [sys.executable, *sys.orig_argv[1:]], {**os.environ, "PYTHONHASHSEED": str(seed)})  # noqa: S606
-    command = [sys.executable, "-m", "killpoint", *arguments]
+    command = [sys.executable, "-P", "-m", "killpoint", *arguments]
     ended = subprocess.run(command, env=fresh_environment(seed), capture_output=True, text=True, check=False)  # noqa: S603
     sys.stderr.write(ended.stderr)
     sys.stdout.write(ended.stdout)

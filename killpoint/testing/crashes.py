@@ -88,7 +88,7 @@ def check_crashes(
     numbers = {"states": states, "samples": samples, "most": most, "operations": operations, "seed": seed, "jobs": jobs}
     flags = {"again": again, "exhaustive": exhaustive, "noise": noise, "together": together, "fail-fast": fail_fast}
     folder = Path(out or options.folder / "crashes")  # the plugin expects a machine to replay each file of the folder above
-    command = [sys.executable, "-m", "killpoint", "crashes", f"--out={options.portable(folder)}"]
+    command = [sys.executable, "-P", "-m", "killpoint", "crashes", f"--out={options.portable(folder)}"]
     command += [f"--{name}={value}" for name, value in {**values, **numbers, "mutant": mutant}.items() if value is not None]
     command += [f"--{name}" for name, value in flags.items() if value]
     environment = {**fresh_environment(0), "PYTHONIOENCODING": "utf-8", "NO_COLOR": "1"}
