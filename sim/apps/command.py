@@ -19,6 +19,7 @@ from pathlib import Path
 
 from ..interpose.filesystem.project_files import DATA_SUFFIXES, find_project
 from ..processes.protocol import HOME
+from ..processes.read_cache import ReadCache
 from .sources import find_start_folder
 
 __all__ = ["GUEST", "Command"]
@@ -26,8 +27,9 @@ __all__ = ["GUEST", "Command"]
 GUEST = Path(__file__).resolve().parents[1] / "processes" / "guest"
 
 _INHERITED = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONHOME")
-_LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis")
+_LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis", "__pycache__", ".mypy_cache", ".ruff_cache")
 """Entries of the project that come and go, so that a host must not see them."""
+_ABOVE_HOME = str(Path(HOME).parent)
 _ABOVE_PROJECT = (".git", ".env", "compose.yaml", "compose.yml", "docker-compose.yml")
 """The names that mark a repository in which the project is one folder.  Its settings often refer to `..`."""
 
@@ -109,11 +111,21 @@ class Command:
         """Yield the real paths that a path of the host may stand for."""
         if f"{path}/".startswith(f"{HOME}/"):
             yield from (folder + path.removeprefix(HOME) for folder in self.folders)
+        elif f"{path}/".startswith(f"{_ABOVE_HOME}/"):
+            yield str(Path(self.folders[-1]).parent) + path.removeprefix(_ABOVE_HOME)
+            yield path
         elif not path.startswith(("/proc/", "/dev/", "/sys/")):
             yield path
 
+    def open_cache(self, key: object) -> ReadCache:
+        """Return the stored results of this command, also those of other checkouts.  `key` has JSON values for all else that matters."""
+        files = hashlib.sha256(ascii(sorted(self.files.items())).encode()).hexdigest()
+        options = str(self.target), self.args, files, sorted(self.reload), self.hide
+        places = self.entry_point, self.folders, any(name.startswith("../") for name in self.list_visible())
+        return ReadCache((key, options, places, sorted(self.build_environment().items())), self.folders[-1], self.module_path)
+
     def list_dependencies(self, notes: Mapping[tuple[str, str], None]) -> list[tuple[str, bool]]:
         """Return each real path that the notes of a run name, and whether it was listed."""
-        used = [(text, kind == "list") for kind, text in notes if kind in ("path", "list")]
+        used = [(text, kind == "list") for kind, text in notes if kind in ("path", "list", "program")]
         used += [(folder, True) for folder in site.getsitepackages()]  # the interpreter has read these before the host began
         return [(real, is_listed) for path, is_listed in used for real in self.list_real_paths(path)]

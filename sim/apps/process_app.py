@@ -18,12 +18,14 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from ..base.decisions import CodeUse
-from ..processes import ProcessProgram, read_cache
+from ..processes import ProcessProgram
 from ..processes.engine import LockstepEngine
+from ..processes.file_states import read_inputs, read_state
 from ..processes.folders import DataFolder, Snapshot
 from ..processes.fork_server import ForkServer, find_fork_server
 from ..processes.instance import Instance
 from ..processes.protocol import HOME, Flag
+from ..processes.read_cache import Entry
 from ..processes.setup import open_setup_world
 from .command import Command
 from .sources import find_sources
@@ -71,15 +73,15 @@ class ProcessApp(ProcessProgram):
         key = self.command.digest, first, loop, tuple(f"{host} {program}" for host, program in servers.items())
         preload, states = self._preloads.get(key, (None, []))
         if preload is None or states != _read_states(preload):
-            preload = self._find_preload(key, first, servers, loop)
+            preload = self._find_preload(first, servers, loop)
             states = _read_states(preload)
             self._preloads[key] = preload, states
         self._zygotes[name] = partial(find_fork_server, (key, *states), partial(start_zygote, self.command, loop, preload))
         self._zygotes[name]()
 
-    def _find_preload(self, key: tuple[object, ...], name: str, servers: Mapping[str, Any], loop: str) -> Preload:
-        stored_as = "imports/2", key, self.command.module_path
-        entry = read_cache.load(stored_as)
+    def _find_preload(self, name: str, servers: Mapping[str, Any], loop: str) -> Preload:
+        cache = self.command.open_cache(("imports/2", name, loop, [f"{host} {program}" for host, program in servers.items()]))
+        entry = cache.load()
         if entry is not None:
             with suppress(msgspec.ValidationError):
                 return msgspec.convert(entry.data, Preload)
@@ -88,9 +90,7 @@ class ProcessApp(ProcessProgram):
         with closing(learner), open_setup_world({**servers, name: learner, _VISITOR: partial(_visit, name)}) as setup:
             setup.world.advance(_LEARNING_SECONDS)
         preload = plan_preload(self.command, loop, learner.notes)
-        read_cache.store(
-            stored_as, read_cache.Entry(msgspec.to_builtins(preload), {}), self.command.list_dependencies(learner.notes), began
-        )
+        cache.store(Entry(msgspec.to_builtins(preload), {}, read_inputs(self.command.list_dependencies(learner.notes))), began)
         return preload
 
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
@@ -167,7 +167,7 @@ def _unlink_along(top: Path, path: str) -> None:
 
 
 def _read_states(preload: Preload) -> list[str]:
-    return [read_cache.read_state(path) for path in preload.sources.values()]
+    return [read_state(path) for path in preload.sources.values()]
 
 
 def _visit(name: str, host: SimHost) -> None:

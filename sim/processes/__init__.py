@@ -9,7 +9,7 @@
 | `output.py`, `notes.py` | read what the processes print and report |
 | `folders.py`, `durability.py`, `instance.py` | keep a machine's files across restarts and power losses |
 | `engine.py`, `program.py` | make all of that a host |
-| `setup.py`, `read_cache.py` | run a command before the runs, and keep its result |
+| `setup.py`, `tracing.py`, `file_states.py`, `read_cache.py` | run a command before the runs, and keep its result |
 | `guest/` | runs inside the Python processes of an app |
 
 The rest of the simulator uses only the names below, `Machine.processes` and `Machine.server`.

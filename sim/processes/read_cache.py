@@ -1,7 +1,10 @@
-"""Keep the result of a command on disk, for as long as no file that it has read changes.
+"""Keep the result of a command on disk, for as long as the content of the files that it has read stays the same.
 
-An entry is one zip file, which is replaced atomically.  `manifest.json` has the format, the result's data, and the state of each path that
-the command has opened, listed or looked for.  The other members are the result's files.  An entry that cannot be read counts as absent.
+An entry is one zip file, which is replaced atomically.  `manifest.json` has the format, the result's data, the command's inputs and its
+**roots**.  Those are the folders that another checkout has elsewhere: the project, the environment and the folders of modules.  The other
+members are the result's files.  An entry that cannot be read counts as absent.
+
+Each checkout writes its own entry, and can use those of the others.
 """
 
 from __future__ import annotations
@@ -9,94 +12,144 @@ from __future__ import annotations
 import hashlib
 import json
 import os
+import re
 import sys
 import tempfile
 import zipfile
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
-from stat import S_ISDIR
 from typing import Any, NamedTuple
 
 from ..base.c_library import find_cache_folder
+from .file_states import ABSENT, Input, read_inputs, read_state
 from .fork_server import build_preload
 
-__all__ = ["Entry", "load", "read_state", "store"]
+__all__ = ["Entry", "ReadCache"]
 
-_FORMAT = "killpoint.read-cache/1"
+_FORMAT = "killpoint.read-cache/2"
 _MANIFEST = "manifest.json"
-_VOLATILE = ("__pycache__", ".killpoint", ".pytest_cache", ".hypothesis")
+_GUEST = Path(__file__).resolve().with_name("guest")
 _MOST_ENTRIES = 64
 
 
 class Entry(NamedTuple):
-    """A result: any JSON value, and files by name."""
+    """A result: any JSON value, files by name, and the inputs on which they depend."""
 
     data: Any
     files: Mapping[str, bytes]
+    inputs: Sequence[Input]
 
 
-def read_state(path: str, *, is_listed: bool = False) -> str:
-    """Return a text that changes when a file does, or when the names in a listed folder do."""
-    try:
-        status = os.stat(path)  # noqa: PTH116  # this is called for thousands of paths
-        if not S_ISDIR(status.st_mode):
-            return f"{status.st_ino} {status.st_size} {status.st_mtime_ns} {status.st_ctime_ns}"
-        names = sorted(name for name in os.listdir(path) if name not in _VOLATILE) if is_listed else []  # noqa: PTH208
-    except (OSError, ValueError):
-        return "absent"
-    return hashlib.sha256(ascii(names).encode()).hexdigest()[:16]
-
-
-def _find_file(key: object) -> Path:
-    identity = _FORMAT, key, sys.executable, sys.version, build_preload().name
-    return find_cache_folder("results") / f"{hashlib.sha256(ascii(identity).encode()).hexdigest()[:24]}.zip"
-
-
-def load(key: object) -> Entry | None:
-    """Return the result that was stored under a key of plain values, or None if there is none or it is stale."""
-    try:
-        with zipfile.ZipFile(_find_file(key)) as archive:
-            manifest = json.loads(archive.read(_MANIFEST))
-            if any(read_state(path, is_listed=is_listed) != state for path, is_listed, state in manifest["read"]):
-                return None
-            names = [name for name in archive.namelist() if name != _MANIFEST]
-            return Entry(manifest["data"], {name.removeprefix("files/"): archive.read(name) for name in names})
-    except (OSError, ValueError, KeyError, TypeError, EOFError, zipfile.BadZipFile):
-        return None
-
-
-def store(key: object, entry: Entry, read: Iterable[tuple[str, bool]], began: float) -> None:
-    """Store a result, unless a file has changed while the command ran.
+class ReadCache:
+    """The stored results of one command.
 
     Args:
-        key: Plain values that identify the command.
-        entry: The result.
-        read: Each path that the command has used, and whether it has listed it.
-        began: The real Unix time at which the command started.
+        key: JSON values that identify the command.  They may contain paths.
+        project: The top folder of the command's project.
+        folders: The folders of its modules.
     """
-    used = sorted({(path, is_listed) for path, is_listed in read if "__pycache__" not in path})
-    states = [(path, is_listed, read_state(path, is_listed=is_listed)) for path, is_listed in used]
-    if any(_has_changed(path, is_listed, began) for path, is_listed in used):
-        return
-    target = _find_file(key)
-    with suppress(OSError), tempfile.TemporaryDirectory(dir=target.parent) as staging:  # a full disk must not end the search
-        path = Path(staging, target.name)
-        with zipfile.ZipFile(path, "w") as archive:
-            archive.writestr(_MANIFEST, json.dumps({"format": _FORMAT, "data": entry.data, "read": states}))
-            for name, content in entry.files.items():
-                archive.writestr(zipfile.ZipInfo(f"files/{name}"), content)
-        path.replace(target)
-        for old in sorted(target.parent.glob("*.zip"), key=lambda file: file.stat().st_mtime)[:-_MOST_ENTRIES]:
-            old.unlink()
+
+    def __init__(self, key: object, project: str, folders: Iterable[str] = ()) -> None:
+        self._roots = [project]
+        for folder in (sys.prefix, *folders, str(_GUEST)):
+            if not any(_is_inside(folder, root) for root in self._roots):
+                self._roots.append(folder)
+        guest = [read_state(str(path)) for path in sorted(_GUEST.glob("*.py"))]
+        above = [os.path.relpath(root, project) if _is_inside(project, root) else None for root in self._roots]
+        numbers = {root: f"\0{number}" for number, root in enumerate(self._roots)}
+        self._name = _hash((_FORMAT, _replace_roots(key, numbers), above, guest, sys.version, sys.base_prefix, build_preload().name))
+        self._file = find_cache_folder("results") / f"{self._name}-{_hash(self._roots)}.zip"
+
+    def load(self) -> Entry | None:
+        """Return a current result, with the paths of this checkout, or None."""
+        for file in dict.fromkeys([self._file, *sorted(self._file.parent.glob(f"{self._name}-*.zip"))]):
+            with suppress(OSError, ValueError, KeyError, TypeError, EOFError, zipfile.BadZipFile), zipfile.ZipFile(file) as archive:
+                entry = self._read(archive)
+                if entry is not None:
+                    os.utime(file)  # the oldest entries are removed first
+                    return entry
+        return None
+
+    def _read(self, archive: zipfile.ZipFile) -> Entry | None:
+        manifest = json.loads(archive.read(_MANIFEST))
+        inputs = [Input(*fields) for fields in manifest["inputs"]]
+        moves = dict(zip(manifest["roots"], self._roots, strict=True))
+        moved = [os.fsencode(old) for old, new in moves.items() if old != new]
+        if moved:
+            counterparts = _find_counterparts(inputs, moves)
+            if counterparts is None:
+                return None
+            inputs = counterparts
+        elif not all(each.is_current() for each in inputs):
+            return None
+        files = {name.removeprefix("files/"): archive.read(name) for name in archive.namelist() if name != _MANIFEST}
+        if any(root in content for root in moved for content in files.values()):  # the command has stored its own location
+            return None
+        return Entry(_replace_roots(manifest["data"], moves), files, inputs)
+
+    def store(self, entry: Entry, began: float) -> None:
+        """Store a result, unless an input has changed since the real Unix time `began`, at which the command started."""
+        if any(each.has_changed_since(began) for each in entry.inputs):
+            return
+        folder = self._file.parent
+        with suppress(OSError), tempfile.TemporaryDirectory(dir=folder) as staging:  # a full disk must not end the search
+            path = Path(staging, self._file.name)
+            with zipfile.ZipFile(path, "w") as archive:
+                manifest = {"format": _FORMAT, "data": entry.data, "inputs": entry.inputs, "roots": self._roots}
+                archive.writestr(_MANIFEST, json.dumps(manifest))
+                for name, content in entry.files.items():
+                    archive.writestr(zipfile.ZipInfo(f"files/{name}"), content)
+            path.replace(self._file)
+            for old in sorted(folder.glob("*.zip"), key=lambda file: file.stat().st_mtime)[:-_MOST_ENTRIES]:
+                old.unlink()
 
 
-def _has_changed(path: str, is_listed: bool, began: float) -> bool:
-    """Return True if a file, or an entry of a listed folder, is younger than the command."""
-    with suppress(OSError, ValueError):
-        if not Path(path).is_dir():
-            return Path(path).stat().st_ctime >= began
-        if is_listed and Path(path).stat().st_ctime >= began:
-            entries = [entry for entry in Path(path).iterdir() if entry.name not in _VOLATILE and not entry.is_dir()]
-            return any(entry.lstat().st_ctime >= began for entry in entries)
-    return False
+def _hash(value: object) -> str:
+    return hashlib.sha256(ascii(value).encode()).hexdigest()[:24]
+
+
+def _is_inside(path: str, folder: str) -> bool:
+    return f"{path}/".startswith(f"{folder}/")
+
+
+def _replace_roots(value: object, replacements: Mapping[str, str]) -> Any:
+    """Return a JSON value in whose strings each path that starts with a root starts with its replacement."""
+    quoted = {json.dumps(old)[1:-1]: json.dumps(new)[1:-1] for old, new in replacements.items()}
+    roots = "|".join(map(re.escape, sorted(quoted, key=len, reverse=True)))
+    return json.loads(re.sub(rf'(?<=["=:])(?:{roots})(?=["/:])', lambda found: quoted[found[0]], json.dumps(value)))
+
+
+def _find_counterparts(inputs: Sequence[Input], moves: Mapping[str, str]) -> list[Input] | None:
+    """Return the inputs in this checkout for those of another, or None if one differs.  `moves` maps the roots, the project first.
+
+    A trace does not show whether a path is written in the program or computed from the program's location.  So the likelier place must
+    have the same content, and no other possible place may have a different one.
+    """
+    found = []
+    for each in inputs:
+        likely, *others = dict.fromkeys(_list_places(each.path, moves))
+        if likely == each.path and each.is_current():
+            found.append(each)
+        elif read_state(likely, is_listed=each.is_listed) == each.state:
+            found += read_inputs([(likely, each.is_listed)])
+        else:
+            return None
+        if any(read_state(other, is_listed=each.is_listed) not in (each.state, ABSENT) for other in others):
+            return None
+    return found
+
+
+def _list_places(path: str, moves: Mapping[str, str]) -> list[str]:
+    """Return the paths that a command in this checkout may use instead of another checkout's `path`, the likeliest first."""
+    project = next(iter(moves))
+    old, new = project, moves[project]
+    while not _is_inside(path, old) and old:
+        old, new = old.rpartition("/")[0], new.rpartition("/")[0]
+    relative = new + path.removeprefix(old)
+    root = max((root for root in moves if _is_inside(path, root)), key=len, default=None)
+    if root is not None:
+        return [moves[root] + path.removeprefix(root), relative, path]
+    if not old or _is_inside(path, sys.base_prefix):
+        return [path, relative]
+    return [relative, path]

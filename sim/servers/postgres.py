@@ -14,19 +14,19 @@ from typing import TYPE_CHECKING, Any, TypeAlias
 from ..apps.entry import App
 from ..apps.process_app import ProcessApp
 from ..processes.errors import ServerError
+from ..processes.file_states import read_state
 from ..processes.folders import Snapshot
 from ..processes.fork_server import build_preload
 from ..processes.instance import Instance
 from ..processes.links import Handshake
 from ..processes.lockstep import Lockstep
-from ..processes.read_cache import read_state
 from .executables import find_executable, read_version
 from .postgres_cluster import find_empty_cluster
 from .postgres_protocol import Accounts, Login, query_accounts, run_sql
 from .program import ServerProgram, Setting, find_address, format_setting
 from .roles import check_source
-from .schemas import Database, apply_schema
-from .templates import run_setup
+from .schemas import Database, Template
+from .templates import UsedPaths, run_setup
 
 if TYPE_CHECKING:
     from ..machine import Machine
@@ -114,16 +114,14 @@ class Postgres(ServerProgram):
             check_source(name, self.replica_of, Postgres, programs)
 
     def build_template(self, executable: Path, name: str) -> Snapshot:
-        """Return the files of a database with the schema.  An edit of a schema file takes effect at once."""
+        """Return the files of a database with the schema.  An edit of a file that the schema has read takes effect at once."""
         if self.replica_of is not None:
             return Snapshot()
         schema = self._schema
-        state = ""
         if isinstance(schema, os.PathLike):
             schema = Path(schema).absolute()
-            state = read_state(str(schema))
         settings = tuple(item for item in self.settings.items() if item[0] != _STANDBYS)  # the schema would wait for a standby forever
-        return _build_template(executable, name, schema, state, self.port, settings)
+        return _build_template(executable, name, schema, self.port, settings).find_files()
 
     def build_command(self, executable: Path) -> list[str]:
         """Return the command.  It does not name the real folder, which queries could see."""
@@ -212,15 +210,15 @@ def _read_major_version(executable: Path) -> int:
 
 @lru_cache(maxsize=16)
 def _build_template(
-    executable: Path, name: str, schema: str | Path | Callable[[Any], object], _state: str, port: int, settings: tuple[tuple[str, str], ...]
-) -> Snapshot:
-    """Apply a schema to an empty cluster.  `_state` is that of a schema file."""
+    executable: Path, name: str, schema: str | Path | Callable[[Any], object], port: int, settings: tuple[tuple[str, str], ...]
+) -> Template:
     _check_clock(executable)
     program = Postgres("", port, dict(settings))
     empty = find_empty_cluster(executable)
-    setup = partial(run_setup, program, executable, name, empty, purpose=f"the schema of {name}")
+    used: UsedPaths = {}
+    setup = partial(run_setup, program, executable, name, empty, purpose=f"the schema of {name}", used=used)
     identity = program.describe_version(executable), read_state(str(executable)), *program.build_command(executable)
-    return apply_schema(schema, Database(name, port, executable, empty, identity, setup))
+    return Template(schema, Database(name, port, executable, empty, identity, setup, used))
 
 
 @cache

@@ -10,6 +10,7 @@ from pathlib import Path
 
 from ..base.c_library import find_cache_folder
 from ..processes.errors import ServerError
+from ..processes.file_states import read_state
 from ..processes.folders import Snapshot, acquire_folder, find_server_user, index_folder
 from ..processes.fork_server import build_preload, run_tool
 from ..processes.setup import BUILD_TIME
@@ -28,8 +29,7 @@ def find_empty_cluster(executable: Path) -> Snapshot:
     Raises:
         ServerError: `initdb` is missing or fails.
     """
-    status = executable.stat()
-    identity = str(executable), status.st_size, status.st_mtime_ns, build_preload().name, _OPTIONS
+    identity = str(executable), read_state(str(executable)), build_preload().name, _OPTIONS
     key = hashlib.sha256(repr(identity).encode()).hexdigest()[:16]
     cluster = find_cache_folder("postgres") / f"{read_version(executable)}-{key}"
     if not cluster.exists():

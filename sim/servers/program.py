@@ -74,6 +74,8 @@ class ServerProgram(ProcessProgram):
         self.port = port
         self.settings = settings
         self._prepared: dict[str, tuple[Path, str, Snapshot]] = {}
+        self._notes: dict[tuple[str, str], None] | None = None
+        """In a setup world, this gets each path that the server uses."""
 
     def __repr__(self) -> str:
         return f"servers.{self.wire_protocol}()"
@@ -155,7 +157,11 @@ class ServerProgram(ProcessProgram):
             server = find_fork_server((*command, executable.stat().st_mtime_ns), partial(ForkServer, command, {}))
             if server.early_output is not None:
                 raise ServerError(f"{version} could not be started for {machine.name}.  It printed:\n{server.early_output[-1000:]}")
-            engine.launch(server, instance, None if machine.world.may_lose_power else Flag.SKIPS_SYNCS)
+            flags = Flag(0) if machine.world.may_lose_power else Flag.SKIPS_SYNCS
+            if self._notes is not None:
+                instance.notes = self._notes
+                flags |= Flag.NOTES_READS
+            engine.launch(server, instance, flags)
         except OSError as error:
             raise ServerError(f"{version} could not be started for {machine.name}: {error}") from error
         instance.last_lines.clear()

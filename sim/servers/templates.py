@@ -10,12 +10,16 @@ from typing import TYPE_CHECKING, Any
 from ..apps.probe import Probe, probing
 from ..processes.folders import Snapshot
 from ..processes.instance import Instance
+from ..processes.protocol import HOME
 from ..processes.setup import open_setup_world
 
 if TYPE_CHECKING:
     from .program import ServerProgram
 
-__all__ = ["run_setup"]
+__all__ = ["UsedPaths", "run_setup"]
+
+UsedPaths = dict[tuple[str, bool], None]
+"""Real paths, each with whether it was listed."""
 
 _CLIENT = "killpoint-setup"
 _PATIENCE = 100.0
@@ -23,7 +27,13 @@ _PATIENCE = 100.0
 
 
 def run_setup(
-    program: ServerProgram, executable: Path, name: str, files: Snapshot, client: Callable[[Any], object], purpose: str
+    program: ServerProgram,
+    executable: Path,
+    name: str,
+    files: Snapshot,
+    client: Callable[[Any], object],
+    purpose: str,
+    used: UsedPaths | None = None,
 ) -> Snapshot:
     """Start a server on `files`, run a client, shut the server down, and return its files.
 
@@ -34,6 +44,7 @@ def run_setup(
         files: The initial content of the data folder.
         client: A host program.
         purpose: The subject of error messages.
+        used: Gets the real paths that the server reads, as for `COPY FROM` or an extension.
 
     Raises:
         ServerError: The client or the server failed, or did not end.
@@ -41,6 +52,8 @@ def run_setup(
     bound = copy(program)
     bound.patience = _PATIENCE
     bound._prepared = {name: (executable, program.describe_version(executable), files)}
+    notes: dict[tuple[str, str], None] = {}
+    bound._notes = notes
     # Under a probe an app gets its own copy of every package, so that the shared ones stay as they were.
     with probing(Probe(frozenset())), open_setup_world({name: bound, _CLIENT: client}) as setup:
         world, server = setup.world, setup.world.machines[name]
@@ -49,4 +62,10 @@ def run_setup(
             world.terminate(server)
         setup.await_end(server, f"the shutdown after {purpose}")
         assert isinstance(server.server, Instance)
+        if used is not None:
+            used.update({(path, kind == "list"): None for kind, path in notes if kind in ("path", "list") and _is_real(path)})
         return server.server.take_snapshot()
+
+
+def _is_real(path: str) -> bool:
+    return not f"{path}/".startswith((f"{HOME}/", "/proc/", "/dev/", "/sys/"))

@@ -81,6 +81,8 @@ class ProjectFiles:
     """
 
     def __init__(self, hide: Sequence[str] | None = ()) -> None:
+        self.used: dict[tuple[str, bool], None] | None = None
+        """If it is not None, each real path that the process has looked for, and whether it has listed it."""
         self._hide = hide
         self._roots: tuple[str, ...] = ()
         self._added: set[str] = set()
@@ -120,6 +122,9 @@ class ProjectFiles:
         """
         path = posixpath.normpath(path)
         prefix = self._find_prefix(path, is_relative=is_relative)
+        if self.used is not None:
+            for folder in self._working if prefix is None else [prefix]:
+                self.used[folder + path, False] = None
         if prefix is None:
             return
         step = ""
@@ -135,6 +140,8 @@ class ProjectFiles:
         prefix = self._find_prefix(path, is_relative=False)
         if prefix is None or not self.covers(prefix + path):
             return []
+        if self.used is not None:
+            self.used[prefix + path, True] = None
         try:
             names = listdir(prefix + path)
         except OSError:

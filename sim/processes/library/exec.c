@@ -64,6 +64,7 @@ typedef int executor(const char *, char *const[], char *const[]);
 static int execute(executor *real, const char *path, char *const arguments[], char *const given[]) {
     if (!is_scheduled()) return real(path, arguments, given);
     char *variables[count_entries(given) + 3], state[STATE_SIZE], room[PATH_MAX];
+    note_program(path);
     extend(variables, given, state, self, &thread);
     set_inheritable(&thread, 1);
     enlarge_output(STDOUT_FILENO);
@@ -97,6 +98,7 @@ static int spawn(__typeof__(posix_spawn) *real, pid_t *pid, const char *path, co
                  const posix_spawnattr_t *given_attributes, char *const arguments[], char *const given[]) {
     touches++;
     if (!is_scheduled()) return is_app() ? EAGAIN : real(pid, path, actions, given_attributes, arguments, given);
+    note_program(path);
     struct thread child;
     int scheduler_end;
     if (create_thread(&child, &scheduler_end)) return errno;

@@ -8,14 +8,14 @@
 #include <utime.h>
 
 #define LOCATE(path) char path##_room[PATH_MAX]; path = locate(path, path##_room)
+#define LOCATE_AT(folder, path) note_read_at("path", folder, path); LOCATE(path)
 #define CHANGE(folder, path, access, call) (refuse_write(folder, path, access) ? -1 : (call))
 
 /* -- opening ------------------------------------------------------------------------------------- */
 
 static int open_at(int folder, const char *path, int flags, mode_t mode) {
     if (strcmp(path, "/dev/urandom") == 0 || strcmp(path, "/dev/random") == 0) return open_entropy(flags);
-    if (shared->flags & NOTES_READS && *path != '/' && folder != AT_FDCWD && !is_own(folder, NULL, CHANGES)) note("untraced", path);
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     enum access access = FOLLOWS | (flags & O_CREAT ? CREATES : 0) | (flags & (O_WRONLY | O_RDWR | O_TRUNC) ? CHANGES : 0);
     if (flags & O_EXCL && flags & O_CREAT && is_attached()) access = CREATES;
     if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
@@ -59,7 +59,7 @@ DIR *opendir(const char *path) {
 /* -- reading names ------------------------------------------------------------------------------- */
 
 int chdir(const char *path) { LOCATE(path); return sys(SYS_chdir, path); }
-int faccessat(int folder, const char *path, int mode, int flags) { LOCATE(path); return REAL(faccessat)(folder, path, mode, flags); }
+int faccessat(int folder, const char *path, int mode, int flags) { LOCATE_AT(folder, path); return REAL(faccessat)(folder, path, mode, flags); }
 int access(const char *path, int mode) { LOCATE(path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
 int statfs(const char *path, struct statfs *status) { LOCATE(path); return sys(SYS_statfs, path, status); }
 ALIAS(statfs64, statfs);
@@ -67,7 +67,7 @@ int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REA
 ALIAS(statvfs64, statvfs);
 
 ssize_t readlinkat(int folder, const char *path, char *target, size_t size) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     char content[PATH_MAX] = "";
     if (sys(SYS_readlinkat, folder, path, content, sizeof content - 1) < 0) return -1;
     hide_root(content);
@@ -185,7 +185,7 @@ static void replace_times(int folder, const char *path, struct stat *status, int
 }
 
 int fstatat(int folder, const char *path, struct stat *status, int flags) {
-    LOCATE(path);
+    LOCATE_AT(folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
     replace_times(folder, *path ? path : NULL, status, flags);
     return 0;

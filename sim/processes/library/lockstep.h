@@ -169,6 +169,8 @@ int is_alive(int process);
 /* paths.c */
 const char *locate(const char *path, char *buffer);
 void note_read(const char *kind, const char *path);
+void note_read_at(const char *kind, int folder, const char *path);
+void note_program(const char *name);
 int is_own(int folder, const char *path, enum access access);
 int refuse_write(int folder, const char *path, enum access access);
 void hide_root(char *path);
