@@ -27,6 +27,7 @@ from ..sim.base.thread_observer import ThreadObserver, observe_threads
 from ..sim.execution import await_programs, find_returned, is_server
 from ..sim.faults import Kill
 from ..sim.noise import LATENCY
+from ..sim.processes import find_process_hosts
 from ..sim.record import FailoverTime, Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.scenario import Scenario
@@ -35,6 +36,7 @@ from ..sim.session import Session, run
 from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
+from .inspection.scratch import drop_scratch_work
 
 __all__ = [
     "RUNS",
@@ -249,6 +251,8 @@ class _BoundedTrace(list[TraceEvent]):
         self._on_full = on_full
 
     def append(self, event: TraceEvent) -> None:
+        if event.kind == "step":  # these are many, and show no injection point
+            return
         if len(self) < self._limit:
             super().append(event)
         else:
@@ -335,7 +339,8 @@ def _observe_checked_run(schedule: Schedule, scenario: type[Scenario]) -> tuple[
 
 def _summarize(record: Record, scenario: type[Scenario], probe: _ThreadProbe) -> RunObservation:
     trace = record.trace or ()
-    points = frozenset(point for _, point in injection_point_hits(trace, scenario))
+    useful = drop_scratch_work(trace, has_calls=scenario._draws_calls()) if find_process_hosts(scenario) else trace
+    points = frozenset(point for _, point in injection_point_hits(useful, scenario))
     return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None)
 
 

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from typing import cast
 
 from ..properties.history import Value, render
 from ..sim.recording.trace import TraceEvent
@@ -181,7 +182,28 @@ def _drop(detail: Mapping[str, Value]) -> str:
     return f"from {value_text(detail.get('sender'))}  {_body(detail)}: {value_text(detail.get('why'))}"
 
 
+def process_name(number: int) -> str:
+    """Name a real process by its number within its host: `child 2`."""
+    return f"child {number}" if number else "the main process"
+
+
+def step_text(call: str, path: str) -> str:
+    """Describe a step of a real process: `writes /srv/host/count`."""
+    return f"{_STEP_VERBS.get(call, f'{call}s')} {path}".rstrip()
+
+
+def _step(detail: Mapping[str, Value]) -> str:
+    _incarnation, number, _visit = cast("tuple[int, int, int]", detail["step"])
+    process = process_name(number)
+    step = step_text(value_text(detail["operation"]), value_text(detail["path"]))
+    if detail.get("delay"):
+        return f"{process} is delayed by {duration(float(str(detail['delay'])))} before it {step}"
+    return f"{process} {step}"
+
+
 def _disk(detail: Mapping[str, Value]) -> str:
+    if "step" in detail:
+        return _step(detail)
     size = detail.get("size")
     bytes_text = f", {size} bytes" if size else ""
     failed = f": {detail['failed']}" if detail.get("failed") else ""
@@ -240,11 +262,22 @@ def link_pairs(detail: Mapping[str, Value]) -> list[tuple[str, str]]:
     return [(str(pair[0]), str(pair[1])) for pair in pairs if isinstance(pair, (tuple, list)) and len(pair) == 2]
 
 
+_STEP_VERBS = {
+    "stat": "looks up",
+    "signal": "sends a signal",
+    "mkdir": "creates the folder",
+    "link": "creates the link",
+    "rename": "renames a file to",
+    "fsync": "syncs",
+    "fsync_directory": "syncs the folder",
+}
+
 _FORMATTERS = {
     "send": _send,
     "deliver": _deliver,
     "drop": _drop,
     "disk": _disk,
+    "step": _step,
     "killpoint": _killpoint,
     "invoke": _invoke,
     "complete": _complete,

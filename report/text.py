@@ -29,12 +29,26 @@ from ..sim.schedule import (
     Override,
     PreemptNoise,
     Schedule,
+    StepNoise,
     TaskNoise,
     TcpNoise,
     Trigger,
     follows_read_back,
 )
-from .formatting import clean, duration, event_text, format_action_time, format_count, idle_text, instant, loss_text, seconds, value_text
+from .formatting import (
+    clean,
+    duration,
+    event_text,
+    format_action_time,
+    format_count,
+    idle_text,
+    instant,
+    loss_text,
+    process_name,
+    seconds,
+    step_text,
+    value_text,
+)
 from .hosts import TracedHostState, states_at
 from .verdicts import columns, indent_lines, operation_lines, verdict_lines
 
@@ -356,6 +370,8 @@ def override_text(override: Override, servers: Collection[str] = ()) -> str:
     if isinstance(override, CollectionNoise):
         visit = f", the {_ordinal(override.ordinal + 1)} time" if override.ordinal else ""
         return clean(f"collect garbage in thread {override.thread} of {override.host} {override.place.describe()}{visit}", 200)
+    if isinstance(override, StepNoise):
+        return clean(_describe_step_delay(override), 200)
     if isinstance(override, DelayNoise):
         return clean(_describe_delay(override), 200)
     if isinstance(override, DiskNoise) and override.host in servers:
@@ -372,6 +388,12 @@ def _describe_preemption(noise: PreemptNoise) -> str:
     if noise.thread is not None and noise.ordinal:
         visit = f", the {_ordinal(noise.ordinal + 1)} time"
     return f"preempt {who}{length} {noise.place.describe()}{visit}"
+
+
+def _describe_step_delay(noise: StepNoise) -> str:
+    visit = f", the {_ordinal(noise.ordinal + 1)} time" if noise.ordinal else ""
+    step = step_text(noise.call, noise.path)
+    return f"delay {process_name(noise.process)} of {noise.host} by {duration(noise.seconds)} before it {step}{visit}"
 
 
 def _describe_delay(noise: DelayNoise) -> str:

@@ -52,6 +52,7 @@ from .schedule import (
     Override,
     PreemptNoise,
     Schedule,
+    StepNoise,
     TaskNoise,
     TcpNoise,
     Trigger,
@@ -432,7 +433,7 @@ def _check_override(override: Override) -> Override:
         case CollectionNoise():
             if override.thread < 1 or override.line < 1 or override.ordinal < 0 or override.call < 0:
                 raise ValueError("a collection needs thread >= 1, line >= 1, ordinal >= 0 and call >= 0")
-        case DelayNoise():
+        case DelayNoise() | StepNoise():
             seconds = (override.seconds,)
         case TcpNoise():
             if override.first < 0:

@@ -82,8 +82,8 @@ class RealProcesses(Engine, Protocol):
     def terminate(self) -> None:
         """Ask the first process to stop."""
 
-    def kill_child(self, choice: int) -> int | None:
-        """Kill the process that `choice` selects among all but the first.  Return its id, or None if there is no such process."""
+    def kill_child(self, choice: int, *, running: bool = False) -> int | None:
+        """Kill the `running` child, or else the one that `choice` selects.  Return its id, or None if there is no child."""
 
     def describe_stacks(self) -> list[str]:
         """Return lines with the stack of each thread."""

@@ -29,6 +29,7 @@ from .base.decisions import (
     Override,
     Place,
     PreemptNoise,
+    StepNoise,
     TaskNoise,
     TcpNoise,
 )
@@ -116,7 +117,7 @@ class NoiseSource:
     __slots__ = (
         *("_disk", "_keyed", "_links", "_messages", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
         *("amount", "calmed", "collections", "collects", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts"),
-        *("quiet", "threaded_code"),
+        *("quiet", "steps", "threaded_code"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
@@ -137,12 +138,16 @@ class NoiseSource:
         """The overrides of timers and jobs, by key."""
         self.collections: dict[tuple[object, ...], CollectionNoise] = {}
         """The garbage collections, by key."""
+        self.steps: dict[tuple[object, ...], StepNoise] = {}
+        """The delays of real processes, by key."""
         for override in overrides:
             match override:
                 case CollectionNoise():
                     self.collections[override.key] = override
                 case DelayNoise():
                     self.delays[override.key] = override
+                case StepNoise():
+                    self.steps[override.key] = override
                 case MessageNoise():
                     self._messages[override.key] = override
                 case TaskNoise():

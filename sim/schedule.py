@@ -15,15 +15,27 @@ import msgspec
 
 from ..properties.history import Value
 from .base.budgets import BUDGETS, QUORUM_SAFE, UNLIMITED
-from .base.decisions import CollectionNoise, DelayNoise, DiskNoise, MessageNoise, Noise, Override, Place, PreemptNoise, TaskNoise, TcpNoise
+from .base.decisions import (
+    CollectionNoise,
+    DelayNoise,
+    DiskNoise,
+    MessageNoise,
+    Noise,
+    Override,
+    Place,
+    PreemptNoise,
+    StepNoise,
+    TaskNoise,
+    TcpNoise,
+)
 from .devices.clock import UPTIME
 from .fault import Fault
 from .fs.models import EXT4, MODELS, POSIX
-from .injecting.targeting import UNSYNCED
+from .injecting.targeting import STEP, UNSYNCED
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
-__all__ += ["Schedule", "TaskNoise", "TcpNoise", "Trigger", "follows_read_back"]
+__all__ += ["STEP", "Schedule", "StepNoise", "TaskNoise", "TcpNoise", "Trigger", "follows_read_back"]
 
 READ_BACK = "read-back"
 """The event of the boundary that is reached when all keys have been read."""
@@ -35,7 +47,7 @@ class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_f
     Attributes:
         host: A host name, a role such as `leader`, or `any` for every system host.  With a role, an event counts if its host has the role
             at that moment.
-        event: `send`, `deliver`, `disk`, one disk operation such as `disk:fsync`, or the name of a kill point.
+        event: `send`, `deliver`, `disk`, one disk operation such as `disk:fsync`, `child:step`, or the name of a kill point.
         ordinal: Which matching event triggers the fault.  The first is 1.
         phase: If set, events count only while the host observes this phase, such as `election`.
     """

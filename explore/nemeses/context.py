@@ -24,7 +24,7 @@ from .kinds import Kind, aim, with_tag
 from .placement import Placement
 from .plans import Intent, Plan
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
-from .timing import WITH_CLIENTS, add_timing_noise
+from .timing import WITH_CLIENTS, add_step_noise, add_timing_noise
 
 __all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"]
 
@@ -104,6 +104,7 @@ class Context:
             persistence=scenario.persistence,
             reload=find_reloaded(scenario, mutant),
         )
+        self.header = add_step_noise(self.header, scenario, self.stream("steps"))
         if not self.calibrating:  # calibration runs get neither, so that the injection points do not depend on them
             self.header = add_preemptions(self.header, scenario, self.stream("preemptions"))
             self.header = add_timing_noise(self.header, self.stream("timing"), WITH_CLIENTS if self.clients else 1.0)

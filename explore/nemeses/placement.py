@@ -7,9 +7,9 @@ from random import Random
 import msgspec
 
 from ...sim.fault import ANY, Cast, Fault
-from ...sim.faults import Pause, PowerLoss
-from ...sim.schedule import UNSYNCED, Boundary, Inject
-from ..calibration import choose
+from ...sim.faults import KillChild, Pause, PowerLoss
+from ...sim.schedule import STEP, UNSYNCED, Boundary, Inject
+from ..calibration import choose, log_uniform
 from .swarm import Swarm
 
 __all__ = ["Placement"]
@@ -31,6 +31,8 @@ class Placement:
         swarm = self._swarm
         if isinstance(fault, PowerLoss) and random.random() < swarm.at_unsynced:
             return self._before_sync(at, fault, random)
+        if isinstance(fault, KillChild) and random.random() < swarm.at_point:
+            return self._at_step(at, fault, random)
         if not swarm.points or random.random() >= swarm.at_point:
             return Inject(at, fault)
         return self._at_point(at, fault, random)
@@ -60,6 +62,15 @@ class Placement:
             host = ANY
             fault = msgspec.structs.replace(fault, target=ANY)
         return Inject(at, fault, Boundary(host, UNSYNCED, 1 + min(int(random.expovariate(0.3)), 40)))
+
+    def _at_step(self, at: float, fault: KillChild, random: Random) -> Inject:
+        """Make the kill of a child wait until a child is at work.  At a fixed time, most of them are idle."""
+        events = {point.event for point in self._swarm.points if point.event != "deliver"}
+        event, most = STEP, 30
+        if events and random.random() < 0.7:
+            event, most = random.choice(sorted(events)), 5
+        boundary = Boundary(self.host_of(fault), event, int(log_uniform(random, 1, most)))
+        return Inject(at, msgspec.structs.replace(fault, running=True), boundary)
 
     def _at_point(self, at: float, fault: Fault, random: Random) -> Inject:
         point = choose(random, self._swarm.points)

@@ -11,6 +11,7 @@ from collections.abc import Sequence
 from random import Random
 
 from ...sim.faults import SlowDisk
+from ...sim.processes import find_process_hosts
 from ...sim.schedule import Action, Inject
 from ..calibration import log_uniform
 from .base import BACKGROUND, built_in
@@ -25,10 +26,12 @@ LEAST, MOST = 0.003, 0.1
 @built_in("hosts that use their disks", BACKGROUND)
 def slow_disk(ctx: Context) -> list[Action] | None:
     """Slow down the disk of one host for the whole schedule."""
-    if not ctx.swarm.uses_disk:
+    real = dict(find_process_hosts(ctx.scenario))  # these refuse the fault
+    hosts = [host for host in ctx.hosts if host not in real]
+    if not hosts or not ctx.swarm.uses_disk:
         return None
     random = ctx.stream("limp")
-    action = inject_slow_disk(ctx.hosts, ctx.end, random)
+    action = inject_slow_disk(hosts, ctx.end, random)
     if random.random() < 0.5:  # a slow host counts as impaired, so a quorum-safe run might spare all the others
         ctx.unlimited()
     return [action]

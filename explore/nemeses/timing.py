@@ -1,4 +1,4 @@
-"""Draw the noise that makes timers late, makes timeouts expire and lets jobs take time."""
+"""Draw the noise that makes timers late, makes timeouts expire, lets jobs take time and delays real processes."""
 
 from __future__ import annotations
 
@@ -6,13 +6,24 @@ from random import Random
 
 import msgspec
 
+from ...sim.processes import find_process_hosts
+from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ..calibration import log_uniform
 
-__all__ = ["WITH_CLIENTS", "add_timing_noise"]
+__all__ = ["WITH_CLIENTS", "add_step_noise", "add_timing_noise"]
 
 WITH_CLIENTS = 0.3
 """The `share` for a scenario with clients, where most bugs need faults.  About one of its schedules in ten then has timing noise."""
+
+
+def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random) -> Schedule:
+    """Return the schedule with delays at the steps of real processes.  A schedule without noise stays without."""
+    if not schedule.noise or not scenario.preemption:
+        return schedule
+    if not any(program.is_app for _, program in find_process_hosts(scenario)):
+        return schedule
+    return schedule.replace(noise=msgspec.structs.replace(schedule.noise, steps=round(log_uniform(random, 0.02, 0.5), 3)))
 
 
 def add_timing_noise(schedule: Schedule, random: Random, share: float = 1.0) -> Schedule:

@@ -17,7 +17,7 @@ from ...sim.execution import count_unused
 from ...sim.fault import Fault
 from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import Scenario
-from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, TcpNoise
+from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, StepNoise, TcpNoise
 from .simplify import list_keys
 
 __all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "load", "size"]
@@ -43,9 +43,9 @@ DIGITS = 6
 def has_noise(schedule: Schedule) -> bool:
     """Return True if the schedule has random noise or individual noise decisions that a fault might replace.
 
-    No fault splits a TCP write, so searching for one would only waste time.
+    No fault splits a TCP write or delays one process, so searching for one would only waste time.
     """
-    return bool(schedule.noise) or not all(isinstance(override, TcpNoise) for override in schedule.overrides)
+    return bool(schedule.noise) or not all(isinstance(override, TcpNoise | StepNoise) for override in schedule.overrides)
 
 
 def load(schedule: Schedule) -> int:

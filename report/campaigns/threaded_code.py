@@ -10,6 +10,9 @@ from ..formatting import clean
 __all__ = ["describe_unpreempted"]
 
 _SHOWN = 8
+_ONLY_AT_CALLS = (
+    "Races in shared memory or between two lines were not explored on {}: real processes and threads switch only at system calls."
+)
 
 
 def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
@@ -20,7 +23,8 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (uses.get(CodeUse.EXCLUDED, {}), "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}."),
         (uses.get(CodeUse.OPTED_OUT, {}), "The threads of {} were not preempted, because `preemption` is False."),
         (uses.get(CodeUse.TRIO_WORKERS, {}), "The worker threads of trio on {} were not preempted: they switch only when they block."),
-        (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} switch only when they block, and get no disk or memory faults."),
+        (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} get no disk or memory faults."),
+        (uses.get(CodeUse.CONCURRENT_PROCESSES, {}), _ONLY_AT_CALLS),
         (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
     )
     return [sentence.format(_join_names(names)) for names, sentence in sentences if names]

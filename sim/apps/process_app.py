@@ -96,7 +96,7 @@ class ProcessApp(ProcessProgram):
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
         """Fork the first process."""
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
-        self._launch(machine, engine, self._zygotes[machine.name](), None)
+        self._launch(machine, engine, self._zygotes[machine.name](), Flag.HAS_STEPS)
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command

@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 __all__ = ["DelayNoise", "DiskNoise", "MessageNoise", "Noise", "Override", "PreemptNoise", "PreemptionScope", "TaskNoise", "TcpNoise"]
-__all__ += ["PACKAGE_PREFIX", "CodeUse", "CollectionNoise", "Place"]
+__all__ += ["PACKAGE_PREFIX", "CodeUse", "CollectionNoise", "Place", "StepNoise"]
 
 PACKAGE_PREFIX = "site-packages/"
 """The start of the name that schedules use for a file of an installed package."""
@@ -31,6 +31,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         jobs: The probability that a job in an executor or a worker thread takes some virtual time.
         threads: How often threads are preempted at random within lines, in operations and in marked tests.
         mocks: The probability that a call of an `AsyncMock` suspends its task, in a marked test.
+        steps: The probability that a real process is delayed before a step, such as a read of a file or a fork.
     """
 
     latency: float = 0.0
@@ -44,6 +45,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     jobs: float = 0.0
     threads: float = 0.0
     mocks: float = 0.0
+    steps: float = 0.0
 
     def __bool__(self) -> bool:
         return any(msgspec.structs.astuple(self))
@@ -115,7 +117,9 @@ class CodeUse(StrEnum):
     TRIO_WORKERS = "trio workers"
     """A host started a worker thread of trio while another one was blocked.  Such threads are never preempted."""
     PROCESSES = "processes"
-    """A host was an app with real processes, which are never preempted and whose disk is not simulated."""
+    """A host was an app with real processes, which gets no disk or memory faults."""
+    CONCURRENT_PROCESSES = "concurrent processes"
+    """Such a host had several processes or threads, which switch only at steps and when they block."""
     UVLOOP = "uvloop"
     """A host asked for uvloop, and got asyncio's loop."""
 
@@ -287,4 +291,30 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
         return ("delay", self.host, self.incarnation, self.what, self.time, self.ordinal)
 
 
-Override = CollectionNoise | DelayNoise | MessageNoise | TaskNoise | DiskNoise | PreemptNoise | TcpNoise
+class StepNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="step", omit_defaults=True, forbid_unknown_fields=True):
+    """A real process waits for `seconds` before one step.
+
+    Attributes:
+        process: 0 for the host's first process.  Later processes and threads are numbered in the order of their starts.
+        call: The kind of step, such as `write`, `lock` or `fork`.
+        path: The file, or a phrase such as `a pipe`.  It is empty for a fork, a signal and an exit.
+        ordinal: Counts the steps of this process with this call and path, from 0.
+        time: The virtual time at which the step is expected.  It is only information, so deleting one delay does not detach the others.
+    """
+
+    host: str
+    incarnation: int
+    process: int
+    call: str
+    path: str
+    ordinal: int
+    seconds: float
+    time: float = 0.0
+
+    @property
+    def key(self) -> tuple[object, ...]:
+        """The identity of the decision."""
+        return ("step", self.host, self.incarnation, self.process, self.call, self.path, self.ordinal)
+
+
+Override = CollectionNoise | DelayNoise | MessageNoise | TaskNoise | DiskNoise | PreemptNoise | StepNoise | TcpNoise

@@ -94,21 +94,29 @@ class KillChild(Fault, frozen=True):
 
     It applies to hosts with real processes.  `child` selects among the live children, the oldest first, and wraps around.  The parent
     should replace the child, and work that was acknowledged must not be lost.  The host does not count as impaired.
+
+    With `running`, a child that has reached the fault's injection point is the one that dies, before its step.
     """
 
     target: str
     child: int = 0
+    running: bool = False
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
         """Draw a target and one of its first 60 children."""
         return cls(target=target_of(random, cast), child=random.randrange(60))
 
+    def describe(self) -> str:
+        """Return the kind, the target and the choice of the child."""
+        return f"{self.kind()} {self.target} {'running' if self.running else self.child}"
+
     def strike(self, world: World) -> FaultOutcome:
         """Kill a child of each targeted host that has one."""
         killed = {}
         for machine in world.resolve_several(self.target, world.strike_action):
-            pid = None if machine.processes is None else machine.processes.kill_child(self.child)
+            running = self.running and world.targeting.trigger is machine
+            pid = None if machine.processes is None else machine.processes.kill_child(self.child, running=running)
             if pid is not None:
                 killed[machine.name] = f"process {pid}"
         if not killed:

@@ -8,10 +8,13 @@ from typing import Generic, Protocol, TypeVar
 from ...properties.history import Value
 from ..noise import keyed_integer
 
-__all__ = ["ANY", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
+__all__ = ["ANY", "STEP", "UNSYNCED", "Aim", "ArmedFault", "Target", "Targeting"]
 
 ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
+
+STEP = "child:step"
+"""A boundary event that matches any step of a real process, except those of the host's first process."""
 
 UNSYNCED = "disk:unsynced"
 """A boundary event that matches any boundary at which the host's disk holds unsynced changes.

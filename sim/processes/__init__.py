@@ -5,6 +5,7 @@
 | `library/` | is preloaded into each process, and parks a thread wherever it would wait |
 | `fork_server.py` | loads a program once, and forks each start of a host |
 | `lockstep.py` | runs one thread at a time |
+| `steps.py` | delays the calls through which processes affect each other, and injects faults there |
 | `relay.py` | joins the processes' sockets to simulated ones |
 | `output.py`, `notes.py` | read what the processes print and report |
 | `folders.py`, `durability.py`, `instance.py` | keep a machine's files across restarts and power losses |
@@ -19,8 +20,12 @@ from .engine import find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
+from .protocol import CHANGES
+from .steps import LONGEST_DELAY
 
 __all__ = [
+    "CHANGES",
+    "LONGEST_DELAY",
     "ProcessProgram",
     "find_process_hosts",
     "find_refusal",

@@ -12,6 +12,7 @@ from types import FrameType
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from ...properties.verdict import Status, Verdict
+from ..base.decisions import CodeUse
 from ..base.exit_status import CLEAN_STATUSES
 from ..base.user_errors import AuthorError
 from ..noise import keyed_integer
@@ -27,6 +28,7 @@ from .notes import Notes
 from .output import PipeReader
 from .protocol import NEVER, Answer, Flag, Message, Report
 from .relay import Relay
+from .steps import Steps
 from .stuck import TurnWatch
 
 if TYPE_CHECKING:
@@ -53,6 +55,7 @@ class LockstepEngine:
     relay: Relay
     notes: Notes
     instance: Instance
+    _steps: Steps
 
     def __init__(self, machine: Machine, program: ProcessProgram) -> None:
         self.halted = self.poisoned = self.finished = False
@@ -81,6 +84,7 @@ class LockstepEngine:
         self.instance, instance.stop = instance, self._stop
         self.relay = Relay(machine, lockstep)
         self.notes = Notes(machine, instance)
+        self._steps = Steps(machine, self, self._first_pid)
         self._group = group  # last, because a signal handler takes it as the sign that the attributes above exist
         if machine.world.event_log.trace is not None and program.is_app:
             self.relay.on_send = self._name_sender
@@ -162,6 +166,8 @@ class LockstepEngine:
             elif lockstep.runnable:
                 world.slices += 1  # each turn has its own limit, so the watchdog must not add them up
                 lockstep.run_batch()
+                if lockstep.is_concurrent and self._program.is_app:
+                    world.noise.threaded_code.add((CodeUse.CONCURRENT_PROCESSES, machine.name))
             elif self._requests:  # last, so that a program which starts at this instant has set its signal handlers
                 self._requests.pop(0)()
             else:
@@ -230,12 +236,15 @@ class LockstepEngine:
         """Ask the first process to stop."""
         self._request(lambda: self.lockstep.send_signal(self.lockstep.processes[0], self._program.stop_signal))
 
-    def kill_child(self, choice: int) -> int | None:
-        """Kill the process that `choice` selects among all but the first.  Return its id, or None if there is no such process."""
+    def kill_child(self, choice: int, *, running: bool = False) -> int | None:
+        """Kill the `running` child, or else the one that `choice` selects.  Return its id, or None if there is no child."""
         children = list(self.lockstep.processes.values())[1:] if self._group is not None else []
         if not children:
             return None
         child = children[choice % len(children)]
+        if running and self.lockstep.running in children:
+            child = self.lockstep.running
+            child.is_killed = True
         self._request(lambda: self.lockstep.send_signal(child, signal.SIGKILL) if child.threads else None)
         return self._first_pid + child.number
 
@@ -288,6 +297,8 @@ class LockstepEngine:
         return order
 
     def _answer(self, message: Message) -> Answer:
+        if message.kind == Report.STEP:
+            return self._steps.take(message)
         if message.kind == Report.FLUSH:
             for reader in self._readers:
                 reader.read()
@@ -300,20 +311,12 @@ class LockstepEngine:
 
     def _sync(self, message: Message) -> int:
         """Make one file or all files durable.  Return the nanoseconds for which the process must wait first."""
-        machine, folder = self._machine, self.instance.folder
+        folder = self.instance.folder
         if message.descriptors:
             paths = [Path(f"/proc/self/fd/{message.descriptors[0]}").readlink()]
             os.close(message.descriptors[0])
         else:
             paths = folder.list_changed()
-        if self._program.is_app:
-            self.lockstep.poll()  # what the process has sent before the sync is on its way
-            machine.disk_operations += 1
-            machine.count_hit("disk:fsync")
-            if machine.armed:
-                machine.world.targeting.hit(machine, "disk", "disk:fsync")
-            if self.poisoned:
-                raise HostKilledError
         for path in paths:
             if path.is_relative_to(folder.root):
                 folder.durable.sync(path)

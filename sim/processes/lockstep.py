@@ -32,7 +32,8 @@ _CHUNK = 1 << 16
 class Process:
     """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first.
 
-    `stubs` are the real ids that it had before each takeover (see `library/takeover.c`), the latest first.
+    `stubs` are the real ids that it had before each takeover (see `library/takeover.c`), the latest first.  `is_killed` is set
+    once a fault has chosen it, so that it takes no further step.
     """
 
     number: int
@@ -40,6 +41,7 @@ class Process:
     parent: Process | None
     threads: list[_Thread] = field(default_factory=list)
     stubs: list[int] = field(default_factory=list)
+    is_killed: bool = False
 
 
 @dataclass(eq=False, slots=True)
@@ -95,6 +97,11 @@ class Lockstep:
     def deadline(self) -> int:
         """The earliest time at which a thread wakes by itself, in nanoseconds on the monotonic clock, or `NEVER`."""
         return min([thread.deadline for thread in self._threads.values()], default=NEVER)
+
+    @property
+    def is_concurrent(self) -> bool:
+        """Whether the host has several threads or processes now."""
+        return len(self._threads) > 1
 
     def set_time(self, wall: int, monotonic: int) -> None:
         """Set the clocks, in nanoseconds."""

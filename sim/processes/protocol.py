@@ -22,7 +22,7 @@ __all__ = [
     "Message",
     "Report",
 ]
-__all__ += ["receive"]
+__all__ += ["CHANGES", "KILL_SELF", "STEP_CALLS", "receive"]
 
 NEVER = 2**63 - 1
 NOT_SIMULATED = -(2**63)
@@ -33,6 +33,12 @@ SKELETON_MODE = 0o1711
 """The mode of a folder that only leads to the host's own folders."""
 FILLER = 65536
 """The bytes that keep a connecting socket unwritable."""
+
+KILL_SELF = -1
+"""The answer to a step at which the process must die."""
+CHANGES = ("create", "mkdir", "link", "write", "truncate", "rename", "remove", "fsync", "fsync_directory")
+STEP_CALLS = ("open", "stat", "list", "read", "close", "lock", "unlock", "fork", "signal", "exit", *CHANGES)
+"""The kinds of step, by number."""
 
 RUN, DUMP_STACKS = range(2)
 HEADER = struct.Struct("4q")
@@ -48,6 +54,7 @@ class Flag(IntFlag):
     IS_APP = 1
     NOTES_READS = 2
     SKIPS_SYNCS = 4
+    HAS_STEPS = 64
 
 
 class Report(IntEnum):
@@ -57,6 +64,7 @@ class Report(IntEnum):
     STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE = 5, 6, 7, 8, 9, 10
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER = 11, 12, 13, 14, 15, 16, 17
     SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE = 18, 19, 20, 21, 22
+    STEP = 40
 
 
 class Message(NamedTuple):

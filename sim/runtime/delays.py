@@ -31,7 +31,7 @@ from .expiries import ExpiryLog
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["DelaySource", "Pending", "create_delay_source"]
+__all__ = ["Allowance", "DelaySource", "Pending", "create_delay_source"]
 
 Pending = Callable[[], Sequence[Deadline]]
 """Lists the pending timers.  It is called only when a decision needs them."""
@@ -76,7 +76,7 @@ _CLUSTER = _Limits(timeout=0.1, rate=0.1, wakeup=0.005)
 _CLIENT = _Limits(timeout=0.0, rate=0.0, wakeup=0.001)
 
 
-class _Allowance:
+class Allowance:
     """A token bucket of seconds."""
 
     def __init__(self, capacity: float) -> None:
@@ -123,8 +123,8 @@ class DelaySource:
         self._world, self._noise = machine.world, machine.world.noise
         self._host, self._incarnation = machine.name, machine.incarnation
         self._limits = _choose_limits(machine)
-        self._brief = _Allowance(_BRIEF_ALLOWANCE)
-        self._forced = _Allowance(2 * self._limits.timeout)
+        self._brief = Allowance(_BRIEF_ALLOWANCE)
+        self._forced = Allowance(2 * self._limits.timeout)
         self._time = -1.0
         self._chances: dict[str, int] = {}  # at `_time`
         self.turns = 0

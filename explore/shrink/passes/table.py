@@ -16,7 +16,7 @@ from ....sim.schedule import Schedule
 from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import deletion, details, gil, injection, noise, search, single_fault
+from . import deletion, details, gil, injection, noise, search, single_fault, steps
 
 
 class Shape(Flag):
@@ -122,9 +122,11 @@ _REMOVE_NOISE_BRIEFLY = update_wrapper(partial(noise.remove_noise, seeds=2), noi
 
 SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
-    Step(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, deletion.delete_actions),
+    Step(Shape.ANY, noise.remove_all_noise, steps.isolate_delay, steps.delete_around_delay),
+    Step(Shape.ANY, deletion.delete_idle, deletion.delete_actions),
     Step(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
     Step(Shape.ANY, _limit_search(5, noise.align_calls), _limit_search(8, noise.keep_two_calls), _REMOVE_NOISE_BRIEFLY),
+    Step(Shape.ANY, steps.isolate_delay),
     Step(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
     Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE),
     Step(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),

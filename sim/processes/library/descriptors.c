@@ -55,7 +55,10 @@ void release_other_threads(void) {
     }
 }
 
-int close(int descriptor) { return is_reserved(descriptor) ? fail(EBADF) : sys(SYS_close, descriptor); }
+int close(int descriptor) {
+    step_at_file(STEP_CLOSE, descriptor);
+    return is_reserved(descriptor) ? fail(EBADF) : sys(SYS_close, descriptor);
+}
 
 int dup3(int source, int target, int flags) { return is_reserved(target) ? fail(EBADF) : sys(SYS_dup3, source, target, flags); }
 
@@ -100,6 +103,7 @@ static int await_file_lock(long call, int file, long operation, void *argument) 
 }
 
 int flock(int file, int operation) {
+    step_at_file(operation & LOCK_UN ? STEP_UNLOCK : STEP_LOCK, file);
     if (!is_scheduled() || operation & LOCK_NB) return sys(SYS_flock, file, operation);
     return await_file_lock(SYS_flock, file, operation | LOCK_NB, NULL);
 }
@@ -111,6 +115,7 @@ int fcntl(int file, int command, ...) {
     va_end(arguments);
     if (is_reserved(file)) return fail(EBADF);
     if (!is_scheduled()) return sys(SYS_fcntl, file, command, argument);
+    step_at_fcntl(file, command, argument);
     if (command == F_SETLKW) return await_file_lock(SYS_fcntl, file, F_SETLK, argument);
     if (command == F_OFD_SETLKW) return await_file_lock(SYS_fcntl, file, F_OFD_SETLK, argument);
     if (command == F_SETOWN || command == F_SETOWN_EX) return fail(EPERM); /* the id would name a real process */
@@ -119,6 +124,7 @@ int fcntl(int file, int command, ...) {
 ALIAS(fcntl64, fcntl);
 
 int lockf(int file, int command, off_t length) {
+    if (command == F_TLOCK || command == F_ULOCK) step_at_file(command == F_ULOCK ? STEP_UNLOCK : STEP_LOCK, file);
     if (command != F_LOCK) return REAL(lockf)(file, command, length);
     struct flock region = {.l_type = F_WRLCK, .l_whence = SEEK_CUR, .l_len = length};
     return fcntl(file, F_SETLKW, &region);

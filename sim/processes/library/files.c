@@ -19,6 +19,7 @@ static int open_at(int folder, const char *path, int flags, mode_t mode) {
     enum access access = FOLLOWS | (flags & O_CREAT ? CREATES : 0) | (flags & (O_WRONLY | O_RDWR | O_TRUNC) ? CHANGES : 0);
     if (flags & O_EXCL && flags & O_CREAT && is_attached()) access = CREATES;
     if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
+    step_at_open(folder, path, flags);
     if (flags & O_DSYNC) note("sync", "O_SYNC or O_DSYNC");
     return sys(SYS_openat, folder, path, flags, mode);
 }
@@ -53,14 +54,15 @@ ALIAS(fopen64, fopen);
 DIR *opendir(const char *path) {
     note_read("list", path);
     LOCATE(path);
+    step_at_path(STEP_LIST, AT_FDCWD, path);
     return REAL(opendir)(path);
 }
 
 /* -- reading names ------------------------------------------------------------------------------- */
 
 int chdir(const char *path) { LOCATE(path); return sys(SYS_chdir, path); }
-int faccessat(int folder, const char *path, int mode, int flags) { LOCATE_AT(folder, path); return REAL(faccessat)(folder, path, mode, flags); }
-int access(const char *path, int mode) { LOCATE(path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
+int faccessat(int folder, const char *path, int mode, int flags) { LOCATE_AT(folder, path); step_at_path(STEP_STAT, folder, path); return REAL(faccessat)(folder, path, mode, flags); }
+int access(const char *path, int mode) { LOCATE(path); step_at_path(STEP_STAT, AT_FDCWD, path); return sys(SYS_faccessat, AT_FDCWD, path, mode); }
 int statfs(const char *path, struct statfs *status) { LOCATE(path); return sys(SYS_statfs, path, status); }
 ALIAS(statfs64, statfs);
 int statvfs(const char *path, struct statvfs *status) { LOCATE(path); return REAL(statvfs)(path, status); }
@@ -99,7 +101,11 @@ ALIAS(__getcwd_chk, getcwd);
 
 /* -- changing names ------------------------------------------------------------------------------ */
 
-int mkdirat(int folder, const char *path, mode_t mode) { LOCATE(path); return CHANGE(folder, path, CREATES, sys(SYS_mkdirat, folder, path, mode)); }
+int mkdirat(int folder, const char *path, mode_t mode) {
+    LOCATE(path);
+    step_at_path(STEP_MKDIR, folder, path);
+    return CHANGE(folder, path, CREATES, sys(SYS_mkdirat, folder, path, mode));
+}
 int mkdir(const char *path, mode_t mode) { return mkdirat(AT_FDCWD, path, mode); }
 
 int mkfifo(const char *path, mode_t mode) {
@@ -107,7 +113,11 @@ int mkfifo(const char *path, mode_t mode) {
     return CHANGE(AT_FDCWD, path, CREATES, sys(SYS_mknodat, AT_FDCWD, path, mode | S_IFIFO, 0));
 }
 
-int unlinkat(int folder, const char *path, int flags) { LOCATE(path); return CHANGE(folder, path, CHANGES, sys(SYS_unlinkat, folder, path, flags)); }
+int unlinkat(int folder, const char *path, int flags) {
+    LOCATE(path);
+    step_at_path(STEP_REMOVE, folder, path);
+    return CHANGE(folder, path, CHANGES, sys(SYS_unlinkat, folder, path, flags));
+}
 int unlink(const char *path) { return unlinkat(AT_FDCWD, path, 0); }
 int rmdir(const char *path) { return unlinkat(AT_FDCWD, path, AT_REMOVEDIR); }
 int remove(const char *path) { return unlink(path) == 0 ? 0 : errno == EISDIR ? rmdir(path) : -1; }
@@ -115,6 +125,7 @@ int remove(const char *path) { return unlink(path) == 0 ? 0 : errno == EISDIR ? 
 int renameat2(int from, const char *source, int to, const char *target, unsigned flags) {
     LOCATE(source);
     LOCATE(target);
+    step_at_path(STEP_RENAME, to, target);
     return CHANGE(from, source, CHANGES, CHANGE(to, target, CREATES | CHANGES, sys(SYS_renameat2, from, source, to, target, flags)));
 }
 int renameat(int from, const char *source, int to, const char *target) { return renameat2(from, source, to, target, 0); }
@@ -123,6 +134,7 @@ int rename(const char *source, const char *target) { return renameat2(AT_FDCWD, 
 int linkat(int from, const char *source, int to, const char *target, int flags) {
     LOCATE(source);
     LOCATE(target);
+    step_at_path(STEP_LINK, to, target);
     return CHANGE(from, source, CHANGES | FOLLOWS, CHANGE(to, target, CREATES, sys(SYS_linkat, from, source, to, target, flags)));
 }
 int link(const char *source, const char *target) { return linkat(AT_FDCWD, source, AT_FDCWD, target, 0); }
@@ -132,6 +144,7 @@ int symlinkat(const char *content, int folder, const char *path) {
     char room[PATH_MAX];
     if (*content == '/') content = locate(content, room);
     LOCATE(path);
+    step_at_path(STEP_LINK, folder, path);
     return CHANGE(folder, path, CREATES, sys(SYS_symlinkat, content, folder, path));
 }
 int symlink(const char *content, const char *path) { return symlinkat(content, AT_FDCWD, path); }
@@ -140,7 +153,11 @@ int symlink(const char *content, const char *path) { return symlinkat(content, A
 
 static enum access access_for(int flags) { return flags & AT_SYMLINK_NOFOLLOW ? CHANGES : CHANGES | FOLLOWS; }
 
-int truncate(const char *path, off_t size) { LOCATE(path); return CHANGE(AT_FDCWD, path, access_for(0), sys(SYS_truncate, path, size)); }
+int truncate(const char *path, off_t size) {
+    LOCATE(path);
+    step_at_path(STEP_TRUNCATE, AT_FDCWD, path);
+    return CHANGE(AT_FDCWD, path, access_for(0), sys(SYS_truncate, path, size));
+}
 ALIAS(truncate64, truncate);
 
 int fchmodat(int folder, const char *path, mode_t mode, int flags) {
@@ -186,6 +203,7 @@ static void replace_times(int folder, const char *path, struct stat *status, int
 
 int fstatat(int folder, const char *path, struct stat *status, int flags) {
     LOCATE_AT(folder, path);
+    step_at_path(STEP_STAT, folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
     replace_times(folder, *path ? path : NULL, status, flags);
     return 0;

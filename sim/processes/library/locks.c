@@ -66,20 +66,35 @@ void forget_waiters(int process) {
 /* glibc leaves the second half of a semaphore unused.  A number there identifies it in every process that maps it. */
 static uint64_t *find_ticket(sem_t *semaphore) { return (uint64_t *)(semaphore + 1) - 1; }
 
+/* Python's own locks are semaphores too.  Only those that processes share have steps. */
+static uint64_t *find_sharing(sem_t *semaphore) { return find_ticket(semaphore) - 1; }
+
+static void step_at_semaphore(enum step kind, sem_t *semaphore) {
+    if (*find_sharing(semaphore)) step(kind, "a semaphore");
+}
+
 int sem_init(sem_t *semaphore, int is_shared, unsigned value) {
     *find_ticket(semaphore) = 0;
+    *find_sharing(semaphore) = is_shared;
     return REAL(sem_init)(semaphore, is_shared, value);
 }
 
 int sem_post(sem_t *semaphore) {
+    step_at_semaphore(STEP_UNLOCK, semaphore);
     uint64_t ticket = *find_ticket(semaphore);
     int result = REAL(sem_post)(semaphore);
     if (ticket) wake_key(ANY_PROCESS, ticket, INT_MAX);
     return result;
 }
 
+int sem_trywait(sem_t *semaphore) {
+    step_at_semaphore(STEP_LOCK, semaphore);
+    return REAL(sem_trywait)(semaphore);
+}
+
 static int await_semaphore(sem_t *semaphore, int64_t deadline) {
-    for (int error = 0; sem_trywait(semaphore); error = await_key(ANY_PROCESS, *find_ticket(semaphore), deadline)) {
+    step_at_semaphore(STEP_LOCK, semaphore);
+    for (int error = 0; REAL(sem_trywait)(semaphore); error = await_key(ANY_PROCESS, *find_ticket(semaphore), deadline)) {
         if (error) return fail(error);
         if (!*find_ticket(semaphore)) *find_ticket(semaphore) = ++shared->tickets;
     }

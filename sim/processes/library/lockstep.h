@@ -57,15 +57,21 @@ enum { MEMORY_FD = 512, ROOT_FD, NOTES_FD, LIFELINE_FD, LIBRARY_FD, SPARE_FD, TA
 #define SKELETON_MODE 01711 /* marks a folder that only leads to the host's own folders */
 #define DUMP_SIGNAL 60
 #define FILLER 65536
+#define KILL_SELF -1
 #define NOT_SIMULATED INT64_MIN
 
-enum flag { IS_APP = 1, NOTES_READS = 2, SKIPS_SYNCS = 4 };
+enum flag { IS_APP = 1, NOTES_READS = 2, SKIPS_SYNCS = 4, HAS_STEPS = 64 };
 enum command { RUN, DUMP_STACKS };
 enum report {
     PARKED, THREAD_ENDED, WOKE, SIGNALLED, EXECUTED,
     /* The rest get an answer. */
     STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE,
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER, SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE,
+    STEP = 40,
+};
+enum step {
+    STEP_OPEN, STEP_STAT, STEP_LIST, STEP_READ, STEP_CLOSE, STEP_LOCK, STEP_UNLOCK, STEP_FORK, STEP_SIGNAL, STEP_EXIT,
+    STEP_CREATE, STEP_MKDIR, STEP_LINK, STEP_WRITE, STEP_TRUNCATE, STEP_RENAME, STEP_REMOVE, STEP_FSYNC, STEP_FSYNC_DIRECTORY,
 };
 struct message { int64_t kind, first, second, third; char payload[MAX_PAYLOAD]; };
 
@@ -80,6 +86,7 @@ struct host {
     int64_t real_start; /* the real Unix time from which the host's files have their real time stamps */
     uint64_t entropy, tickets;
     uint64_t interpreter_device, interpreter_inode; /* of the spare, or 0 */
+    uint64_t outputs[2]; /* the inodes of the pipes for stdout and stderr */
     long user, group;
     int flags, first_pid, count, waiter_count;
     char name[MAX_PAYLOAD], root[PATH_MAX];
@@ -128,6 +135,16 @@ void await_turn(int64_t deadline);
 int64_t deadline_after(int64_t nanoseconds);
 int wait_once(struct wait *wait);
 void pause_for(int64_t nanoseconds);
+void delay_step(int64_t nanoseconds);
+
+/* steps.c */
+void step(enum step kind, const char *name);
+void step_at_path(enum step kind, int folder, const char *path);
+void step_at_open(int folder, const char *path, int flags);
+void step_at_file(enum step kind, int file);
+void step_at_fcntl(int file, int command, const struct flock *region);
+void exclude_output_from_steps(void);
+void exclude_socket_from_steps(int socket);
 
 /* clocks.c */
 int64_t nanoseconds_of(const struct timespec *time);
@@ -167,6 +184,7 @@ void offer_takeover(int count, char **arguments);
 int is_alive(int process);
 
 /* paths.c */
+void copy_parent(const char *path, char *parent);
 const char *locate(const char *path, char *buffer);
 void note_read(const char *kind, const char *path);
 void note_read_at(const char *kind, int folder, const char *path);

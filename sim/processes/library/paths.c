@@ -11,7 +11,7 @@ static int exists(const char *path) { return read_status(AT_FDCWD, path, &(struc
 static int is_skeleton(const struct stat *status) { return status->st_mode == (S_IFDIR | SKELETON_MODE); }
 
 /* Write the parent of a path, which is "." for a bare name. */
-static void copy_parent(const char *path, char *parent) {
+void copy_parent(const char *path, char *parent) {
     size_t size = strnlen(path, PATH_MAX - 1);
     while (size > 1 && path[size - 1] == '/') size--;
     while (size && path[size - 1] != '/') size--;

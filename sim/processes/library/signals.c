@@ -4,11 +4,21 @@
 #include <pthread.h>
 #include <sys/signalfd.h>
 
+/* SIGCHLD arrives at some real time meanwhile.  Its handler may take a step, which must not overtake the report. */
+static int kill_process(int process) {
+    uint64_t mask = block_signals();
+    int result = sys(SYS_kill, shared->processes[process].real, SIGKILL);
+    if (result == 0) ask(KILLED, process, 0);
+    set_mask(mask);
+    return result;
+}
+
 /* Prefer the main thread, as Linux does.  Python runs its handlers only there. */
 int signal_process(int process, int number) {
     pid_t real = shared->processes[process].real;
     if (sys(SYS_getpgid, real) != sys(SYS_getpgid, 0)) return fail(ESRCH); /* the kernel has reaped it, and may have reused its id */
     if (number == 0) return 0;
+    if (number == SIGKILL) return kill_process(process);
     if (number == SIGSTOP || number == SIGTSTP) {
         note("missing", "SIGSTOP");
         return fail(EPERM);
@@ -16,8 +26,7 @@ int signal_process(int process, int number) {
     int is_blocked = (shared->processes[process].mask & SIGNAL_BIT(number)) != 0;
     int is_to_self = process == self && thread.is_main;
     if (is_blocked ? sys(SYS_kill, real, number) : sys(SYS_tgkill, real, real, number)) return -1;
-    if (number == SIGKILL) ask(KILLED, process, 0);
-    else if (!is_to_self || is_blocked) report(SIGNALLED, process, is_blocked);
+    if (!is_to_self || is_blocked) report(SIGNALLED, process, is_blocked);
     return 0;
 }
 
@@ -33,6 +42,7 @@ static int signal_group(pid_t pid, int number) {
 int kill(pid_t pid, int number) {
     if (number < 0 || number >= NSIG) return fail(EINVAL);
     if (!is_scheduled()) return pid == getpid() ? raise(number) : fail(ESRCH);
+    step(STEP_SIGNAL, "");
     if (pid <= 0) return signal_group(pid, number);
     return find_process(pid) < 0 ? fail(ESRCH) : signal_process(find_process(pid), number);
 }

@@ -19,11 +19,15 @@ int fsync(int file) {
     struct stat status;
     if (sys(SYS_fstat, file, &status)) return -1;
     if (!S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode)) return fail(EINVAL);
+    step_at_file(STEP_FSYNC, file);
     return is_scheduled() && S_ISREG(status.st_mode) && status.st_mtime ? ask_to_sync(0, file) : 0;
 }
 ALIAS(fdatasync, fsync);
 
-int syncfs(int file UNUSED) { return is_scheduled() ? ask_to_sync(ALL_FILES, -1) : 0; }
+int syncfs(int file UNUSED) {
+    step(STEP_FSYNC, "all files");
+    return is_scheduled() ? ask_to_sync(ALL_FILES, -1) : 0;
+}
 
 void sync(void) { syncfs(-1); }
 
@@ -34,6 +38,7 @@ int msync(void *address, size_t size, int flags) {
 
 ssize_t pwritev2(int file, const struct iovec *parts, int count, off_t offset, int flags) {
     if (flags & (RWF_SYNC | RWF_DSYNC)) note("sync", "RWF_SYNC or RWF_DSYNC");
+    step_at_file(STEP_WRITE, file);
     return sys(SYS_pwritev2, file, parts, count, offset, 0, flags);
 }
 ALIAS(pwritev64v2, pwritev2);

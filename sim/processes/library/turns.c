@@ -13,6 +13,9 @@ __thread struct thread thread;
 
 static __thread int has_stale_files __attribute__((tls_model("initial-exec")));
 
+/* The time at which a delay has ended during which a signal's handler ran, or 0. */
+static __thread int64_t interrupted_at __attribute__((tls_model("initial-exec")));
+
 /* Return the previous mask. */
 uint64_t set_mask(uint64_t mask) {
     uint64_t previous;
@@ -112,6 +115,8 @@ int64_t deadline_after(int64_t nanoseconds) {
     return nanoseconds < 0 || nanoseconds > NEVER - shared->monotonic ? NEVER : shared->monotonic + nanoseconds;
 }
 
+static int was_delay_interrupted(void) { return interrupted_at && interrupted_at == shared->monotonic; }
+
 /* Wait after an attempt that found nothing.  Return 0 if the caller should try again, or else ETIMEDOUT or EINTR.
  * Polling takes a millisecond now and then, so that a busy loop lets time pass. */
 int wait_once(struct wait *wait) {
@@ -119,9 +124,22 @@ int wait_once(struct wait *wait) {
         if (++thread.spins > MAX_SPINS) pause_for(MILLISECOND);
         return ETIMEDOUT;
     }
+    if (was_delay_interrupted()) wait->is_interrupted = 1;
+    interrupted_at = 0;
     if (wait->is_interrupted) return EINTR;
     park(wait);
     return 0;
+}
+
+/* A signal during the delay must still end the call if that waits.  Otherwise Python would not run its handler until the call returns. */
+void delay_step(int64_t nanoseconds) {
+    struct wait wait = {.deadline = deadline_after(nanoseconds), .restarts = 1};
+    int has_signal = was_delay_interrupted();
+    while (shared->monotonic < wait.deadline) {
+        park(&wait);
+        has_signal |= wait.is_interrupted;
+    }
+    if (has_signal) interrupted_at = shared->monotonic;
 }
 
 /* Wait for the whole time, whatever signals arrive. */

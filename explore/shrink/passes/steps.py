@@ -1,0 +1,170 @@
+"""Passes that reduce a race between real processes to one delay before one step.
+
+A delay is addressed by its process and visit, and both change when actions or noise are removed.  So these passes trace the simpler
+schedule, and look there for the step that has the same steps before and after it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from functools import partial
+from itertools import islice, takewhile
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ....sim.processes import CHANGES, LONGEST_DELAY
+from ....sim.recording.trace import TraceEvent
+from ....sim.schedule import Action, Call, Schedule, StepNoise
+from ..denoise import without_noise
+from ..runner import CandidateRunner
+from ..simplify import move_action, time_of
+
+_SUSPECTS, _MATCHES = 8, 2
+"""The number of delays of a failing run that are tried, and the number of steps at which each is tried in a simpler run."""
+
+_NEIGHBOURS = 20
+"""The most steps that are compared on each side of a step."""
+
+_HEAD_START = 0.01
+"""The seconds between two calls that are to overlap."""
+
+_ROUNDING = 0.00001
+"""The seconds within which two virtual times count as equal."""
+
+
+class _Step(NamedTuple):
+    """A traced step, at `place` in its `burst`: the steps that its process took without blocking."""
+
+    burst: list[StepNoise]
+    place: int
+
+    @property
+    def delay(self) -> StepNoise:
+        """The address of the step, with 0 seconds if it was not delayed."""
+        return self.burst[self.place]
+
+
+def isolate_delay(runner: CandidateRunner) -> None:
+    """Try to replace all noise with one long delay, at a step where the failing run has a delay during which others ran."""
+    schedule = runner.schedule
+    delays = [override for override in schedule.overrides if isinstance(override, StepNoise)]
+    if not schedule.noise.steps and (not delays or len(schedule.overrides) == 1):
+        return
+    suspects = _list_suspects(_trace_steps(runner, schedule))[:_SUSPECTS]
+    traced: dict[str, list[_Step]] = {}
+    for base, suspect, time in _propose_bases(without_noise(schedule), suspects):
+        if repr(base) not in traced:
+            traced[repr(base)] = _trace_steps(runner, base)
+        matches = _find_matches(suspect, traced[repr(base)], time)[:_MATCHES]
+        if runner.attempt_each(base.replace(overrides=(replace(match, seconds=LONGEST_DELAY),)) for match in matches):
+            return
+
+
+def delete_around_delay(runner: CandidateRunner) -> None:
+    """Delete actions from a schedule whose only noise is one delay, and keep the delay at its step.  Cost: two runs per candidate."""
+    schedule = runner.schedule
+    if schedule.noise or len(schedule.overrides) != 1 or not isinstance(schedule.overrides[0], StepNoise):
+        return
+    if len(schedule.actions) <= 2:
+        return
+    delayed = next((step for step in _trace_steps(runner, schedule) if step.delay.seconds), None)
+    if delayed is None:
+        return
+
+    def keep(actions: tuple[Action, ...]) -> Schedule:
+        base = schedule.replace(actions=actions, overrides=())
+        matches = _find_matches(delayed, _trace_steps(runner, base), delayed.delay.time)
+        return base.replace(overrides=tuple(replace(match, seconds=delayed.delay.seconds) for match in matches[:1]))
+
+    runner.delete(schedule.actions, keep)
+
+
+def _trace_steps(runner: CandidateRunner, schedule: Schedule) -> list[_Step]:
+    """Run a schedule, and return its steps in order."""
+    steps = []
+    bursts: dict[tuple[str, int], list[StepNoise]] = {}
+    for delay in _read_steps(runner.observe(schedule, trace=True).trace or ()):
+        burst = bursts.get((delay.host, delay.process))
+        if burst is None or abs(burst[-1].time + burst[-1].seconds - delay.time) > _ROUNDING:
+            burst = bursts[delay.host, delay.process] = []
+        steps.append(_Step(burst, len(burst)))
+        burst.append(delay)
+    return steps
+
+
+def _read_steps(trace: Iterable[TraceEvent]) -> Iterator[StepNoise]:
+    for event in trace:
+        match event.kind, event.detail:
+            case "step" | "disk", {"step": (int(incarnation), int(process), int(visit)), "delay": float(seconds)}:
+                call, path = str(event.detail["operation"]), str(event.detail["path"])
+                yield StepNoise(str(event.host), incarnation, process, call, path, visit, seconds, round(event.time, 6))
+
+
+def _list_suspects(steps: Sequence[_Step]) -> list[_Step]:
+    """Return the delayed steps that other steps have overtaken.  Those overtaken by a write come first, and then the latest."""
+    ranked = []
+    for index, step in enumerate(steps):
+        if not step.delay.seconds:
+            continue
+        meanwhile = _list_until(steps[index + 1 :], step.delay.time + step.delay.seconds - _ROUNDING)
+        if meanwhile:
+            has_write = any(other.call in CHANGES for other in meanwhile)
+            ranked.append((has_write, index))
+    return [steps[index] for _, index in sorted(ranked, reverse=True)]
+
+
+def _list_until(steps: Iterable[_Step], end: float) -> list[StepNoise]:
+    return list(takewhile(lambda delay: delay.time < end, (step.delay for step in steps)))
+
+
+def _propose_bases(quiet: Schedule, suspects: Sequence[_Step]) -> Iterator[tuple[Schedule, _Step, float]]:
+    """Yield schedules in which a suspect may be enough, the shortest first, each with the time at which to look for its step."""
+    longer = []
+    for suspect in suspects:
+        pair = _find_racing_calls(quiet, suspect.delay.time + suspect.delay.seconds)
+        if pair is None:
+            continue
+        earlier, later = pair
+        moved = move_action(later, round(earlier.at + _HEAD_START, 4))
+        yield quiet.replace(actions=(earlier, moved)), suspect, earlier.at
+        actions = sorted((moved if action is later else action for action in quiet.actions), key=time_of)
+        longer.append((quiet.replace(actions=tuple(actions)), suspect, earlier.at))
+    yield from longer
+    for suspect in suspects:
+        yield quiet, suspect, suspect.delay.time
+
+
+def _find_racing_calls(schedule: Schedule, time: float) -> tuple[Call, Call] | None:
+    """Return the last two calls of different clients that began before `time`."""
+    calls = [action for action in schedule.actions if isinstance(action, Call) and action.at < time]
+    for earlier in reversed(calls):
+        if earlier.client != calls[-1].client:
+            return earlier, calls[-1]
+    return None
+
+
+def _find_matches(wanted: _Step, steps: Sequence[_Step], time: float) -> list[StepNoise]:
+    """Return the step of each burst that is most like `wanted`, the nearest to `time` first."""
+    by_burst: dict[StepNoise, list[_Step]] = {}
+    for step in steps:
+        if _is_alike(step.delay, wanted.delay):
+            by_burst.setdefault(step.burst[0], []).append(step)
+    matches = [max(alike, key=partial(_count_common_neighbours, wanted)).delay for alike in by_burst.values()]
+    return sorted(matches, key=lambda match: abs(match.time - time))
+
+
+def _is_alike(first: StepNoise, second: StepNoise) -> bool:
+    """Compare two steps.  The names of their files may hold random or counted parts, so only the folders count."""
+    if first.host != second.host or first.call != second.call:
+        return False
+    return first.path == second.path or first.path.rpartition("/")[0] == second.path.rpartition("/")[0] != ""
+
+
+def _count_common_neighbours(first: _Step, second: _Step) -> int:
+    """Count the steps directly before and after two steps that are alike."""
+    count = 0
+    for direction in (-1, 1):
+        pairs = zip(first.burst[first.place :: direction], second.burst[second.place :: direction], strict=False)
+        count += sum(1 for _ in takewhile(lambda pair: _is_alike(*pair), islice(pairs, _NEIGHBOURS)))
+    return count

@@ -1,0 +1,135 @@
+"""Delay the steps of an app's processes, and inject faults there.  `library/steps.c` is the other side.
+
+A **step** is a call through which processes can affect each other or their disk.  Calls take no virtual time, so without delays two
+processes would overlap only where one of them blocks.
+
+Cost: one exchange with the process per step.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from typing import TYPE_CHECKING
+
+from ...properties.history import Value
+from ..base.decisions import StepNoise
+from ..injecting.targeting import STEP
+from ..recording.digest import Tag
+from ..runtime.delays import Allowance
+from .errors import HostKilledError
+from .protocol import CHANGES, KILL_SELF, STEP_CALLS, Message
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from .engine import LockstepEngine
+    from .lockstep import Process
+
+__all__ = ["LONGEST_DELAY", "Steps"]
+
+_SHORTEST_DELAY, LONGEST_DELAY = 0.001, 0.05
+"""The range of a drawn delay, in seconds."""
+_ALLOWANCE = 0.1
+"""The seconds of delays that a host can have in a row.  Without a limit, a loop of writes would exceed any timeout."""
+_UNSTABLE = re.compile(r"\d{12,}")
+"""An address or a time stamp in a file's name.  It would detach a delay from its step."""
+
+
+class Steps:
+    """The steps of one incarnation.  `first_pid` is the id of its process 0."""
+
+    def __init__(self, machine: Machine, engine: LockstepEngine, first_pid: int) -> None:
+        self._machine = machine
+        self._engine = engine
+        self._first_pid = first_pid
+        self._visits: Counter[tuple[int, str, str]] = Counter()
+        # The preparations of a single thread must not use up the delays that its workers need to overlap.
+        self._alone, self._together = Allowance(_ALLOWANCE), Allowance(_ALLOWANCE)
+
+    def take(self, message: Message) -> int:
+        """Handle a step of the running process.  Return the nanoseconds for which its thread must wait, or `KILL_SELF`.
+
+        Raises:
+            HostKilledError: A fault has killed the host before the call.
+        """
+        process = self._engine.lockstep.running
+        call = STEP_CALLS[message.first]
+        if call == "exit" and len(process.threads) > 1:  # the other threads would run on in libraries that have shut down
+            return 0
+        path = _UNSTABLE.sub("*", message.payload.decode(errors="replace"))
+        is_change = _changes_disk(call, path)
+        self._inject(process, call, is_change=is_change)
+        if process.is_killed:
+            return KILL_SELF
+        visit = self._visits[process.number, call, path]
+        self._visits[process.number, call, path] = visit + 1
+        seconds = self._decide_delay(process.number, call, path, visit)
+        self._record(process, call, path, visit, seconds, is_change=is_change)
+        return round(seconds * 1e9) or int(self._engine.halted)  # a paused host must not make the call yet
+
+    def _inject(self, process: Process, call: str, *, is_change: bool) -> None:
+        """Count the step as a hit on its injection points, and inject the fault that waits for it."""
+        machine, engine = self._machine, self._engine
+        events = [STEP] if process.number and STEP in machine.armed else []
+        if not events and not is_change:
+            return
+        engine.lockstep.poll()  # what the process has sent before the step is on its way
+        if engine.poisoned:
+            raise HostKilledError
+        if is_change:
+            events += ["disk", f"disk:{call}"]
+            machine.disk_operations += 1
+            machine.count_hit(events[-1])
+        if machine.armed:
+            machine.world.targeting.hit(machine, *events)
+        if engine.poisoned:
+            raise HostKilledError
+
+    def _decide_delay(self, process: int, call: str, path: str, visit: int) -> float:
+        """Return the seconds of the step's override, or else of a drawn delay."""
+        machine, noise = self._machine, self._machine.world.noise
+        if not noise.steps and not noise.amount.steps:
+            return 0.0
+        address = machine.name, machine.incarnation, process, call, path, visit
+        override = noise.steps.get(("step", *address))
+        seconds = self._draw_delay("|".join(map(str, address))) if override is None else override.seconds
+        if seconds and noise.keep:
+            noise.kept.append(StepNoise(*address, seconds, machine.world.now))
+        return seconds
+
+    def _draw_delay(self, key: str) -> float:
+        world = self._machine.world
+        whether, length, *_ = world.noise.draw(f"s|{key}")
+        if whether >= world.noise.amount.steps:
+            return 0.0
+        seconds: float = round(_SHORTEST_DELAY * (LONGEST_DELAY / _SHORTEST_DELAY) ** length, 4)
+        allowance = self._together if self._engine.lockstep.is_concurrent else self._alone
+        if seconds > allowance.available(world.now):
+            return 0.0
+        allowance.spend(seconds)
+        return seconds
+
+    def _record(self, process: Process, call: str, path: str, visit: int, seconds: float, *, is_change: bool) -> None:
+        """Trace a change as a `disk` event, and any other step as a `step` event.  Only changes and delays enter the digest."""
+        machine, log = self._machine, self._machine.world.event_log
+        if seconds:
+            log.note((Tag.STEP, machine.world.now, machine.index, process.number, call, seconds))
+        if is_change:
+            log.disk_operation(machine, call, path, 0, 0, 0, "")
+        else:
+            log.next_index()
+        if log.trace is None:
+            return
+        address = machine.incarnation, process.number, visit
+        detail: dict[str, Value] = {"process": self._first_pid + process.number, "step": address, "delay": seconds}
+        if is_change:
+            log.amend(log.index, detail)
+        else:
+            log.traced(log.index, "step", machine.name, None, {"operation": call, "path": path, **detail})
+
+
+def _changes_disk(call: str, path: str) -> bool:
+    """Return True if a crash before the step and a crash after it can leave different files."""
+    if call == "fsync":
+        return True
+    return call in CHANGES and "/" in path and not path.startswith("/dev/shm/")  # noqa: S108
