@@ -36,6 +36,10 @@ class WallClock:
             rebind(lambda: here)
             self._kept = replaced
 
+    def read_distinct(self) -> float:
+        """Return `wall()`.  Real time passes between two readings by itself."""
+        return self.wall()
+
     def wall(self) -> float:
         """Return the skewed time in seconds since the Unix epoch."""
         return float(self._true()) + self.offset

@@ -94,6 +94,7 @@ class MachineWorld(KernelWorld, Protocol):
 
     seed: int
     uptime: int
+    wall_lead: float
     persistence: str
     may_lose_power: bool
     reloaded: frozenset[str]

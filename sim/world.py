@@ -147,6 +147,8 @@ class World:
         self.noise = noise if noise is not None else NoiseSource(seed, Noise())
         self.tolerates = tolerates
         self.uptime = uptime
+        self.wall_lead = 0.0
+        """The seconds that repeated readings have added to all wall clocks."""
         self.persistence: str = persistence
         self.network: Network = Network(self)
         self.system: tuple[str, ...] = tuple(programs)

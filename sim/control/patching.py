@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 from ..interpose import current as running
 from ..interpose import escapes
 from ..interpose.c_code import c_calls, foreign
+from ..interpose.captured import redirect_captured
 from ..interpose.entropy import object_hashes, object_ids, randomness, shared_generators
 from ..interpose.filesystem import descriptors, file_locks, files, listing, memory_maps, metadata, posix, procfs, real_files, temporary
 from ..interpose.filesystem.os_aliases import list_aliases
@@ -19,6 +20,7 @@ from ..interpose.packages import cffi_functions, libpq, psutil_calls
 from ..interpose.process import (
     credentials,
     exit_hooks,
+    file_input,
     host_signals,
     interpreter,
     logged_errors,
@@ -47,7 +49,7 @@ _OS_MODULES = (credentials, descriptors, file_locks, listing, metadata, posix)
 _OTHER_MODULES = (
     *(files, memory_maps, procfs, real_files, temporary, interception),
     *(dns, polling, socket_class),
-    *(exit_hooks, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
+    *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
     *(times, randomness, shared_generators, object_ids),
     *(c_calls, foreign, libpq, psutil_calls),
     *(finalizers, trio_parts, trio_scopes),
@@ -58,7 +60,11 @@ _OTHER_MODULES = (
 def _prepare_hosts() -> Installer:
     of_os = [socket_descriptors.extend(patch) for module in _OS_MODULES for patch in module.PATCHES]
     others = [patch for module in _OTHER_MODULES for patch in module.PATCHES]
-    return Installer([*of_os, *list_aliases(of_os), *others, *threading_api.IDENTITY])
+    # A real descriptor comes only from a real `open`, which is an escape, so the calls on descriptors need no redirection.
+    on_descriptors = {patch.name for module in (descriptors, file_locks) for patch in module.PATCHES}
+    on_machine = [patch for patch in of_os if patch.name not in on_descriptors]
+    captured = redirect_captured([*on_machine, *system_info.PATCHES, *dns.PATCHES, *times.PATCHES])
+    return Installer([*of_os, *list_aliases(of_os), *captured, *others, *threading_api.IDENTITY])
 
 
 @cache

@@ -14,7 +14,7 @@ from typing import Any
 
 from .objects import keep_forever, locate_fields
 
-__all__ = ["Redirection"]
+__all__ = ["Redirection", "can_redirect"]
 
 _VARARGS, _KEYWORDS, _NOARGS, _ONE, _FAST = 0x01, 0x02, 0x04, 0x08, 0x80
 _CLASS = 0x10
@@ -42,6 +42,12 @@ class _Target(ctypes.Structure):
 _new_function = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.py_object, ctypes.c_void_p)(
     ("PyCFunction_NewEx", ctypes.pythonapi)
 )
+
+
+def can_redirect(function: Any) -> bool:
+    """Return True if the built-in function has a calling convention that `Redirection` supports."""
+    definition = _MethodDef.from_address(_Target.from_address(locate_fields(function)).definition)
+    return definition.flags & ~_CLASS in _CALLS
 
 
 class Redirection:

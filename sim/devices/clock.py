@@ -31,6 +31,9 @@ UPTIME = 32_768
 REBOOTED = 64
 """The longest uptime of a machine whose program starts after a power loss, in seconds."""
 
+TICK = 6 * 2.0**-22
+"""The least distance of two readings of a wall clock, in seconds.  It is above a microsecond, and exact in a float of Unix time."""
+
 _BY_HOST, _BY_NUMBER, _BY_SEED = 0x9E3779B9, 0x6A09E667, 0x9E3779B97F4A7C15
 """Fractional parts of irrational numbers.  Their multiples spread evenly, which keeps clock origins apart."""
 
@@ -39,6 +42,7 @@ class _World(Protocol):
     now: float
     seed: int
     uptime: int
+    wall_lead: float
 
 
 class _Disk(Protocol):
@@ -68,7 +72,7 @@ class MachineClock:
 
     __slots__ = (
         *("_boots", "_drifted", "_frozen", "_machine", "_monotonic", "_readings", "_since", "_start", "_stray", "_switched_on", "_wrong"),
-        *("ahead", "blocked", "drifts", "offset", "rate", "true", "wall_readings"),
+        *("_last_reading", "ahead", "blocked", "drifts", "offset", "rate", "true", "wall_readings"),
     )
 
     def __init__(self, machine: _Host) -> None:
@@ -83,6 +87,7 @@ class MachineClock:
         self._monotonic = 0.0
         self._start = 0.0
         self._readings: dict[str, tuple[int, int]] = {}
+        self._last_reading = -inf
         self.ahead = 0.0
         self.blocked = 0.0
         self.drifts = False
@@ -128,9 +133,23 @@ class MachineClock:
         self.wall_readings += 1
         return self.timestamp()
 
+    def read_distinct(self) -> float:
+        """Return `wall()`, at least `TICK` after the last such reading, because programs make names and orders of these readings.
+
+        The tick advances the wall clocks of all hosts for good.  Otherwise hosts would drift apart, or the next sleep would seem too short.
+        """
+        reading = self.wall()
+        if 0 <= reading - self._last_reading < TICK and self._frozen is None and not self._machine.disk.legacy:
+            self._machine.world.wall_lead += TICK
+            reading = self.timestamp()
+        self._last_reading = reading
+        return reading
+
     def timestamp(self) -> float:
         """Return this machine's Unix time in seconds, for the simulator's own use."""
-        return EPOCH + (self._elapsed() if self._frozen is None else self._frozen) + self.offset
+        if self._frozen is not None:
+            return self._frozen + self.offset
+        return EPOCH + self._elapsed() + self._machine.world.wall_lead + self.offset
 
     def processor(self) -> float:
         """Return the processor time of the program in seconds.  Computing takes no virtual time, so it is always 0."""
@@ -165,7 +184,7 @@ class MachineClock:
 
     def freeze(self) -> None:
         """Stop the wall clock."""
-        self._frozen = self._elapsed()
+        self._frozen = EPOCH + self._elapsed() + self._machine.world.wall_lead
 
     def thaw(self) -> None:
         """Restart the wall clock at the time that it would have reached without the freeze."""

@@ -136,7 +136,7 @@ def nanosecond_clocks_advance():
 def time_of_a_computation():
     before = time.time()
     Path("f").write_text(str(sum(range(100_000))))
-    return time.time() - before
+    return round(time.time() - before, 5)
 
 
 @differs(in_host="RuntimeError")

@@ -8,6 +8,7 @@ patched permanently.  Callers outside hosts still get the real time.  `date.toda
 from __future__ import annotations
 
 import gc
+import logging
 import os
 import sys
 import time
@@ -17,12 +18,14 @@ from functools import partial
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
+from ...base.frames import is_simulator
 from ...base.subclasses import list_subclasses
 from ...cpython.objects import TypeMethods
 from ...runtime.patches import Patch, Real, Toggle, for_hosts
 from ...threaded import blocking as threads
 from ...threaded.timeouts import check_timeout
 from .. import current as running
+from .. import escapes
 from ..native import Native
 from ..packages.time_travel import list_originals, unless_travelling, watch_travels
 
@@ -32,18 +35,31 @@ if TYPE_CHECKING:
 __all__ = ["DATETIME", "NATIVES", "PATCHES", "Dates", "Zone", "rebind", "wall_clock"]
 
 
+_IMPORTER = sys.modules["_frozen_importlib"]
 _NANO = 1_000_000_000
 _WALL = (time.CLOCK_REALTIME, *((5, 8, 11) if sys.platform == "linux" else ()))
 """The ids of wall clocks.  Linux adds CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM and CLOCK_TAI, which has no leap seconds here."""
 _PROCESSOR = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
 
 
+def _read_wall(machine: Machine) -> float:
+    """Read the wall clock.  Log records and imports do not advance it, because they depend on the log level and on earlier runs."""
+    caller = sys._getframe(1)
+    while caller.f_back is not None and is_simulator(caller.f_code.co_filename):
+        caller = caller.f_back
+    if caller.f_globals is vars(logging):
+        return machine.clock.wall()
+    if _IMPORTER._module_locks and escapes.is_importing_shared_module(caller):  # the locks save a walk of the stack
+        return machine.clock.wall()
+    return machine.clock.read_distinct()
+
+
 def _wall(machine: Machine, _real: Real) -> float:
-    return machine.clock.wall()
+    return _read_wall(machine)
 
 
 def _wall_ns(machine: Machine, _real: Real) -> int:
-    return machine.clock.nanoseconds("wall", machine.clock.wall())
+    return machine.clock.nanoseconds("wall", _read_wall(machine))
 
 
 def _monotonic(machine: Machine, _real: Real) -> float:
@@ -75,7 +91,7 @@ def _sleep(machine: Machine, real: Real, seconds: Any) -> None:
 
 
 def _clock_gettime(machine: Machine, real: Real, clock: int) -> float:
-    return machine.clock.wall() if clock in _WALL else machine.clock.other(real, clock, processor=clock in _PROCESSOR)
+    return _read_wall(machine) if clock in _WALL else machine.clock.other(real, clock, processor=clock in _PROCESSOR)
 
 
 def _clock_gettime_ns(machine: Machine, real: Real, clock: int) -> int:
@@ -104,11 +120,11 @@ _real = {name: vars(datetime)[name] for name in ("now", "utcnow")}
 
 
 def _now(machine: Any, kind: type[datetime], zone: tzinfo | None = None) -> datetime:
-    return kind.fromtimestamp(machine.clock.wall(), zone)
+    return kind.fromtimestamp(_read_wall(machine), zone)
 
 
 def _utcnow(machine: Any, kind: type[datetime]) -> datetime:
-    return kind.fromtimestamp(machine.clock.wall(), UTC).replace(tzinfo=None)
+    return kind.fromtimestamp(_read_wall(machine), UTC).replace(tzinfo=None)
 
 
 _SIMULATED: dict[str, Callable[..., datetime]] = {"now": _now, "utcnow": _utcnow}

@@ -207,7 +207,7 @@ def test_no_two_hosts_boots_or_processes_share_a_clock(seed):
 def test_the_date_is_right_however_long_a_machine_has_been_on():
     async def dates(host):
         await trio.sleep(5)
-        host.observe(date=time.time() - EPOCH, tai=time.clock_gettime(time.CLOCK_TAI) - EPOCH)
+        host.observe(date=round(time.time() - EPOCH, 4), tai=round(time.clock_gettime(time.CLOCK_TAI) - EPOCH, 4))
 
     with open_world(dates, dates, uptime=UPTIME) as world:
         world.advance(6)

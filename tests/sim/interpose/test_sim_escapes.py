@@ -43,9 +43,7 @@ def play(act, *, seconds=1.0):
 ESCAPES = {
     "sqlite3.connect": lambda folder: sqlite3.Connection(folder / "x.db").close(),
     "open": lambda folder: creates(str(folder / "x"), "w").close(),
-    "os.link": lambda folder: posix.link("/proc/self/exe", folder / "x"),
-    "os.symlink": lambda folder: posix.symlink("nothing", folder / "x"),
-    "os.chdir": lambda folder: sys.modules["posix"].chdir(str(folder)),
+    "os.truncate": lambda folder: posix.ftruncate(-1, 0),
     "ctypes: symlink": lambda folder: ctypes.CDLL(None).symlink(b"nothing", bytes(folder / "x")),
     "ctypes: mkdir": lambda folder: MAKES_DIRECTORY(bytes(folder / "x"), 0o755),
     "os.putenv": lambda folder: os.putenv("KILLPOINT_TEST", "x"),

@@ -255,8 +255,8 @@ def test_the_time_of_day_is_in_utc_wherever_the_simulator_runs(monkeypatch):
     async def program(host):
         now = time.time()
         host.observe(
-            today=datetime.datetime.today() == datetime.datetime.fromtimestamp(now),
-            stamp=datetime.datetime.now().timestamp() == now,
+            today=datetime.datetime.today().replace(microsecond=0) == datetime.datetime.fromtimestamp(now),
+            stamp=datetime.datetime.now().timestamp() == pytest.approx(now, abs=1e-5),
             mktime=time.mktime(time.localtime(now)) == int(now),
             tokyo=datetime.datetime.now(zoneinfo.ZoneInfo("Asia/Tokyo")).hour,
             year=datetime.date.today().year,

@@ -1,0 +1,27 @@
+"""Give each process its own current input of `fileinput`, which that module keeps in a global."""
+
+from __future__ import annotations
+
+import fileinput
+from types import FunctionType
+from typing import Any
+
+from ...runtime.patches import for_hosts_with_real, patch_each
+from ...runtime.process_state import Incarnation, state_of
+
+__all__ = ["PATCHES"]
+
+_FUNCTIONS = ("input", "close", "nextfile", "filename", "lineno", "filelineno", "fileno", "isfirstline", "isstdin")
+
+
+def _call(machine: Incarnation, real: FunctionType, /, *args: Any, **kwargs: Any) -> Any:
+    """Call a function of `fileinput` with the process's copy of the module's globals."""
+    namespace = state_of(machine).fileinput_globals
+    if not namespace:
+        namespace.update(vars(fileinput), _state=None)
+    function = FunctionType(real.__code__, namespace, real.__name__, real.__defaults__)
+    function.__kwdefaults__ = real.__kwdefaults__
+    return function(*args, **kwargs)
+
+
+PATCHES = patch_each(fileinput, for_hosts_with_real, dict.fromkeys(_FUNCTIONS, _call))
