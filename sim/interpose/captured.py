@@ -51,5 +51,5 @@ def redirect_captured(patches: Iterable[Patch | Toggle]) -> Iterator[Toggle]:
             continue
         function = getattr(os, patch.name)
         # If another tool has wrapped the function, the replacement calls that wrapper, which must reach the real one.
-        if function is getattr(posix, patch.name, None) and can_redirect(function):
+        if function == getattr(posix, patch.name, None) and can_redirect(function):
             yield _redirect(function, patch.replacement)

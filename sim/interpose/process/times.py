@@ -199,7 +199,10 @@ NATIVES = (
     *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),
 )
-PATCHES = (*(Toggle(native.replace, native.restore) for native in NATIVES), Patch(os, "times", _times, for_hosts))
+PATCHES: tuple[Patch | Toggle, ...] = (
+    *(Toggle(native.replace, native.restore) for native in NATIVES),
+    Patch(os, "times", _times, for_hosts),
+)
 
 watch_travels(lambda: (*NATIVES, *_kept))
 
