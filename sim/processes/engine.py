@@ -83,7 +83,7 @@ class LockstepEngine:
         lockstep = self.lockstep = Lockstep(group, TurnWatch(program.find_time_limit(), self._keep_waiting))
         self.instance, instance.stop = instance, self._stop
         self.relay = Relay(machine, lockstep)
-        self.notes = Notes(machine, instance)
+        self.notes = Notes(machine, instance, self._first_pid)
         self._steps = Steps(machine, self, self._first_pid)
         self._group = group  # last, because a signal handler takes it as the sign that the attributes above exist
         if machine.world.event_log.trace is not None and program.is_app:
@@ -105,7 +105,7 @@ class LockstepEngine:
             self._readers.clear()
 
     def _end(self) -> None:
-        """End the host, because its first process has ended.  As in a container, the others are killed."""
+        """End the host, because its first process has ended or a thread has failed.  As in a container, the others are killed."""
         assert self._group is not None
         machine, status = self._machine, self._group.kill()
         self.lockstep.poll()
@@ -113,10 +113,11 @@ class LockstepEngine:
             if rest := reader.take_rest():
                 self._program.read_line(machine, level, rest)
         self._stop()
-        if status == 0 or (machine.stopping is not None and status in CLEAN_STATUSES):
-            self.finished = True
-        elif self.notes.crash is not None:
-            machine.world.crash_now(machine, *self.notes.crash)
+        failures = self.notes.failures
+        if failures.fatal is not None:
+            machine.world.crash_now(machine, *failures.fatal)
+        elif status == 0 or (machine.stopping is not None and status in CLEAN_STATUSES):
+            self.finished = failures.has_exited = True
         else:
             self._program.report_exit(machine, status)
 
@@ -155,7 +156,7 @@ class LockstepEngine:
         lockstep.is_halted = False
         lockstep.set_time(round(machine.clock.wall() * 1e6) * 1000, round(machine.clock.monotonic() * 1e6) * 1000)
         for _ in range(_MAX_BATCHES):
-            if 0 not in lockstep.processes:
+            if 0 not in lockstep.processes or self.notes.failures.fatal is not None:
                 self._end()
                 return
             if self.halted:

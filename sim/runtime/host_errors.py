@@ -22,7 +22,7 @@ from . import driving as running
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["NETWORK_ERRORS", "NO_REFUSAL", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
+__all__ = ["NETWORK_ERRORS", "NO_REFUSAL", "UNREACHABLE", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
 
 NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
     "ConnectionError",
@@ -50,7 +50,7 @@ _REFUSAL = "_killpoint_refusal"
 _OPTIONAL = (errno.ENOSYS, errno.ENOPROTOOPT)
 """The errors with which real kernels refuse a call or an option that they lack.  A program must cope with them."""
 
-_UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN, errno.ENOTCONN)
+UNREACHABLE = (errno.EHOSTUNREACH, errno.ENETUNREACH, errno.EHOSTDOWN, errno.ENETDOWN, errno.ENOTCONN)
 """Connection errors for which Python has no subclass of `OSError`."""
 
 _ACCIDENTS = (AttributeError, IndexError, KeyError, NameError, ZeroDivisionError)
@@ -163,7 +163,7 @@ def is_among(error: BaseException, kinds: Collection[type[BaseException] | str])
     if isinstance(error, BaseExceptionGroup):
         return all(is_among(member, kinds) for member in error.exceptions)
     bases = list(type(error).__mro__)
-    if isinstance(error, OSError) and error.errno in _UNREACHABLE:
+    if isinstance(error, OSError) and error.errno in UNREACHABLE:
         bases.append(ConnectionError)
     return any(base in kinds or base.__name__ in kinds for base in bases)
 

@@ -13,7 +13,7 @@ import asyncio
 import concurrent.futures
 import sys
 from collections.abc import Iterator, Mapping
-from typing import TYPE_CHECKING, Any, NamedTuple
+from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ...base.frames import defined_at
 from ...recording.outcomes import Handling
@@ -56,6 +56,14 @@ class _FailedJob(NamedTuple):
     crash: Crash | None
 
 
+class _RemoteErrors(Protocol):
+    """The exceptions of a host with real processes."""
+
+    def begin_recovery(self) -> None: ...
+
+    def check(self) -> None: ...
+
+
 class Unretrieved:
     """The tasks and executor jobs of one run whose exceptions the program may never look at."""
 
@@ -64,6 +72,11 @@ class Unretrieved:
         self.tasks: dict[_Owner, Mapping[int, asyncio.Task[Any]]] = {}
         self.jobs: dict[object, _FailedJob] = {}
         self._old: set[tuple[_Owner, int]] = set()
+        self._remote: dict[_RemoteErrors, None] = {}
+
+    def include(self, errors: _RemoteErrors) -> None:
+        """Pass the calls of `begin_recovery` and `check` on to a host with real processes."""
+        self._remote[errors] = None
 
     def _list_failed_tasks(self) -> Iterator[tuple[_Owner, int, Any]]:
         for owner, tasks in self.tasks.items():
@@ -74,6 +87,8 @@ class Unretrieved:
     def begin_recovery(self) -> None:
         """Remember the tasks that have failed so far."""
         self._old = {(owner, number) for owner, number, _task in self._list_failed_tasks()}
+        for errors in self._remote:
+            errors.begin_recovery()
 
     def check(self, machines: Mapping[str, Machine]) -> None:
         """Report or count every exception that is still not retrieved.  Call this at the end of the run."""
@@ -88,6 +103,9 @@ class Unretrieved:
             elif not machine.world.stopped:
                 machine.world.crash(machine, *job.crash)
         self.jobs.clear()
+        for errors in self._remote:
+            errors.check()
+        self._remote.clear()
 
 
 def _is_failed_assertion(error: BaseException) -> bool:

@@ -134,6 +134,7 @@ def run(command: Command) -> None:
             main.__loader__ = SourceFileLoader("__main__", path)
             exec(compile(main.__loader__.get_data(path), path, "exec", dont_inherit=True), vars(main))  # noqa: S102
     except Exception as error:  # noqa: BLE001
+        sys.modules["killpoint_errors"].note_uncaught(error)
         stack = error.__traceback__ and error.__traceback__.tb_next
         sys.excepthook(type(error), error.with_traceback(stack), stack)
         sys.exit(1)

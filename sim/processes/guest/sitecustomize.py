@@ -9,52 +9,23 @@ import faulthandler
 import os
 import sys
 from collections.abc import Sequence
-from contextlib import suppress
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import module_from_spec, spec_from_file_location
-from types import ModuleType, TracebackType
-from typing import Any
+from types import ModuleType
+from typing import TYPE_CHECKING, Any
 
-_NOTES, _DUMP_SIGNAL = 514, 60
-"""These must match `library/lockstep.h`."""
+if TYPE_CHECKING or __package__:
+    from . import killpoint_errors
+    from .killpoint_notes import NOTES, note
+else:
+    import killpoint_errors
+    from killpoint_notes import NOTES, note
+
+_DUMP_SIGNAL = 60
+"""This must match `library/lockstep.h`."""
 _HERE = os.path.dirname(__file__)  # noqa: PTH120  # pathlib takes long to import
 LEARNS = "KILLPOINT_LEARNS"
 """The environment variable that makes each new interpreter report its imports."""
-_ERROR = 40
-_LONGEST = 2000
-"""The most characters of a message."""
-
-
-def note(kind: str, text: str) -> None:
-    """Send a note to the simulator."""
-    with suppress(OSError):
-        os.write(_NOTES, f"{kind} {text}\0".encode(errors="replace"))
-
-
-def note_error(kind: str, error: BaseException | None, stack: TracebackType | None, message: str, level: str = "") -> None:
-    """Send a note with a message, and with the type and the frames of an exception if there is one."""
-    import json  # noqa: PLC0415  # most processes never need them
-    import traceback  # noqa: PLC0415
-
-    frames = [(frame.filename, frame.lineno, frame.name, frame.line or "") for frame in traceback.extract_tb(stack)]
-    note(kind, json.dumps(["" if error is None else type(error).__name__, message[:_LONGEST], frames, level]))
-
-
-def _watch_logging() -> None:
-    """Report each logged error, whichever handlers the program has."""
-    import logging  # noqa: PLC0415
-
-    call_handlers = logging.Logger.callHandlers
-
-    def note_and_call(logger: logging.Logger, record: logging.LogRecord) -> None:
-        if record.levelno >= _ERROR:
-            with suppress(Exception):  # the handlers report a bad record
-                _, error, stack = record.exc_info or (None, None, None)
-                cause = "" if error is None else f"\n{type(error).__name__}: {error}"
-                note_error("logged", error, stack, f"{record.name}: {record.getMessage()}{cause}", record.levelname.lower())
-        call_handlers(logger, record)
-
-    logging.Logger.callHandlers = note_and_call  # type: ignore[method-assign, assignment]
 
 
 class _UvloopFinder:
@@ -127,9 +98,9 @@ def _run_next_sitecustomize() -> None:
 
 if __name__ == "sitecustomize":
     _run_next_sitecustomize()
-    _watch_logging()
+    killpoint_errors.install()
     sys.meta_path.insert(0, _UvloopFinder)  # type: ignore[arg-type, unused-ignore]
-    faulthandler.register(_DUMP_SIGNAL, file=_NOTES, all_threads=True)
+    faulthandler.register(_DUMP_SIGNAL, file=NOTES, all_threads=True)
     if LEARNS in os.environ:
         for variable in os.environ.items():
             note("inherited", "=".join(variable))

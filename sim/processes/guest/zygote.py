@@ -298,12 +298,10 @@ def main() -> None:
         os.environ[_hooks.LEARNS] = "1"
         _hooks.learn_imports()
     sys.path.insert(0, settings["path"])
-    first = os.getpid()
     try:
         status: Any = _run_target(settings["target"], settings["loop"])
-    except Exception as error:
-        if os.getpid() == first:
-            _hooks.note_error("crash", error, error.__traceback__, str(error))
+    except BaseException as error:
+        sys.modules["killpoint_errors"].note_uncaught(error)
         raise
     sys.exit(status)
 

@@ -1,0 +1,207 @@
+"""Judge the exceptions of a host's processes, by the rules for a simulated host.  `guest/killpoint_errors.py` reports them.
+
+A child process is judged like an executor job.  Its failed assertion is a crash, and any other exception is counted, because the parent may
+expect it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection
+from dataclasses import dataclass
+from enum import StrEnum, auto
+from typing import TYPE_CHECKING, NamedTuple
+
+import msgspec
+
+from ..base.frames import is_installed, is_program
+from ..recording.outcomes import Handling
+from ..runtime.host_errors import UNREACHABLE, Crash
+from .protocol import HOME
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["Failures", "GuestError"]
+
+
+class _Origin(StrEnum):
+    """Where an exception has ended.  `MAIN` is the main thread of a process, and `WORKER` is a `multiprocessing.Process`."""
+
+    MAIN = auto()
+    THREAD = auto()
+    WORKER = auto()
+    LOGGED = auto()
+    FINALIZER = auto()
+    LOOP = auto()
+    TASK = auto()
+    JOB = auto()
+
+
+_REMARKS = {
+    _Origin.MAIN: "in a child process",
+    _Origin.WORKER: "in a child process",
+    _Origin.LOGGED: "caught and logged",
+    _Origin.LOOP: "passed to asyncio's exception handler",
+    _Origin.TASK: "in a task whose exception was never retrieved",
+    _Origin.JOB: "in an executor job whose result was never retrieved",
+}
+
+
+class _Frame(NamedTuple):
+    file: str
+    line: int
+    function: str
+    source: str
+
+    def __str__(self) -> str:
+        return f"{self.file}:{self.line} in {self.function}"
+
+
+class _ErrorType(NamedTuple):
+    """The classes of an exception, each as `module.name`, and its errno or 0."""
+
+    bases: list[str]
+    errno: int
+
+    def is_among(self, kinds: Collection[type[BaseException] | str]) -> bool:
+        names = set(self.bases)
+        if self.errno in UNREACHABLE:
+            names.add("builtins.ConnectionError")
+        names |= {name.rpartition(".")[2] for name in names}
+        wanted = [kind if isinstance(kind, str) else f"{kind.__module__}.{kind.__name__}" for kind in kinds]
+        return not names.isdisjoint(wanted)
+
+
+class GuestError(msgspec.Struct, frozen=True):
+    """An exception in a real process.  `key` names its task or job, and `members` has one entry unless it is a group."""
+
+    origin: _Origin
+    key: str
+    pid: int
+    parent: int
+    name: str
+    message: str
+    members: list[_ErrorType]
+    frames: list[_Frame]
+    cause_frames: list[_Frame]
+
+
+@dataclass
+class _Pending:
+    """An exception that the program may still retrieve by one of `keys`.  An old one has existed since before the recovery phase."""
+
+    keys: tuple[str, ...]
+    error: GuestError
+    is_old: bool = False
+
+
+class Failures:
+    """The exceptions of one start of a host.
+
+    Args:
+        machine: The host.
+        first_pid: The id of its first process.
+        locate: Returns the real path of a source file.
+
+    Attributes:
+        fatal: The exception that ends the host, if any.
+        refusals: The paths and calls that the host was refused.
+        has_exited: Whether the host has ended by itself.
+    """
+
+    def __init__(self, machine: Machine, first_pid: int, locate: Callable[[str], str]) -> None:
+        self.fatal: Crash | None = None
+        self.refusals: list[str] = []
+        self.has_exited = False
+        self._machine = machine
+        self._incarnation = machine.incarnation
+        self._first_pid = first_pid
+        self._locate = locate
+        self._pending: list[_Pending] = []
+
+    @property
+    def _is_running(self) -> bool:
+        return self._machine.alive and self._machine.incarnation == self._incarnation
+
+    def add(self, error: GuestError) -> None:
+        """Report or count an exception, or keep it until the end of the run."""
+        if not self._is_running or self.fatal is not None:  # the process has only finished its turn
+            return
+        error = msgspec.structs.replace(error, frames=self._resolve(error.frames), cause_frames=self._resolve(error.cause_frames))
+        match error.origin:
+            case _Origin.THREAD:
+                self.fatal = self._describe(error)
+            case _Origin.MAIN if error.pid == self._first_pid:
+                self.fatal = self._describe(error)
+            case _Origin.MAIN:
+                self._keep(error, str(error.pid), str(error.parent))  # the parent may be the shell of a command
+            case _Origin.TASK | _Origin.JOB:
+                self._keep(error, error.key)
+            case _Origin.FINALIZER:
+                self._count(Handling.LOGGED, error)
+            case _:
+                self._judge(error, Handling.LOGGED, is_abandoned=error.origin is _Origin.LOOP)
+
+    def _keep(self, error: GuestError, *keys: str) -> None:
+        self._pending.append(_Pending(keys, error))
+        self._machine.world.unretrieved.include(self)
+
+    def mark_retrieved(self, key: str) -> None:
+        """Forget the exception of a task or job.  That of a child process is still counted, because it was printed."""
+        for pending in [each for each in self._pending if key in each.keys]:
+            self._pending.remove(pending)
+            if pending.error.origin is _Origin.MAIN:
+                self._count(Handling.LOGGED, pending.error)
+
+    def begin_recovery(self) -> None:
+        """Remember the exceptions so far."""
+        for pending in self._pending:
+            pending.is_old = True
+
+    def check(self) -> None:
+        """Report or count every exception that is still not retrieved."""
+        was_killed = not self._is_running and not self.has_exited
+        for pending in self._pending:
+            error = pending.error
+            if error.origin is not _Origin.MAIN:
+                is_abandoned = error.origin is _Origin.TASK and pending.is_old and self._is_running
+                self._judge(error, Handling.UNRETRIEVED, is_abandoned=is_abandoned)
+            elif was_killed:  # the parent may have been about to read the status
+                self._count(Handling.LOGGED, error)
+            else:
+                self._judge(error, Handling.LOGGED, is_abandoned=False)
+        self._pending.clear()
+
+    def _judge(self, error: GuestError, handling: Handling, *, is_abandoned: bool) -> None:
+        """Report a failed assertion or an abandoned exception, unless it is tolerated.  Count any other under `handling`."""
+        world = self._machine.world
+        if world.stopped:
+            return
+        if all(member.is_among(world.errors.tolerated) for member in error.members):
+            self._count(Handling.TOLERATED if error.origin in (_Origin.LOOP, _Origin.TASK) else handling, error)
+        elif is_abandoned or any(member.is_among([AssertionError]) for member in error.members):
+            world.crash(self._machine, *self._describe(error, _REMARKS[error.origin]))
+        else:
+            self._count(handling, error)
+
+    def _count(self, handling: Handling, error: GuestError) -> None:
+        """Count an exception at the innermost line of the user's code.  A framework may have wrapped the user's exception."""
+        frames = [*error.cause_frames, *error.frames]
+        own = [frame for frame in frames if is_program(frame.file) and not is_installed(frame.file)] or frames
+        self._machine.world.errors.counts[handling, error.name, str(own[-1]) if own else ""] += 1
+
+    def _resolve(self, stack: list[_Frame]) -> list[_Frame]:
+        """Return the program's frames with their real paths, or else the innermost frame."""
+        frames = [frame for frame in stack if is_program(frame.file)] or stack[-1:]
+        return [frame._replace(file=self._locate(frame.file)) for frame in frames]
+
+    def _describe(self, error: GuestError, remark: str = "") -> Crash:
+        message = error.message
+        if any(subject in message for subject in self.refusals):
+            self._machine.world.errors.has_died_of_refusal = True
+            message += f" (a host writes only to its own folder; name the place in `files`, or use a path below {HOME} or /tmp)"
+        lines = [f'  File "{file}", line {line}, in {function}\n    {source}'.rstrip() for file, line, function, source in error.frames]
+        lines.append(f"{error.name}: {message}")
+        if remark:
+            message = f"{message} ({remark})".lstrip()
+        return Crash(error.name, message, str(error.frames[-1]) if error.frames else "nowhere", tuple(lines))
