@@ -56,12 +56,20 @@ def copy_databases(item: pytest.Function, fixtures: list[PerRunFixture]) -> Iter
     contents = [_read_image(connection) for connection in used]
     renamed = {str(each.settings_dict["TEST"]["NAME"]): f"{_FOLDER}/{each.alias}.sqlite3" for each in _list_test_files()}
     with pytest.MonkeyPatch.context() as patch:
+        _sort_flushes(patch)
         for connection in connections.all():  # a mirror has the file of another database
             name = str(connection.settings_dict["NAME"])
             if name in renamed:
                 patch.setitem(connection.settings_dict, "NAME", renamed[name])
         images = {str(connection.settings_dict["NAME"]): image for connection, image in zip(used, contents, strict=True)}
         yield [PerRunFixture("the copy of Django's test databases", partial(_write_images, images), {})]
+
+
+def _sort_flushes(patch: pytest.MonkeyPatch) -> None:
+    """Let Django empty its tables by name after a test.  It uses the order of a set, so its writes would depend on the hash seed."""
+    operations = import_module("django.db.backends.sqlite3.operations").DatabaseOperations
+    execute = operations.execute_sql_flush
+    patch.setattr(operations, "execute_sql_flush", lambda self, sql_list: execute(self, sorted(sql_list)))
 
 
 def _list_test_files() -> Iterator[Any]:

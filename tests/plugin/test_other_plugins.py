@@ -272,9 +272,7 @@ def test_django_tests_get_a_copy_of_their_database_and_races_in_it_are_found(pro
     project.makefile(".json", groups='[{"model": "auth.group", "pk": 1, "fields": {"name": "loaded"}}]')
     result = run_tests(project, DJANGO_TESTS, "--ds=settings", "--killpoint-all", "-rsf")
     result.assert_outcomes(passed=4, failed=1)
-    # What Django writes to the file in this test depends on the hash seed, so a fresh process repeats the failure but not its digest.
-    confirmation = "*, confirmed in a fresh process*" if test_name is None else "*in a fresh process*"
-    result.stdout.fnmatch_lines([confirmation, "FAILED*test_check_then_insert - assert 2 == 1"])
+    result.stdout.fnmatch_lines(["*, confirmed in a fresh process*", "FAILED*test_check_then_insert - assert 2 == 1"])
 
 
 def test_confirming_a_failure_leaves_the_database_file_of_the_session_alone(project):
