@@ -8,7 +8,7 @@ from ...report.formatting import clean, format_count
 from ...sim.base.thread_observer import observe_threads
 from ...sim.record import Record
 from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
-from ...sim.servers import ServerProgram
+from ...sim.servers import FAILOVER, ServerProgram
 from ...sim.session import run
 from .overlap import OverlapWatch
 from .scenario import CONCURRENT, TIMED_OUT, MarkedTest
@@ -50,6 +50,7 @@ class GapFinder:
         self._runs += 1
         self._is_concurrent |= conditions.pop(CONCURRENT, True)
         self.timed_out += conditions.pop(TIMED_OUT, False)
+        conditions.pop(FAILOVER, None)  # a server reports it, so it is not work of the test
         self._unfinished.update(conditions.keys())
         self._has_forced |= any(isinstance(each, DelayNoise) and each.what == "timeout" for each in record.noise)
         self._has_collected |= any(isinstance(each, CollectionNoise) for each in record.noise)

@@ -6,5 +6,6 @@ of its files, which `templates.py` builds.  `schemas.py` and the modules named a
 
 from ..processes.errors import ServerError
 from .program import ServerProgram, find_servers
+from .roles import FAILOVER
 
-__all__ = ["ServerError", "ServerProgram", "find_servers"]
+__all__ = ["FAILOVER", "ServerError", "ServerProgram", "find_servers"]
