@@ -11,7 +11,7 @@ __all__ = ["is_trace_complete"]
 _HEADER_BYTES = 1 << 16
 _LOADER = b"/ld-linux"
 _GO_NOTE = b"\4\0\0\0Go\0\0"
-_UNTRACED_CALLS = re.compile(rb"\0(?:scandir|scandirat|glob|n?ftw|fts_open|fts64_open|freopen|wordexp)(?:64)?\0")
+_UNTRACED_CALLS = re.compile(rb"\0(?:scandirat|glob|n?ftw|fts_open|fts64_open|wordexp)(?:64)?\0")
 """Functions that open files inside the C library, as names in the symbol table at the start of an executable."""
 
 
