@@ -69,8 +69,14 @@ class RealServer(Protocol):
     version: str
     is_used: bool
 
-    def lose_power(self, keep: str) -> tuple[int, int]:
-        """Drop the unsynced changes that `keep` does not select.  Return the numbers of kept and of all unsynced units."""
+    def has_stores(self) -> bool:
+        """Return True if a mapped file has changes that the machine's disk does not have yet."""
+
+    def lose_power(self, keep: str) -> tuple[int, int] | None:
+        """Drop a server's unsynced sectors, except those that `keep` selects.  Return the numbers of kept and of all unsynced sectors.
+
+        For an app, return None.  Its files follow the machine's disk, which must lose power next.
+        """
 
     def close(self) -> None:
         """End the processes and free the files."""

@@ -555,11 +555,12 @@ class World:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
             return ""
+        sectors = None if machine.server is None else machine.server.lose_power(keep)
         loss = UnsyncedLoss(*machine.disk.power_loss(self._choose_keep(machine, keep)))
         unit = {}
-        if machine.server is not None:
+        if sectors is not None:
             assert self.may_lose_power
-            loss = UnsyncedLoss(*machine.server.lose_power(keep), "sector")
+            loss = UnsyncedLoss(*sectors, "sector")
             unit = {"unit": loss.unit}
         machine.last_loss = loss
         detail: dict[str, Value] = {"mode": "power", "kept": loss.note, "loss": (loss.kept, loss.unsynced), **unit}

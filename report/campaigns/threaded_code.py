@@ -23,8 +23,9 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (uses.get(CodeUse.EXCLUDED, {}), "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}."),
         (uses.get(CodeUse.OPTED_OUT, {}), "The threads of {} were not preempted, because `preemption` is False."),
         (uses.get(CodeUse.TRIO_WORKERS, {}), "The worker threads of trio on {} were not preempted: they switch only when they block."),
-        (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} get no disk or memory faults."),
+        (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} get no memory faults, and no disk faults except power losses."),
         (uses.get(CodeUse.CONCURRENT_PROCESSES, {}), _ONLY_AT_CALLS),
+        (uses.get(CodeUse.UNSEEN_FILES, {}), "A program on {} changed files without the C library, so they all counted as synced."),
         (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
     )
     return [sentence.format(_join_names(names)) for names, sentence in sentences if names]

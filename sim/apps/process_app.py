@@ -27,6 +27,7 @@ from ..processes.instance import Instance
 from ..processes.protocol import HOME, Flag
 from ..processes.read_cache import Entry
 from ..processes.setup import open_setup_world
+from ..processes.shadow import Shadow
 from .command import Command
 from .sources import find_sources
 from .zygotes import Preload, plan_preload, start_zygote
@@ -104,10 +105,15 @@ class ProcessApp(ProcessProgram):
             machine.server = Instance("app", "", Snapshot(), command.module_path)
         instance = machine.server
         assert isinstance(instance, Instance)
+        shadow = instance.shadow = instance.shadow or Shadow(machine, instance.folder.root)
+        shadow.restore()
         if command.digest not in instance.installed:
             instance.installed.add(command.digest)
             instance.stop()
             self._install(instance.folder)
+            shadow.load()
+        elif not shadow.is_current:
+            shadow.load()
         engine.launch(zygote, instance, flags)
         engine.notes.list_real_paths = command.list_real_paths
         return instance

@@ -117,9 +117,11 @@ class CodeUse(StrEnum):
     TRIO_WORKERS = "trio workers"
     """A host started a worker thread of trio while another one was blocked.  Such threads are never preempted."""
     PROCESSES = "processes"
-    """A host was an app with real processes, which gets no disk or memory faults."""
+    """A host was an app with real processes, which gets no memory faults, and no disk faults except power losses."""
     CONCURRENT_PROCESSES = "concurrent processes"
     """Such a host had several processes or threads, which switch only at steps and when they block."""
+    UNSEEN_FILES = "unseen files"
+    """A real process changed files without the C library, so all files of its host counted as synced at that time."""
     UVLOOP = "uvloop"
     """A host asked for uvloop, and got asyncio's loop."""
 

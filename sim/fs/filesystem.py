@@ -113,6 +113,10 @@ class FileSystem:
         inode.created = self._record("create", inode, {(directory, name): inode}, ordered=ordered).number
         return inode
 
+    def create_unnamed(self, mode: int) -> Inode:
+        """Return an empty file that has no name until `link` gives it one, as `O_TMPFILE` does."""
+        return Inode(self._number_node(), mode, self.now)
+
     def preload(self, directory: Directory, name: str, content: bytes, mode: int) -> Inode:
         """Add a durable file, as if it had been there before the run."""
         inode = directory.entries[name] = directory.durable[name] = Inode(self._number_node(), mode)
@@ -183,6 +187,11 @@ class FileSystem:
         replaces = target.entries.get(new, node) is not node
         change = self._record("rename", node, {(source, old): None, (target, new): node}, ordered=ordered)
         change.flushes = replaces and _has_appends(node)  # auto_da_alloc
+
+    def exchange(self, source: Directory, old: str, target: Directory, new: str) -> None:
+        """Swap two entries atomically, as `RENAME_EXCHANGE` does."""
+        node = source.entries[old]
+        self._record("rename", node, {(source, old): target.entries[new], (target, new): node})
 
     def set_mode(self, node: Node, mode: int) -> None:
         """Change the permission bits."""

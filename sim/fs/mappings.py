@@ -14,7 +14,7 @@ from mmap import mmap
 from ..cpython.objects import locate_buffer
 from .nodes import SECTOR, Inode
 
-__all__ = ["Mapping"]
+__all__ = ["Mapping", "find_differences"]
 
 
 _protect = ctypes.PYFUNCTYPE(ctypes.c_int, ctypes.c_void_p, ctypes.c_size_t, ctypes.c_int)(("mprotect", ctypes.pythonapi))
@@ -49,16 +49,24 @@ class Mapping:
         if memory is None or memory.closed or not self.writable:
             return []
         with memoryview(memory) as view:
-            return list(self._differences(view, 0, min(len(view), len(self.inode.cached) - self.offset)))
+            return list(find_differences(self.inode.cached, self.offset, view))
 
-    def _differences(self, view: memoryview, start: int, end: int) -> Iterator[tuple[int, bytes]]:
-        cached = self.inode.cached
-        if start >= end or cached.startswith(view[start:end], self.offset + start):
-            return
-        if end - start > SECTOR:
-            middle = start + max((end - start) // 2 // SECTOR, 1) * SECTOR
-            yield from self._differences(view, start, middle)
-            yield from self._differences(view, middle, end)
-            return
-        changed = [place for place in range(start, end) if view[place] != cached[self.offset + place]]
-        yield self.offset + changed[0], bytes(view[changed[0] : changed[-1] + 1])
+
+def find_differences(content: bytearray, offset: int, view: memoryview) -> Iterator[tuple[int, bytes]]:
+    """Compare `view` with the part of `content` from `offset`.  Yield the offset and the new bytes for each sector that differs."""
+    return _bisect(content, offset, view, 0, min(len(view), len(content) - offset))
+
+
+def _bisect(content: bytearray, offset: int, view: memoryview, start: int, end: int) -> Iterator[tuple[int, bytes]]:
+    if start >= end or content.startswith(view[start:end], offset + start):
+        return
+    if end - start > SECTOR:
+        middle = start + max((end - start) // 2 // SECTOR, 1) * SECTOR
+        yield from _bisect(content, offset, view, start, middle)
+        yield from _bisect(content, offset, view, middle, end)
+        return
+    while view[start] == content[offset + start]:
+        start += 1
+    while view[end - 1] == content[offset + end - 1]:
+        end -= 1
+    yield offset + start, bytes(view[start:end])

@@ -161,8 +161,14 @@ class Targeting(Generic[_Machine]):
             self.after_strike(pausable=event not in ("send", "deliver"))
 
     def has_unsynced(self, machine: _Machine) -> bool:
-        """Return True if a power loss could lose data.  Always False for real processes.  Cost: linear in the pending changes."""
-        return bool(getattr(machine.disk, "pending", False))
+        """Return True if a power loss could lose data.  Always False for servers and under `--real`.
+
+        Cost: linear in the pending changes, and in the files that real processes have opened for writing.
+        """
+        if getattr(machine.disk, "pending", False):
+            return True
+        server = getattr(machine, "server", None)
+        return server is not None and bool(server.has_stores())
 
     def define_unsynced(self, test: Callable[[_Machine], bool]) -> None:
         """Let `test` instead of `has_unsynced` decide when a fault that waits for unsynced data is injected."""

@@ -1,7 +1,8 @@
-"""The content to which a power loss returns the real files of a host.
+"""The content to which a power loss returns the real files of a server.
 
 A sync copies the whole file.  No write is intercepted, so buffered streams and mapped files are covered too.  All names survive, as if every
-directory were synced at once.  POSIX allows each result, but a lost rename is never tried.
+directory were synced at once.  POSIX allows each result, but a lost rename is never tried.  Apps have `shadow.py` instead, which
+would hold a whole database in memory twice.
 """
 
 from __future__ import annotations
@@ -12,6 +13,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from ..noise import keyed_integer
+from .real_files import read_file, write_file
 
 __all__ = ["DurableFiles"]
 
@@ -35,8 +37,8 @@ class DurableFiles:
 
     def sync(self, path: Path) -> None:
         """Make the present content of a file durable, unless it has been removed."""
-        with suppress(OSError), path.open("rb", buffering=0) as file:
-            self.add(path, os.fstat(file.fileno()).st_ino, file.readall())
+        with suppress(OSError):
+            self.add(path, path.stat().st_ino, read_file(path))
 
     def keep_only(self, content: dict[int, bytes | Path]) -> None:
         """Start a new run, in which only these files are durable.  All of them have been added before."""
@@ -49,7 +51,7 @@ class DurableFiles:
 
         A change is a sector, or the truncation of a file.
         """
-        files = [(path, self._read_durable(path), path.read_bytes()) for path in changed]
+        files = [(path, self._read_durable(path), read_file(path)) for path in changed]
         files = [(path, old, new) for path, old, new in files if old != new]
         changes = [_list_changes(old, new) for _, old, new in files]
         count = sum(map(len, changes))
@@ -58,7 +60,7 @@ class DurableFiles:
         for (path, old, new), starts in zip(files, changes, strict=True):
             surviving = [start for place, start in enumerate(starts, first) if selects(place)]
             base = old.ljust(len(new), b"\0") if keep.startswith("zeros") else old
-            path.write_bytes(_apply_changes(base, new, surviving))
+            write_file(path, _apply_changes(base, new, surviving))
             self.sync(path)
             kept, first = kept + len(surviving), first + len(starts)
         return kept, count

@@ -19,6 +19,7 @@ from ..noise import keyed_integer
 from ..recording.digest import Tag
 from ..runtime.driving import outside
 from ..runtime.engine import LivelockError
+from .changes import Changes
 from .errors import HostKilledError, StuckError
 from .fork_server import ForkServer, HostGroup
 from .instance import Instance
@@ -56,6 +57,7 @@ class LockstepEngine:
     notes: Notes
     instance: Instance
     _steps: Steps
+    _changes: Changes
 
     def __init__(self, machine: Machine, program: ProcessProgram) -> None:
         self.halted = self.poisoned = self.finished = False
@@ -85,6 +87,8 @@ class LockstepEngine:
         self.relay = Relay(machine, lockstep)
         self.notes = Notes(machine, instance, self._first_pid)
         self._steps = Steps(machine, self, self._first_pid)
+        if instance.shadow is not None:
+            self._changes = Changes(instance.shadow)
         self._group = group  # last, because a signal handler takes it as the sign that the attributes above exist
         if machine.world.event_log.trace is not None and program.is_app:
             self.relay.on_send = self._name_sender
@@ -300,6 +304,8 @@ class LockstepEngine:
     def _answer(self, message: Message) -> Answer:
         if message.kind == Report.STEP:
             return self._steps.take(message)
+        if message.kind == Report.DISK:
+            return self._changes.answer(message)
         if message.kind == Report.FLUSH:
             for reader in self._readers:
                 reader.read()
@@ -311,7 +317,7 @@ class LockstepEngine:
         return self.relay.answer(message)
 
     def _sync(self, message: Message) -> int:
-        """Make one file or all files durable.  Return the nanoseconds for which the process must wait first."""
+        """Make one file or all files of a server durable."""
         folder = self.instance.folder
         if message.descriptors:
             paths = [Path(f"/proc/self/fd/{message.descriptors[0]}").readlink()]
@@ -321,7 +327,7 @@ class LockstepEngine:
         for path in paths:
             if path.is_relative_to(folder.root):
                 folder.durable.sync(path)
-        return int(self.halted)
+        return 0
 
     def _suspend_statement(self) -> int:
         """Return the nanoseconds for which noise suspends a backend that has taken the snapshot of its statement."""

@@ -1,10 +1,11 @@
-"""The faults that cannot apply to a host with real processes, because its files and its memory are not simulated."""
+"""The faults that cannot apply to a host with real processes, because they use real files and real memory."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from .. import faults
+from ..disk import CAPACITY
 from .instance import Instance
 from .program import ProcessProgram
 
@@ -37,7 +38,11 @@ def find_refusal(fault: Fault, world: World) -> str | None:
             continue
         if not isinstance(fault, faults.PowerLoss):
             return f"{machine.name} has real processes, whose disk and memory are not simulated"
-        if isinstance(machine.server, Instance) and machine.server.unmodelled_sync:
+        if not isinstance(machine.server, Instance):
+            continue
+        if machine.server.shadow is not None and machine.server.shadow.oversized:
+            return f"{machine.name} has had a file of more than {CAPACITY >> 20} MiB, whose syncs are not modelled"
+        if machine.server.unmodelled_sync:
             return f"{machine.name} has synced with {machine.server.unmodelled_sync}, which is not modelled, so the loss could be false"
     return None
 

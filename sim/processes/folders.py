@@ -21,6 +21,7 @@ from typing import NamedTuple
 from .durability import DurableFiles
 from .errors import ServerError
 from .protocol import HOME, SKELETON_MODE
+from .real_files import remove_tree
 
 __all__ = ["DataFolder", "Snapshot", "acquire_folder", "find_server_user", "index_folder"]
 
@@ -79,15 +80,16 @@ class DataFolder:
     Attributes:
         root: The folder that mirrors the root of the file system.  See `library/paths.c`.
         path: The working directory below it, to which snapshots refer.
-        durable: The synced content of the files.
+        durable: The synced content of a server's files.
     """
 
-    def __init__(self, top: Path, pool: list[DataFolder], owner: int | None) -> None:
+    def __init__(self, top: Path, pool: list[DataFolder], *, for_server: bool) -> None:
         self.root = top / "root"
         self.path = self.root / HOME[1:]
         self.durable = DurableFiles(top / "pins")
         self._pool = pool
-        self._owner = owner
+        self._for_server = for_server
+        self._owner = find_server_user() if for_server else None
         self._written: dict[str, tuple[int, bytes | Path]] = {}
         """The inode and the content of each restored file.  Its modification time is set to 0, so that any write shows."""
         top.chmod(0o711)
@@ -100,10 +102,11 @@ class DataFolder:
 
     def reset_root(self, visible: Collection[str] = ()) -> None:
         """Remove everything outside the working directory, and create the temporary folders.  The real ones in `visible` are left out."""
+        self.make_folder(HOME)  # the previous host may have changed its mode
         for folder in (self.root, self.path.parent):
             for entry in folder.iterdir():
                 if not self.path.is_relative_to(entry):
-                    _remove(entry)
+                    remove_tree(entry)
         for name in _TEMPORARY:
             if name not in visible:
                 self.make_folder(name).chmod(0o1777)
@@ -192,7 +195,8 @@ class DataFolder:
             self._give_away(file.fileno())
             os.utime(file.fileno(), ns=(0, 0))
             inode = os.fstat(file.fileno()).st_ino
-        self.durable.add(path, inode, content)
+        if self._for_server:
+            self.durable.add(path, inode, content)
         return inode
 
     def _give_away(self, file: Path | int) -> None:
@@ -200,24 +204,12 @@ class DataFolder:
             os.chown(file, self._owner, self._owner)
 
 
-def _remove(path: Path) -> None:
-    if path.is_symlink() or not path.is_dir():
-        path.unlink()
-        return
-    for _, entry in _walk(path.parent, f"{path.name}/"):
-        if entry.is_dir(follow_symlinks=False):
-            Path(entry).rmdir()
-        else:
-            Path(entry).unlink()
-    path.rmdir()
-
-
 def acquire_folder(kind: str, *, for_server: bool = True) -> DataFolder:
     """Return an unused folder, if possible one that a host of this `kind` has used before."""
     root, pools = _create_root(os.getpid())
     if pools[kind]:
         return pools[kind].pop()
-    return DataFolder(Path(tempfile.mkdtemp(dir=root)).resolve(), pools[kind], find_server_user() if for_server else None)
+    return DataFolder(Path(tempfile.mkdtemp(dir=root)).resolve(), pools[kind], for_server=for_server)
 
 
 @cache

@@ -10,6 +10,7 @@ from collections.abc import Callable, Collection
 from ..runtime.driving import outside
 from ..threaded.context import as_real_thread
 from .folders import Snapshot, acquire_folder
+from .shadow import Shadow
 
 __all__ = ["Instance"]
 
@@ -33,7 +34,8 @@ class Instance:
         has_started: Whether a start has succeeded.
         is_used: Whether a client has connected.
         installed: The digests of the programs whose initial files the folder has received.
-        unmodelled_sync: The way of syncing that the processes have used and that `durability.py` does not know, or "".
+        shadow: The tie between an app's folder and its machine's disk.  A server has none.
+        unmodelled_sync: The way of syncing that a server has used and that `durability.py` does not know, or "".
         stale_files: The files of the working directory that a power loss removes.
         notes: If it is not None, the notes that a run has no use for, as pairs of kind and text.
         real_start: The real Unix time before which no file of the host was changed.
@@ -48,6 +50,7 @@ class Instance:
         self.known_accounts: set[bytes] = set()
         self.has_started = self.is_used = False
         self.installed: set[str] = set()
+        self.shadow: Shadow | None = None
         self.unmodelled_sync = ""
         self.stale_files: Collection[str] = ()
         self.notes: dict[tuple[str, str], None] | None = None
@@ -64,10 +67,18 @@ class Instance:
         """Return the files of the server, which has ended."""
         return self.folder.take_snapshot()._replace(accounts_changed=self.accounts_changed)
 
-    def lose_power(self, keep: str) -> tuple[int, int]:
-        """Kill the processes and drop their unsynced changes.  See `DurableFiles.lose_power`."""
+    def has_stores(self) -> bool:
+        """Return True if an app has changed a mapped file, and its machine's disk does not have the change yet."""
+        with outside(), as_real_thread():
+            return self.shadow is not None and self.shadow.has_stores()
+
+    def lose_power(self, keep: str) -> tuple[int, int] | None:
+        """Kill the processes.  For a server, see `DurableFiles.lose_power`.  For an app, update the machine's disk and return None."""
         with outside(), as_real_thread():
             self.stop()
+            if self.shadow is not None:
+                self.shadow.prepare_power_loss()
+                return None
             for name in self.stale_files:
                 (self.folder.path / name).unlink(missing_ok=True)
             return self.folder.durable.lose_power(self.folder.list_changed(), keep)

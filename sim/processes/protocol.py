@@ -65,6 +65,7 @@ class Report(IntEnum):
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER = 11, 12, 13, 14, 15, 16, 17
     SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE = 18, 19, 20, 21, 22
     STEP = 40
+    DISK = 50
 
 
 class Message(NamedTuple):

@@ -8,8 +8,8 @@ def declare(hosts, seconds=5.0, **attributes):
     return type("Hosts", (Scenario,), {"hosts": hosts, "clients": 1, "run_for": seconds, "calm": 0.1, **attributes})
 
 
-def play(hosts, *actions, seed=0, seconds=5.0, **attributes):
-    return run(Schedule("hosts", seed, actions, budget="unlimited"), declare(hosts, seconds, **attributes))
+def play(hosts, *actions, seed=0, seconds=5.0, persistence="posix", **attributes):
+    return run(Schedule("hosts", seed, actions, budget="unlimited", persistence=persistence), declare(hosts, seconds, **attributes))
 
 
 def printed(record, host=None):

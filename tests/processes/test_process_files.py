@@ -58,7 +58,8 @@ import os, time
 if os.path.exists("log"):
     print(open("log").read())
 else:
-    with open(os.open("log", os.O_WRONLY | os.O_CREAT | {flags}), "w") as file:
+    with open(os.open("log", os.O_WRONLY | os.O_CREAT), "w") as file:
+        os.fsync(os.open(".", os.O_RDONLY))
         time.sleep(0.5)
         print("synced", end="", file=file, flush=True)
         os.fsync(file)
@@ -78,13 +79,7 @@ time.sleep(100)
     ],
 )
 def test_a_power_loss_drops_what_was_not_synced(script, action, left):
-    assert printed(play({"a": script(WRITER.format(flags=0))}, action)) == [left]
-
-
-def test_a_power_loss_is_refused_after_a_sync_that_is_not_modelled(script):
-    record = play({"a": script(WRITER.format(flags="os.O_DSYNC"))}, Inject(1.0, faults.PowerLoss(target="a", duration=0.1)))
-    (strike,) = record.strikes
-    assert (strike.effect, "O_DSYNC" in strike.detail) == ("nothing", True)
+    assert printed(play({"a": script(WRITER)}, action)) == [left]
 
 
 @pytest.mark.parametrize(("options", "message"), [({"hide": ["a/b"]}, "cannot have a '/'"), ({"process": "yes"}, "True or False")])

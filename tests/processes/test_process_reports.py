@@ -82,6 +82,6 @@ def test_the_summary_names_uvloop_and_what_such_a_host_lacks(script, tmp_path, m
     tally = Tally()
     tally.add(record)
     assert tally.unpreempted == [
-        "The real processes of a get no disk or memory faults.",
+        "The real processes of a get no memory faults, and no disk faults except power losses.",
         "uvloop was replaced by asyncio's loop on a.",
     ]

@@ -57,10 +57,16 @@ void release_other_threads(void) {
 
 int close(int descriptor) {
     step_at_file(STEP_CLOSE, descriptor);
-    return is_reserved(descriptor) ? fail(EBADF) : sys(SYS_close, descriptor);
+    if (is_reserved(descriptor)) return fail(EBADF);
+    record_close(descriptor);
+    return sys(SYS_close, descriptor);
 }
 
-int dup3(int source, int target, int flags) { return is_reserved(target) ? fail(EBADF) : sys(SYS_dup3, source, target, flags); }
+int dup3(int source, int target, int flags) {
+    if (is_reserved(target)) return fail(EBADF);
+    record_close(target);
+    return sys(SYS_dup3, source, target, flags);
+}
 
 int dup2(int source, int target) {
     if (source != target) return dup3(source, target, 0);

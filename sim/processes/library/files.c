@@ -10,6 +10,7 @@
 #define LOCATE(path) char path##_room[PATH_MAX]; path = locate(path, path##_room)
 #define LOCATE_AT(folder, path) note_read_at("path", folder, path); LOCATE(path)
 #define CHANGE(folder, path, access, call) (refuse_write(folder, path, access) ? -1 : (call))
+#define ENTRY(change, folder, path, call) ({ int holder = open_parent(folder, path); record_entry(call, change, holder, path); })
 
 /* -- opening ------------------------------------------------------------------------------------- */
 
@@ -20,8 +21,8 @@ static int open_at(int folder, const char *path, int flags, mode_t mode) {
     if (flags & O_EXCL && flags & O_CREAT && is_attached()) access = CREATES;
     if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
     step_at_open(folder, path, flags);
-    if (flags & O_DSYNC) note("sync", "O_SYNC or O_DSYNC");
-    return sys(SYS_openat, folder, path, flags, mode);
+    if (flags & O_DSYNC && !is_app()) note("sync", "O_SYNC or O_DSYNC");
+    return record_open(sys(SYS_openat, folder, path, flags, mode), flags);
 }
 
 #define READ_MODE(flags) ({ va_list rest; va_start(rest, flags); mode_t given = va_arg(rest, mode_t); va_end(rest); given; })
@@ -104,7 +105,7 @@ ALIAS(__getcwd_chk, getcwd);
 int mkdirat(int folder, const char *path, mode_t mode) {
     LOCATE(path);
     step_at_path(STEP_MKDIR, folder, path);
-    return CHANGE(folder, path, CREATES, sys(SYS_mkdirat, folder, path, mode));
+    return CHANGE(folder, path, CREATES, ENTRY(MADE, folder, path, sys(SYS_mkdirat, folder, path, mode)));
 }
 int mkdir(const char *path, mode_t mode) { return mkdirat(AT_FDCWD, path, mode); }
 
@@ -116,7 +117,7 @@ int mkfifo(const char *path, mode_t mode) {
 int unlinkat(int folder, const char *path, int flags) {
     LOCATE(path);
     step_at_path(STEP_REMOVE, folder, path);
-    return CHANGE(folder, path, CHANGES, sys(SYS_unlinkat, folder, path, flags));
+    return CHANGE(folder, path, CHANGES, ENTRY(REMOVED, folder, path, sys(SYS_unlinkat, folder, path, flags)));
 }
 int unlink(const char *path) { return unlinkat(AT_FDCWD, path, 0); }
 int rmdir(const char *path) { return unlinkat(AT_FDCWD, path, AT_REMOVEDIR); }
@@ -126,7 +127,10 @@ int renameat2(int from, const char *source, int to, const char *target, unsigned
     LOCATE(source);
     LOCATE(target);
     step_at_path(STEP_RENAME, to, target);
-    return CHANGE(from, source, CHANGES, CHANGE(to, target, CREATES | CHANGES, sys(SYS_renameat2, from, source, to, target, flags)));
+    if (refuse_write(from, source, CHANGES) || refuse_write(to, target, CREATES | CHANGES)) return -1;
+    int parent = open_parent(to, target);
+    int result = ENTRY(MOVED_FROM, from, source, sys(SYS_renameat2, from, source, to, target, flags));
+    return record_entry(result, flags & RENAME_EXCHANGE ? EXCHANGED : MOVED_TO, parent, target);
 }
 int renameat(int from, const char *source, int to, const char *target) { return renameat2(from, source, to, target, 0); }
 int rename(const char *source, const char *target) { return renameat2(AT_FDCWD, source, AT_FDCWD, target, 0); }
@@ -135,7 +139,8 @@ int linkat(int from, const char *source, int to, const char *target, int flags) 
     LOCATE(source);
     LOCATE(target);
     step_at_path(STEP_LINK, to, target);
-    return CHANGE(from, source, CHANGES | FOLLOWS, CHANGE(to, target, CREATES, sys(SYS_linkat, from, source, to, target, flags)));
+    if (refuse_write(from, source, CHANGES | FOLLOWS) || refuse_write(to, target, CREATES)) return -1;
+    return ENTRY(LINKED, to, target, sys(SYS_linkat, from, source, to, target, flags));
 }
 int link(const char *source, const char *target) { return linkat(AT_FDCWD, source, AT_FDCWD, target, 0); }
 
@@ -145,7 +150,7 @@ int symlinkat(const char *content, int folder, const char *path) {
     if (*content == '/') content = locate(content, room);
     LOCATE(path);
     step_at_path(STEP_LINK, folder, path);
-    return CHANGE(folder, path, CREATES, sys(SYS_symlinkat, content, folder, path));
+    return CHANGE(folder, path, CREATES, ENTRY(MADE, folder, path, sys(SYS_symlinkat, content, folder, path)));
 }
 int symlink(const char *content, const char *path) { return symlinkat(content, AT_FDCWD, path); }
 
@@ -156,56 +161,52 @@ static enum access access_for(int flags) { return flags & AT_SYMLINK_NOFOLLOW ? 
 int truncate(const char *path, off_t size) {
     LOCATE(path);
     step_at_path(STEP_TRUNCATE, AT_FDCWD, path);
-    return CHANGE(AT_FDCWD, path, access_for(0), sys(SYS_truncate, path, size));
+    return CHANGE(AT_FDCWD, path, access_for(0), record_path(sys(SYS_truncate, path, size), RESIZED, AT_FDCWD, path, 0));
 }
 ALIAS(truncate64, truncate);
 
 int fchmodat(int folder, const char *path, mode_t mode, int flags) {
     LOCATE(path);
-    return CHANGE(folder, path, access_for(flags), REAL(fchmodat)(folder, path, mode, flags));
+    return CHANGE(folder, path, access_for(flags), record_path(REAL(fchmodat)(folder, path, mode, flags), SET_STATUS, folder, path, flags));
 }
 int chmod(const char *path, mode_t mode) { return fchmodat(AT_FDCWD, path, mode, 0); }
-int fchmod(int file, mode_t mode) { return CHANGE(file, NULL, CHANGES, sys(SYS_fchmod, file, mode)); }
+int fchmod(int file, mode_t mode) { return CHANGE(file, NULL, CHANGES, record_path(sys(SYS_fchmod, file, mode), SET_STATUS, file, NULL, 0)); }
 
 int fchownat(int folder, const char *path, uid_t user, gid_t group, int flags) {
     LOCATE(path);
-    return CHANGE(folder, path, access_for(flags), sys(SYS_fchownat, folder, path, user, group, flags));
+    return CHANGE(folder, path, access_for(flags), record_path(sys(SYS_fchownat, folder, path, user, group, flags), SET_STATUS, folder, path, flags));
 }
 int chown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, 0); }
 int lchown(const char *path, uid_t user, gid_t group) { return fchownat(AT_FDCWD, path, user, group, AT_SYMLINK_NOFOLLOW); }
-int fchown(int file, uid_t user, gid_t group) { return CHANGE(file, NULL, CHANGES, sys(SYS_fchown, file, user, group)); }
+int fchown(int file, uid_t user, gid_t group) { return CHANGE(file, NULL, CHANGES, record_path(sys(SYS_fchown, file, user, group), SET_STATUS, file, NULL, 0)); }
 
 static int set_times(int folder, const char *path, const struct timespec times[2], int flags) {
     LOCATE(path);
-    return CHANGE(folder, path, access_for(flags), sys(SYS_utimensat, folder, path, times, flags));
+    return CHANGE(folder, path, access_for(flags), record_times(sys(SYS_utimensat, folder, path, times, flags), folder, path, times, flags));
 }
 int utimensat(int folder, const char *path, const struct timespec times[2], int flags) { return set_times(folder, path, times, flags); }
 int futimens(int file, const struct timespec times[2]) { return set_times(file, NULL, times, 0); }
-int utimes(const char *path, const struct timeval times[2]) { LOCATE(path); return CHANGE(AT_FDCWD, path, access_for(0), REAL(utimes)(path, times)); }
-int utime(const char *path, const struct utimbuf *times) { LOCATE(path); return CHANGE(AT_FDCWD, path, access_for(0), REAL(utime)(path, times)); }
+
+static int set_coarse_times(int folder, const char *path, const struct timeval times[2], int flags) {
+    if (!times) return set_times(folder, path, NULL, flags);
+    struct timespec exact[2] = {{times[0].tv_sec, times[0].tv_usec * MICROSECOND}, {times[1].tv_sec, times[1].tv_usec * MICROSECOND}};
+    return set_times(folder, path, exact, flags);
+}
+int utimes(const char *path, const struct timeval times[2]) { return set_coarse_times(AT_FDCWD, path, times, 0); }
+int lutimes(const char *path, const struct timeval times[2]) { return set_coarse_times(AT_FDCWD, path, times, AT_SYMLINK_NOFOLLOW); }
+int futimes(int file, const struct timeval times[2]) { return set_coarse_times(file, NULL, times, 0); }
+
+int utime(const char *path, const struct utimbuf *times) {
+    return set_times(AT_FDCWD, path, times ? (struct timespec[]){{times->actime, 0}, {times->modtime, 0}} : NULL, 0);
+}
 
 /* -- status -------------------------------------------------------------------------------------- */
-
-static int is_real_time(struct timespec time) { return time.tv_sec >= shared->real_start; }
-
-/* The kernel stamps a changed file with the real time.  The first look at it replaces that with the virtual time. */
-static void replace_times(int folder, const char *path, struct stat *status, int flags) {
-    if (!is_attached() || !is_app() || !is_real_time(status->st_ctim) || !(S_ISREG(status->st_mode) || S_ISDIR(status->st_mode))) return;
-    if (!is_own(folder, path, access_for(flags))) return;
-    struct timespec now = {shared->wall / SECOND, shared->wall % SECOND};
-    if (is_real_time(status->st_mtim)) {
-        sys(SYS_utimensat, folder, path, ((struct timespec[]){now, now}), path ? flags & AT_SYMLINK_NOFOLLOW : 0);
-        status->st_mtim = now;
-    }
-    status->st_atim = status->st_mtim;
-    status->st_ctim = now;
-}
 
 int fstatat(int folder, const char *path, struct stat *status, int flags) {
     LOCATE_AT(folder, path);
     step_at_path(STEP_STAT, folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
-    replace_times(folder, *path ? path : NULL, status, flags);
+    replace_times(folder, path, status, flags);
     return 0;
 }
 ALIAS(fstatat64, fstatat);
@@ -217,11 +218,21 @@ ALIAS(lstat64, lstat);
 int fstat(int file, struct stat *status) { return file < 0 ? fail(EBADF) : fstatat(file, "", status, AT_EMPTY_PATH); }
 ALIAS(fstat64, fstat);
 
+static struct statx_timestamp widen(struct timespec time) { return (struct statx_timestamp){.tv_sec = time.tv_sec, .tv_nsec = time.tv_nsec}; }
+
+/* The simulated disk has no birth times. */
 int statx(int folder, const char *path, int flags, unsigned mask, struct statx *status) {
-    struct stat stamped;
-    fstatat(folder, path, &stamped, flags & (AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH));
     LOCATE(path);
-    return sys(SYS_statx, folder, path, flags, mask, status);
+    step_at_path(STEP_STAT, folder, path);
+    if (sys(SYS_statx, folder, path, flags, mask | STATX_TYPE | STATX_CTIME, status)) return -1;
+    struct stat times = {.st_mode = status->stx_mode, .st_ctim.tv_sec = status->stx_ctime.tv_sec};
+    if (!replace_times(folder, path, &times, flags)) return 0;
+    status->stx_atime = widen(times.st_atim);
+    status->stx_mtime = widen(times.st_mtim);
+    status->stx_ctime = widen(times.st_ctim);
+    status->stx_btime = (struct statx_timestamp){0};
+    status->stx_mask &= ~STATX_BTIME;
+    return 0;
 }
 
 /* Programs that were built for a glibc before 2.33 call these. */

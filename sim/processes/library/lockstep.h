@@ -68,10 +68,16 @@ enum report {
     STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE,
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER, SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE,
     STEP = 40,
+    DISK = 50,
 };
 enum step {
     STEP_OPEN, STEP_STAT, STEP_LIST, STEP_READ, STEP_CLOSE, STEP_LOCK, STEP_UNLOCK, STEP_FORK, STEP_SIGNAL, STEP_EXIT,
     STEP_CREATE, STEP_MKDIR, STEP_LINK, STEP_WRITE, STEP_TRUNCATE, STEP_RENAME, STEP_REMOVE, STEP_FSYNC, STEP_FSYNC_DIRECTORY,
+};
+enum change { /* see changes.py */
+    MADE, LINKED, REMOVED, MOVED_FROM, MOVED_TO, EXCHANGED, /* these have a folder and a name */
+    OPENED /* flags */, WROTE /* offset, size */, RESIZED, REWRITTEN, CLOSED, SET_STATUS, SET_TIMES /* two times */, GET_TIMES,
+    SYNCED, SYNCED_DATA, SYNCED_PART, SYNCED_PART_DATA /* both: offset, size */, SYNCED_MAP /* address, size */, SYNCED_ALL,
 };
 struct message { int64_t kind, first, second, third; char payload[MAX_PAYLOAD]; };
 
@@ -192,6 +198,18 @@ void note_program(const char *name);
 int is_own(int folder, const char *path, enum access access);
 int refuse_write(int folder, const char *path, enum access access);
 void hide_root(char *path);
+
+/* changes.c */
+int has_shadow(void);
+void record(enum change change, int file, int64_t first, int64_t second);
+int record_path(int result, enum change change, int folder, const char *path, int flags);
+int open_parent(int folder, const char *path);
+int record_entry(int result, enum change change, int parent, const char *path);
+int record_open(int file, int flags);
+void record_close(int file);
+long record_write(long result, int file, off_t offset, int options);
+int record_times(int result, int folder, const char *path, const struct timespec times[2], int flags);
+int replace_times(int folder, const char *path, struct stat *status, int flags);
 
 /* machine.c */
 int open_entropy(int flags);

@@ -125,18 +125,6 @@ ssize_t pread(int file, void *buffer, size_t size, off_t offset) {
 }
 ALIAS(pread64, pread);
 
-ssize_t pwrite(int file, const void *buffer, size_t size, off_t offset) {
-    step_at_file(STEP_WRITE, file);
-    return sys(SYS_pwrite64, file, buffer, size, offset);
-}
-ALIAS(pwrite64, pwrite);
-
-int ftruncate(int file, off_t size) {
-    step_at_file(STEP_TRUNCATE, file);
-    return sys(SYS_ftruncate, file, size);
-}
-ALIAS(ftruncate64, ftruncate);
-
 /* `exit` and a return from `main` reach the real `_exit` directly, but they run destructors. */
 __attribute__((destructor)) static void step_at_exit(void) { step(STEP_EXIT, ""); }
 

@@ -9,6 +9,7 @@
 
 static ssize_t (*read_really)(FILE *, void *, ssize_t);
 static ssize_t (*write_really)(FILE *, const void *, ssize_t);
+static int (*close_really)(FILE *);
 
 static ssize_t read_stream(FILE *stream, void *buffer, ssize_t size) {
     if (!is_scheduled() || !is_app()) return read_really(stream, buffer, size);
@@ -25,6 +26,11 @@ static ssize_t write_stream(FILE *stream, const void *data, ssize_t size) {
     return done;
 }
 
+static int close_stream(FILE *stream) {
+    record_close(stream->_fileno);
+    return close_really(stream);
+}
+
 /* The pages stay writable, because some versions of glibc keep variables there.  If this fails, stuck.py reports a blocked stream. */
 static void patch_table(const char *name) {
     void **table = dlsym(RTLD_NEXT, name);
@@ -34,6 +40,7 @@ static void patch_table(const char *name) {
     for (int index = 0; index < TABLE_ENTRIES; index++) {
         if (table[index] == (void *)read_really) table[index] = read_stream;
         if (table[index] == (void *)write_really) table[index] = write_stream;
+        if (table[index] == (void *)close_really) table[index] = close_stream;
     }
 }
 
@@ -41,7 +48,8 @@ static void patch_table(const char *name) {
 __attribute__((constructor(101))) static void hook_streams(void) {
     read_really = dlsym(RTLD_NEXT, "_IO_file_read");
     write_really = dlsym(RTLD_NEXT, "_IO_file_write");
-    if (!read_really || !write_really) return;
+    close_really = dlsym(RTLD_NEXT, "_IO_file_close");
+    if (!read_really || !write_really || !close_really) return;
     patch_table("_IO_file_jumps");
     patch_table("_IO_wfile_jumps");
 }

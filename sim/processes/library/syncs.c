@@ -1,44 +1,44 @@
-/* Syncs.  durability.py keeps the content to which a power loss returns each file. */
+/* Syncs.  None reaches the real disk.  Those of an app go to changes.py, and those of a server to durability.py. */
 #include "lockstep.h"
 
 #include <sys/mman.h>
-#include <sys/uio.h>
 
-#define ALL_FILES 1
-
-/* A fault at the sync may have paused the host, which the answer says. */
-static int ask_to_sync(int is_all, int file) {
-    if (shared->flags & SKIPS_SYNCS) return 0;
-    struct message message = {.kind = SYNC, .first = is_all};
-    pause_for(exchange(&message, 0, &file, !is_all));
-    return 0;
+/* `file` is -1 for all files. */
+static void sync_for_server(int file) {
+    if (!is_scheduled() || shared->flags & SKIPS_SYNCS) return;
+    exchange(&(struct message){.kind = SYNC}, 0, &file, file >= 0);
 }
 
-/* A file with the modification time 0 is as its snapshot has it. */
-int fsync(int file) {
+/* A server's file with the modification time 0 is as its snapshot has it. */
+static int sync_file(int file, enum change change) {
     struct stat status;
     if (sys(SYS_fstat, file, &status)) return -1;
     if (!S_ISREG(status.st_mode) && !S_ISDIR(status.st_mode)) return fail(EINVAL);
     step_at_file(STEP_FSYNC, file);
-    return is_scheduled() && S_ISREG(status.st_mode) && status.st_mtime ? ask_to_sync(0, file) : 0;
+    if (!is_app() && S_ISREG(status.st_mode) && status.st_mtime) sync_for_server(file);
+    return record_path(0, change, file, NULL, 0);
 }
-ALIAS(fdatasync, fsync);
+
+int fsync(int file) { return sync_file(file, SYNCED); }
+int fdatasync(int file) { return sync_file(file, SYNCED_DATA); }
 
 int syncfs(int file UNUSED) {
     step(STEP_FSYNC, "all files");
-    return is_scheduled() ? ask_to_sync(ALL_FILES, -1) : 0;
+    if (has_shadow()) record(SYNCED_ALL, -1, 0, 0);
+    else sync_for_server(-1);
+    return 0;
 }
 
 void sync(void) { syncfs(-1); }
 
 int msync(void *address, size_t size, int flags) {
-    if (flags & MS_SYNC) note("sync", "msync");
-    return sys(SYS_msync, address, size, MS_ASYNC);
+    if (sys(SYS_msync, address, size, MS_ASYNC)) return -1;
+    if (!(flags & MS_SYNC)) return 0;
+    if (!is_app()) note("sync", "msync");
+    if (!has_shadow()) return 0;
+    step(STEP_FSYNC, "a mapped file");
+    int maps = sys(SYS_openat, AT_FDCWD, "/proc/self/maps", O_RDONLY);
+    if (maps < 0) return -1;
+    record(SYNCED_MAP, maps, (intptr_t)address, size);
+    return sys(SYS_close, maps);
 }
-
-ssize_t pwritev2(int file, const struct iovec *parts, int count, off_t offset, int flags) {
-    if (flags & (RWF_SYNC | RWF_DSYNC)) note("sync", "RWF_SYNC or RWF_DSYNC");
-    step_at_file(STEP_WRITE, file);
-    return sys(SYS_pwritev2, file, parts, count, offset, 0, flags);
-}
-ALIAS(pwritev64v2, pwritev2);

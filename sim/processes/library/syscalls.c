@@ -34,6 +34,10 @@ long syscall(long number, ...) {
     case SYS_kill: return kill(given[0], given[1]);
     case SYS_tgkill: return kill(given[0], given[2]);
     case SYS_statx: return statx(given[0], given[1] ? (const char *)given[1] : "", given[2], given[3], (struct statx *)given[4]);
+    case SYS_fsync: return fsync(given[0]);
+    case SYS_fdatasync: return fdatasync(given[0]);
+    case SYS_syncfs: return syncfs(given[0]);
+    case SYS_renameat2: return renameat2(given[0], (const char *)given[1], given[2], (const char *)given[3], given[4]);
     case SYS_accept4: return accept4(given[0], (struct sockaddr *)given[1], (socklen_t *)given[2], given[3]);
     case CLOSE_RANGE: return close_unreserved(given[0], given[1], given[2]);
     case PIDFD_SEND_SIGNAL: return fail(ENOSYS);

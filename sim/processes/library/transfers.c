@@ -55,6 +55,7 @@ static long transfer(struct call *call) {
             if (error) return fail(error == EINTR ? EINTR : EAGAIN);
         }
     }
+    if (call->events == POLLOUT) record_write(result, call->file, -1, 0);
     if (result >= 0) errno = previous;
     return add_error(call, result);
 }

@@ -1,0 +1,274 @@
+"""Keep a simulated disk equal to the real folder of an app.
+
+The processes read and write the folder.  The disk holds the times of the files, and decides what a power loss leaves.  `changes.py` repeats
+each reported call on the disk.  Stores into mapped files make no call, so they are found by comparison before a sync or a power loss.
+
+Real inode numbers only identify nodes, and never order them.  Sockets and FIFOs have no nodes, and stay as long as their folder does.
+"""
+
+from __future__ import annotations
+
+import os
+import stat
+from collections.abc import Iterator
+from contextlib import suppress
+from operator import itemgetter
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from ..base.decisions import CodeUse
+from ..disk import CAPACITY, DiskImage
+from ..fs.filesystem import TEMPORARY
+from ..fs.mappings import find_differences
+from ..fs.nodes import Directory, Inode, Node, Symlink, walk
+from .real_files import accessible, list_entries, read_file, remove_tree, write_file
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+
+__all__ = ["Shadow", "UnseenChangeError", "has_node", "save_attributes"]
+
+_KINDS = {stat.S_IFREG: Inode, stat.S_IFDIR: Directory, stat.S_IFLNK: Symlink}
+
+
+class UnseenChangeError(Exception):
+    """The folder has a change that the library did not report, as after a static executable has run."""
+
+
+def has_node(status: os.stat_result) -> bool:
+    """Return True for a regular file, a folder or a symbolic link."""
+    return stat.S_IFMT(status.st_mode) in _KINDS
+
+
+class Shadow:
+    """The tie between the folder `root` and the disk of a machine.  Call `load` first, and call everything inside `outside`.
+
+    Attributes:
+        writable: The files that a process has opened for writing.  Only those can be mapped and changed.
+        oversized: The files that have outgrown a simulated disk.  Their nodes have times, but not their content.
+    """
+
+    def __init__(self, machine: Machine, root: Path) -> None:
+        self.root = root
+        self.disk = DiskImage()
+        self.writable: set[Node] = set()
+        self.oversized: set[Node] = set()
+        self._machine = machine
+        self._nodes: dict[tuple[int, int], Node] = {}
+        self._has_lost_power = False
+
+    @property
+    def is_current(self) -> bool:
+        """False if the machine's disk belongs to a version of the program that runs without real processes."""
+        return self._machine.disk is self.disk and not self.disk.root.system
+
+    def begin_operation(self) -> None:
+        """Give the disk the time and the ordinal of the next change."""
+        self.disk.now = round(self._machine.clock.timestamp(), 6)
+        self.disk.boundary = self._machine.disk_operations
+
+    # -- nodes ------------------------------------------------------------------------------------
+
+    def find(self, status: os.stat_result) -> Node | None:
+        """Return the latest node of a real inode.  The kernel may have reused the inode if the node has no links."""
+        node = self._nodes.get((status.st_dev, status.st_ino))
+        return node if type(node) is _KINDS.get(stat.S_IFMT(status.st_mode)) else None
+
+    def find_mapped(self, number: int) -> Inode | None:
+        """Return the file with a real inode number.  On btrfs and overlayfs, a memory map shows another device than `stat` does."""
+        return next((node for (_, real), node in self._nodes.items() if real == number and isinstance(node, Inode)), None)
+
+    def register(self, status: os.stat_result, node: Node) -> None:
+        """Make `node` the node of a real inode."""
+        self._nodes[status.st_dev, status.st_ino] = node
+
+    def create(self, directory: Directory, path: Path, status: os.stat_result) -> Node:
+        """Add an empty node for the new real entry `path` of a directory."""
+        name, mode = path.name, stat.S_IMODE(status.st_mode)
+        if stat.S_ISDIR(status.st_mode):
+            self.disk.create_directory(directory, name, mode)
+        elif stat.S_ISLNK(status.st_mode):
+            self.disk.create_symlink(directory, name, os.readlink(path))  # noqa: PTH115  # a Path would normalize the target
+        else:
+            self.disk.create_file(directory, name, mode)
+        node = directory.entries[name]
+        node.owner, node.group = status.st_uid, status.st_gid
+        self.register(status, node)
+        return node
+
+    def follows_content(self, inode: Inode, size: int) -> bool:
+        """Return False if a file, which now has `size` bytes, is or was too large for the disk."""
+        if size > CAPACITY:
+            self.oversized.add(inode)
+        return inode not in self.oversized
+
+    # -- from the folder to the disk --------------------------------------------------------------
+
+    def load(self) -> None:
+        """Make the disk a durable copy of the folder.  Unchanged files keep their times.  Cost: linear in the size of the folder."""
+        machine = self._machine
+        if not self.is_current:
+            if machine.disk.legacy:
+                machine.disk = DiskImage()
+            elif machine.disk.version or machine.disk.root.system:
+                machine.disk = DiskImage(machine.disk.persistence)
+            self.disk = machine.disk
+        disk = self.disk
+        self.begin_operation()
+        disk.sync_all()
+        earlier = dict(walk(disk.root))
+        disk.root.entries, disk.root.durable = {}, {}
+        self.register(self.root.stat(), disk.root)
+        self._load_directory(disk.root, self.root, set())
+        disk.sync_all()
+        for path, node in walk(disk.root):
+            self._inherit(node, earlier.get(path))
+
+    def _load_directory(self, directory: Directory, folder: Path, loaded: set[Node]) -> None:
+        directory.temporary = directory.path() in TEMPORARY
+        os.utime(folder)  # folders are reused, and the library asks only about inodes that have changed in this run
+        with accessible(folder):
+            for name, status in list_entries(folder).items():
+                node = self.find(status)
+                if node is not None and node in loaded:
+                    self.disk.link(node, directory, name)
+                elif has_node(status):
+                    node = self.create(directory, folder / name, status)
+                    loaded.add(node)
+                    if isinstance(node, Directory):
+                        self._load_directory(node, folder / name, loaded)
+                    elif isinstance(node, Inode):
+                        self.absorb(node, folder / name)
+
+    def _inherit(self, node: Node, earlier: Node | None) -> None:
+        if earlier is None:
+            node.permanent = True  # as the initial files of other apps
+            return
+        node.permanent = earlier.permanent
+        if earlier in self.writable:
+            self.writable.add(node)
+        if _content_of(node) == _content_of(earlier):
+            node.accessed, node.modified, node.changed = earlier.accessed, earlier.modified, earlier.changed
+            node.set_times = earlier.set_times
+
+    def accept_unseen(self) -> None:
+        """Treat the whole folder as synced, because a program that changes it unseen may sync unseen too.  The summary reports that."""
+        self._machine.world.noise.threaded_code.add((CodeUse.UNSEEN_FILES, self._machine.name))
+        self.load()
+
+    def absorb(self, inode: Inode, path: Path) -> None:
+        """Turn the differences between a real file and its node into pending changes.  Cost: linear in the file's size."""
+        if not self.follows_content(inode, path.stat().st_size):
+            return
+        content = memoryview(read_file(path))
+        if len(content) < len(inode.cached):
+            self.disk.resize(inode, len(content))
+        length = len(inode.cached)
+        for offset, data in list(find_differences(inode.cached, 0, content)):
+            self.disk.write_to(inode, offset, data)
+        self.disk.write_to(inode, length, bytes(content[length:]))
+
+    def absorb_all(self) -> None:
+        """Bring the whole disk up to date.  Cost: linear in the size of the folder."""
+        self.begin_operation()
+        try:
+            self._absorb_directory(self.disk.root, self.root)
+        except UnseenChangeError:
+            self.accept_unseen()
+
+    def _absorb_directory(self, directory: Directory, folder: Path) -> None:
+        with accessible(folder):
+            real = {name: self.find(status) for name, status in list_entries(folder).items() if has_node(status)}
+            if real != directory.entries:
+                raise UnseenChangeError
+            for name, node in real.items():
+                if isinstance(node, Directory):
+                    self._absorb_directory(node, folder / name)
+                elif isinstance(node, Inode):
+                    version = self.disk.version
+                    self.absorb(node, folder / name)
+                    if self.disk.version != version and node not in self.writable:
+                        raise UnseenChangeError
+                    save_attributes(node, folder / name)
+            save_attributes(directory, folder)
+
+    def has_stores(self) -> bool:
+        """Return True if a file that outlasts a reboot differs from its node.  This changes nothing, so an observer may ask."""
+        if self._has_lost_power or not self.is_current:
+            return False
+        for path, node in walk(self.disk.root, rebooted=True):
+            if isinstance(node, Inode) and node in self.writable and node not in self.oversized:
+                with suppress(OSError):
+                    if read_file(self.root / path) != node.cached:
+                        return True
+        return False
+
+    # -- from the disk to the folder --------------------------------------------------------------
+
+    def prepare_power_loss(self) -> None:
+        """Bring the disk up to date, and let the next `restore` copy it back."""
+        if self.is_current and not self._has_lost_power:
+            self.absorb_all()
+            self._has_lost_power = True
+
+    def restore(self) -> None:
+        """Make the folder equal to the disk if the power was lost.  Only the entries that differ are written."""
+        if not self._has_lost_power:
+            return
+        self._has_lost_power = False
+        root = self.disk.root
+        places: dict[Node, Path] = {root: self.root, **dict(self._prune(root, self.root, is_emptied=False))}
+        for name, node in walk(root):
+            path = self.root / name
+            if node not in places:
+                _create_real(node, path)
+                places[node] = path
+            elif not os.path.lexists(path):
+                os.link(places[node], path, follow_symlinks=False)
+        self._nodes.clear()
+        self.writable.clear()
+        for node, path in sorted(places.items(), key=itemgetter(1), reverse=True):  # a folder gets its mode after its content
+            self.register(path.lstat(), node)
+            if isinstance(node, Inode) and node not in self.oversized and read_file(path) != node.cached:
+                write_file(path, node.cached)
+            if not isinstance(node, Symlink):
+                path.chmod(node.mode)
+
+    def _prune(self, directory: Directory, folder: Path, *, is_emptied: bool) -> Iterator[tuple[Node, Path]]:
+        """Remove the real entries that the disk has lost, and yield the others.  The folders are left writable."""
+        folder.chmod(stat.S_IRWXU)
+        for name, status in list_entries(folder).items():
+            node = directory.entries.get(name)
+            if node is not None and node is self.find(status):
+                yield node, folder / name
+                if isinstance(node, Directory):
+                    yield from self._prune(node, folder / name, is_emptied=is_emptied or node.temporary)
+            elif node is not None or has_node(status) or is_emptied:
+                remove_tree(folder / name)
+
+
+def save_attributes(node: Node, path: Path) -> None:
+    """Copy the extended attributes of a real file to its node, in case a power loss has to create the file again."""
+    with suppress(OSError):
+        node.extended = {name: os.getxattr(path, name) for name in os.listxattr(path)}
+
+
+def _create_real(node: Node, path: Path) -> None:
+    if isinstance(node, Symlink):
+        path.symlink_to(node.target)
+    elif isinstance(node, Directory):
+        path.mkdir(stat.S_IRWXU)
+    else:
+        path.touch(exist_ok=False)
+    with suppress(PermissionError):  # only root can set some of these
+        os.lchown(path, node.owner, node.group)
+        for name, value in node.extended.items():
+            os.setxattr(path, name, value, follow_symlinks=False)
+
+
+def _content_of(node: Node) -> object:
+    if isinstance(node, Inode):
+        return node.cached
+    if isinstance(node, Directory):
+        return node.entries.keys()
+    return node.target if isinstance(node, Symlink) else None

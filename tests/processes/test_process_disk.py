@@ -1,0 +1,188 @@
+"""Apps with real processes have the disk model of other apps: the same file times, and the same states after a power loss."""
+
+import shutil
+import subprocess
+import textwrap
+
+import pytest
+from process_runs import declare, play, printed
+
+from killpoint import Boundary, Inject, Session, app, faults
+from killpoint.sim.base.decisions import CodeUse
+
+pytestmark = pytest.mark.slow
+
+PROGRAM = """
+import ctypes, mmap, os, shutil, sqlite3, subprocess, time
+from pathlib import Path
+
+def sync(*paths):
+    for path in paths:
+        file = os.open(path, os.O_RDONLY)
+        os.fsync(file)
+        os.close(file)
+
+def write(path, text="new"):
+    Path(path).write_text(text)
+
+def read(path):
+    return Path(path).read_text() if os.path.exists(path) else None
+
+os.chdir("data")
+if not os.path.exists("../started"):
+    write("../started"), os.sync(), time.sleep(0.5)
+{before}
+else:
+{after}
+time.sleep(100)
+"""
+KEEPS = ("none", "all", "zeros", "prefix:1", "prefix:2", "subset:1", "subset:2")
+
+
+@pytest.fixture
+def create(tmp_path):
+    """Return a function that makes an app which runs `before` at its first start, and `after` at later ones.  It has the file `f`."""
+
+    def create_app(before, after="print(read('f'))", *, process=True):
+        path = tmp_path / "main.py"
+        parts = {"before": before, "after": after}
+        path.write_text(PROGRAM.format_map({name: textwrap.indent(textwrap.dedent(part), "    ") for name, part in parts.items()}))
+        return app(path, files={"data/f": "old", "data/seed": "new"}, process=process)
+
+    return create_app
+
+
+def cut(keep="none", at=1.0, boundary=None):
+    return Inject(at, faults.PowerLoss(target="a", keep=keep, duration=0.1), boundary)
+
+
+MAP = "file = open('f', 'r+b'); memory = mmap.mmap(file.fileno(), 3); memory[:] = b'new'"
+SAVES = {
+    "no sync of the folder": ("write('t'), sync('t'), os.replace('t', 'f')", False),
+    "no sync of the file": ("write('t'), os.replace('t', 'f'), sync('.')", False),
+    "no sync of a map": (MAP, False),
+    "no sync at all": ("write('f')", False),
+    "no sync of the parent": (
+        "os.mkdir('../d'), write('../d/f'), os.remove('f'), os.symlink('../d/f', 'f'), sync('f', '../d', '.')",
+        False,
+    ),
+    "a temporary folder": ("write('/tmp/f'), os.remove('f'), os.symlink('/tmp/f', 'f'), os.sync()", False),
+    "atomic replace": ("write('t'), sync('t'), os.replace('t', 'f'), sync('.')", True),
+    "a hard link": ("write('t'), sync('t'), os.remove('f'), os.link('t', 'f'), sync('.'), os.remove('t')", True),
+    "a copy with its times": ("shutil.copy2('seed', 'f'), sync('f')", True),
+    "O_DSYNC": ("os.write(os.open('f', os.O_WRONLY | os.O_DSYNC), b'new')", True),
+    "msync": (f"{MAP}; memory.flush()", True),
+    "fsync of a map": (f"{MAP}; sync('f')", True),
+}
+
+
+@pytest.mark.parametrize("name", SAVES)
+def test_both_kinds_of_app_get_the_same_states_and_verdicts(create, name):
+    source, is_correct = SAVES[name]
+    outcomes = []
+    for process in (False, True):
+        program = create(source, "print(sorted(os.listdir()), repr(read('f'))); assert read('f') == 'new'", process=process)
+        records = [play({"a": program}, cut(keep), persistence=model) for model in ("posix", "ext4") for keep in KEEPS]
+        outcomes.append([(record.status, record.logs[0].text) for record in records])
+    assert outcomes[0] == outcomes[1]
+    assert all(status == "valid" for status, _ in outcomes[1]) == is_correct
+
+
+RANDOM_CALLS = """
+    import contextlib, random
+    draw = random.Random(os.uname().nodename)
+    calls = [
+        lambda a, b: write(a, b * 300), lambda a, b: os.mkdir(a), lambda a, b: os.rmdir(a), lambda a, b: os.remove(a),
+        lambda a, b: os.truncate(a, 5), lambda a, b: sync(a), lambda a, b: os.pwrite(os.open(a, os.O_WRONLY), b.encode(), 510),
+        os.rename, os.rename, os.link,
+    ]
+    for _ in range(80):
+        with contextlib.suppress(OSError):
+            draw.choice(calls)(*draw.choices(["f", "g", "h", "g/f", "h/g", "h/g/f"], k=2))
+"""
+TREE = "print([(str(path), path.is_dir() or (read(path), path.stat().st_nlink)) for path in sorted(Path().rglob('*'))])"
+
+
+@pytest.mark.parametrize("keep", ["none", "all", "prefix:6", "subset:3"])
+def test_random_calls_leave_the_same_tree_in_both_kinds_of_app(create, keep):
+    names = [f"h{number}" for number in range(12)]
+    losses = [Inject(1.0, faults.PowerLoss(target=name, keep=keep, duration=0.1)) for name in names]
+    inside, outside = (printed(play(dict.fromkeys(names, create(RANDOM_CALLS, TREE, process=kind)), *losses)) for kind in (False, True))
+    assert len(inside) == len(names)
+    assert inside == outside
+
+
+@pytest.mark.parametrize("process", [False, True])
+def test_files_have_the_times_of_their_changes(create, process):
+    before = """
+        write('f'), time.sleep(1), write('g'), os.utime('g', ns=(0, 4_000_000_000_123_456_789)), time.sleep(1)
+        os.chmod('f', 0o600), sync('f', '.'), os.remove('f')
+    """
+    after = """
+        print(*(round(time.time() - then) for then in (os.path.getmtime('f'), os.path.getctime('f'), os.path.getctime('g'))))
+        print(os.stat('g').st_mtime_ns, os.stat('f').st_nlink, oct(os.stat('f').st_mode))
+    """
+    assert printed(play({"a": create(before, after, process=process)}, cut(at=4.4))) == ["4 2 3", "4000000000123456789 1 0o100600"]
+
+
+STREAM = "c = ctypes.CDLL(None); c.fopen.restype = ctypes.c_void_p; s = ctypes.c_void_p(c.fopen(b'f', b'w')); c.fputs(b'new', s)"
+UNNAMED = "t = os.open('.', os.O_TMPFILE | os.O_WRONLY); os.write(t, b'new'), os.fsync(t), os.remove('f')"
+
+
+@pytest.mark.parametrize(
+    ("change", "finish"),
+    [
+        (f"{STREAM}; c.fclose(s)", "sync('f')"),
+        (f"{UNNAMED}; os.link(f'/proc/self/fd/{{t}}', 'f', src_dir_fd=t)", "sync('.')"),
+        ("ctypes.CDLL(None).renameat2(-100, b'seed', -100, b'f', 2)", "sync('.')"),
+        ("os.system('sed -i s/old/new/ f')", "os.system('sync f .')"),
+        ("os.system('mkdir -p a/b && cp -p seed a/b/t && mv a/b/t f && rm -r a')", "os.system('sync')"),
+        ("os.system('cat seed > f; mkfifo p; mv p q')", "os.system('dd if=seed of=f oflag=sync status=none')"),
+        ("write('f'), os.chmod('f', 0o444), os.mkdir('d'), write('d/f'), os.chmod('d/f', 0), os.chmod('d', 0)", "os.sync()"),
+    ],
+    ids=["stream", "O_TMPFILE", "exchange", "sed", "cp and mv", "dd", "read-only"],
+)
+def test_a_change_by_c_code_is_lost_unless_it_is_synced(create, change, finish):
+    assert printed(play({"a": create(change)}, cut(), cut("all", at=2.0))) == ["old", "old"]
+    assert printed(play({"a": create(f"{change}; {finish}")}, cut())) == ["new"]
+
+
+@pytest.mark.parametrize("mode", ["DELETE", "TRUNCATE", "PERSIST", "WAL"])
+def test_sqlite_keeps_its_commits_at_every_point(create, mode):
+    before = f"""
+        db = sqlite3.connect('db', isolation_level=None)
+        db.executescript('PRAGMA synchronous=EXTRA; PRAGMA journal_mode={mode}; CREATE TABLE t (n)'), time.sleep(1)
+        for _ in range(4):
+            db.execute('INSERT INTO t VALUES (randomblob(3000))'), print('committed', flush=True)
+    """
+    program = create(before, "print(*sqlite3.connect('db').execute('SELECT *, (SELECT count(*) FROM t) FROM pragma_integrity_check'))")
+    for count in range(1, 21):
+        *commits, found = printed(play({"a": program}, cut(f"subset:{count}", boundary=Boundary("a", "disk", count))))
+        assert found in (f"('ok', {len(commits)})", f"('ok', {len(commits) + 1})")
+
+
+@pytest.mark.parametrize(
+    ("source", "expected"),
+    [("write('f')", True), (MAP, True), ("write('f'), sync('f')", False), ("write('/tmp/t'), os.remove('/tmp/t')", False)],
+)
+def test_the_simulator_knows_whether_anything_is_unsynced(create, source, expected):
+    session = Session(declare({"a": create(source)}))
+    session.advance_to(1.0)
+    has_unsynced = session.world.targeting.has_unsynced(session.world.machines["a"])
+    session.finish()
+    assert has_unsynced == expected
+
+
+def test_the_files_of_a_static_executable_survive_and_the_run_says_so(create, tmp_path):
+    source = b'#include <stdio.h>\nint main(void) { return rename("seed", "f"); }'
+    if subprocess.run([shutil.which("cc"), "-static", "-xc", "-", "-o", tmp_path / "tool"], input=source, check=False).returncode:
+        pytest.skip("there is no static C library")
+    record = play({"a": create("subprocess.run('../tool', check=True)")}, cut())
+    assert printed(record) == ["new"]
+    assert (CodeUse.UNSEEN_FILES, "a") in record.statistics.threaded_code
+
+
+def test_a_power_loss_is_refused_after_a_file_has_outgrown_the_disk(create):
+    (strike,) = play({"a": create("os.truncate('f', 1 << 40), sync('f')")}, cut()).strikes
+    assert strike.effect == "nothing"
+    assert "more than 128 MiB" in strike.detail
