@@ -27,7 +27,7 @@ from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import UPTIME, MessageNoise, Noise, Schedule
+from ...sim.schedule import UPTIME, Noise, Override, Schedule
 from ...sim.session import run
 from ..calibration import log_uniform
 from ..nemeses.timing import add_step_noise, add_timing_noise
@@ -113,7 +113,7 @@ class MarkedSchedules:
         return add_step_noise(schedule.replace(noise=draw_server_noise(random)), self._scenario, random)
 
     @cached_property
-    def _late_messages(self) -> list[MessageNoise]:
+    def _late_messages(self) -> list[Override]:
         self._take_survey()  # fills the caches
         return plan_late_messages(self._create_quiet(0), self._scenario, Random(keyed_integer(self._seed, "late messages")))
 

@@ -11,10 +11,11 @@ from random import Random
 
 from msgspec.structs import replace
 
+from ...sim.processes import read_steps
 from ...sim.recording.trace import TracedSegment
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
-from ...sim.schedule import MessageNoise, Noise, Schedule
+from ...sim.schedule import MessageNoise, Noise, Override, Schedule
 from ...sim.servers import find_servers
 from ...sim.session import run
 from ..calibration import log_uniform
@@ -28,13 +29,13 @@ _LATENESS = 0.05
 """In seconds.  Another client can connect and finish a transaction meanwhile, and the longest delay of the noise is the same."""
 
 
-def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random) -> list[MessageNoise]:
-    """Return a delay for each request and each replication message of a run, in random order.  Cost: one traced run."""
+def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random) -> list[Override]:
+    """Return a delay for each request, replication message and replay on a standby, in random order.  Cost: one traced run."""
     with ignoring_breakpoints():
         trace = run(quiet, scenario, trace=True).trace or ()
     servers = dict(find_servers(scenario))
     sent: Counter[tuple[str, str, float]] = Counter()
-    delays = []
+    delays: list[Override] = []
     for event in trace:
         if event.kind != "send" or event.time < HEAD_START:
             continue
@@ -45,6 +46,7 @@ def plan_late_messages(quiet: Schedule, scenario: type[Scenario], random: Random
         is_reply = sender in servers and receiver not in servers  # delaying the next request has the same effect
         if isinstance(segment, TracedSegment) and segment.kind == "data" and not is_reply:
             delays.append(MessageNoise(sender, receiver, 1, event.time, ordinal, _LATENESS))
+    delays += [replace(step, seconds=_LATENESS) for step in read_steps(trace) if step.host in servers]
     random.shuffle(delays)
     return delays
 

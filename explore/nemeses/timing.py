@@ -21,7 +21,7 @@ def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random)
     """Return the schedule with delays at the steps of real processes.  A schedule without noise stays without."""
     if not schedule.noise or not scenario.preemption:
         return schedule
-    if not any(program.is_app for _, program in find_process_hosts(scenario)):
+    if not any(program.has_steps for _, program in find_process_hosts(scenario)):
         return schedule
     return schedule.replace(noise=msgspec.structs.replace(schedule.noise, steps=round(log_uniform(random, 0.02, 0.5), 3)))
 

@@ -23,7 +23,7 @@ from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
 from .protocol import CHANGES
-from .steps import LONGEST_DELAY
+from .steps import LONGEST_DELAY, read_steps
 
 __all__ = [
     "CHANGES",
@@ -35,4 +35,5 @@ __all__ = [
     "list_missing_guards",
     "list_refused_kinds",
     "prepare_process_hosts",
+    "read_steps",
 ]

@@ -29,6 +29,11 @@ class ProcessProgram(ABC):
     patience = 0.8
     """The real time that one turn may take, as a multiple of the watchdog's limit."""
 
+    @property
+    def has_steps(self) -> bool:
+        """True if noise can delay the processes at steps."""
+        return self.is_app
+
     @abstractmethod
     def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
         """Do all that the host `name` needs before a run.  `programs` has those of all hosts.  Only the first call in a process is slow.

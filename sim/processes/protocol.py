@@ -37,7 +37,7 @@ FILLER = 65536
 KILL_SELF = -1
 """The answer to a step at which the process must die."""
 CHANGES = ("create", "mkdir", "link", "write", "truncate", "rename", "remove", "fsync", "fsync_directory")
-STEP_CALLS = ("open", "stat", "list", "read", "close", "lock", "unlock", "fork", "signal", "exit", *CHANGES)
+STEP_CALLS = ("open", "stat", "list", "read", "close", "lock", "unlock", "fork", "signal", "exit", "replay", *CHANGES)
 """The kinds of step, by number."""
 
 RUN, DUMP_STACKS = range(2)

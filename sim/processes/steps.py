@@ -10,12 +10,14 @@ from __future__ import annotations
 
 import re
 from collections import Counter
+from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from ...properties.history import Value
 from ..base.decisions import StepNoise
 from ..injecting.targeting import STEP
 from ..recording.digest import Tag
+from ..recording.trace import TraceEvent
 from ..runtime.delays import Allowance
 from .errors import HostKilledError
 from .protocol import CHANGES, KILL_SELF, STEP_CALLS, Message
@@ -25,7 +27,7 @@ if TYPE_CHECKING:
     from .engine import LockstepEngine
     from .lockstep import Process
 
-__all__ = ["LONGEST_DELAY", "Steps"]
+__all__ = ["LONGEST_DELAY", "Steps", "read_steps"]
 
 _SHORTEST_DELAY, LONGEST_DELAY = 0.001, 0.05
 """The range of a drawn delay, in seconds."""
@@ -126,6 +128,15 @@ class Steps:
             log.amend(log.index, detail)
         else:
             log.traced(log.index, "step", machine.name, None, {"operation": call, "path": path, **detail})
+
+
+def read_steps(trace: Iterable[TraceEvent]) -> Iterator[StepNoise]:
+    """Yield the address of each step of a trace, with its delay."""
+    for event in trace:
+        match event.kind, event.detail:
+            case "step" | "disk", {"step": (int(incarnation), int(process), int(visit)), "delay": float(seconds)}:
+                call, path = str(event.detail["operation"]), str(event.detail["path"])
+                yield StepNoise(str(event.host), incarnation, process, call, path, visit, seconds, round(event.time, 6))
 
 
 def _changes_disk(call: str, path: str) -> bool:

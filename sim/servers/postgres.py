@@ -88,6 +88,11 @@ class Postgres(ServerProgram):
         self.replica_of = replica_of
         self._schema = schema
 
+    @property
+    def has_steps(self) -> bool:
+        """True for a standby, whose replay of a transaction is a step."""
+        return self.replica_of is not None
+
     def source_files(self) -> set[Path]:
         """Return the files of the schema, for `Scenario.code_digest`."""
         if isinstance(self._schema, App | ProcessApp):

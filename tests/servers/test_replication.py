@@ -5,7 +5,7 @@ import time
 import pytest
 from server_clients import open_cluster
 
-from killpoint import Scenario, Session, faults, servers
+from killpoint import Noise, Scenario, Session, faults, servers
 from killpoint.report.campaigns.stats import Tally
 
 pg = pytest.importorskip("pg8000.native")
@@ -50,6 +50,19 @@ def test_a_synchronous_commit_waits_for_the_standby_and_a_run_without_a_failover
     cluster.inject(faults.Pause(target="db2"))
     call(insert)
     assert "a failover makes a replica the primary" in list_warnings(cluster)
+
+
+@pytest.mark.parametrize(("level", "rows"), [("on", {0, 1}), ("remote_apply", {1})])
+def test_a_standby_can_confirm_a_commit_before_it_has_replayed_it(level, rows):
+    def write_and_count(n):
+        time.sleep(0.2)
+        query("db1", f"INSERT INTO item VALUES ({n})")
+        return len(query("db2", f"SELECT n FROM item WHERE n = {n}"))
+
+    primary = servers.postgres(SCHEMA, synchronous_standby_names="db2", synchronous_commit=level)
+    cluster, call = open_cluster({"db1": primary, "db2": servers.postgres(replica_of="db1")}, noise=Noise(steps=0.7))
+    with cluster:
+        assert call(lambda: {write_and_count(n) for n in range(15)}) == rows
 
 
 def fail_over():

@@ -13,8 +13,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ....sim.processes import CHANGES, LONGEST_DELAY
-from ....sim.recording.trace import TraceEvent
+from ....sim.processes import CHANGES, LONGEST_DELAY, read_steps
 from ....sim.schedule import Action, Call, Schedule, StepNoise
 from ..denoise import without_noise
 from ..runner import CandidateRunner
@@ -84,21 +83,13 @@ def _trace_steps(runner: CandidateRunner, schedule: Schedule) -> list[_Step]:
     """Run a schedule, and return its steps in order."""
     steps = []
     bursts: dict[tuple[str, int], list[StepNoise]] = {}
-    for delay in _read_steps(runner.observe(schedule, trace=True).trace or ()):
+    for delay in read_steps(runner.observe(schedule, trace=True).trace or ()):
         burst = bursts.get((delay.host, delay.process))
         if burst is None or abs(burst[-1].time + burst[-1].seconds - delay.time) > _ROUNDING:
             burst = bursts[delay.host, delay.process] = []
         steps.append(_Step(burst, len(burst)))
         burst.append(delay)
     return steps
-
-
-def _read_steps(trace: Iterable[TraceEvent]) -> Iterator[StepNoise]:
-    for event in trace:
-        match event.kind, event.detail:
-            case "step" | "disk", {"step": (int(incarnation), int(process), int(visit)), "delay": float(seconds)}:
-                call, path = str(event.detail["operation"]), str(event.detail["path"])
-                yield StepNoise(str(event.host), incarnation, process, call, path, visit, seconds, round(event.time, 6))
 
 
 def _list_suspects(steps: Sequence[_Step]) -> list[_Step]:

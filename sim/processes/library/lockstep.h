@@ -71,7 +71,7 @@ enum report {
     DISK = 50,
 };
 enum step {
-    STEP_OPEN, STEP_STAT, STEP_LIST, STEP_READ, STEP_CLOSE, STEP_LOCK, STEP_UNLOCK, STEP_FORK, STEP_SIGNAL, STEP_EXIT,
+    STEP_OPEN, STEP_STAT, STEP_LIST, STEP_READ, STEP_CLOSE, STEP_LOCK, STEP_UNLOCK, STEP_FORK, STEP_SIGNAL, STEP_EXIT, STEP_REPLAY,
     STEP_CREATE, STEP_MKDIR, STEP_LINK, STEP_WRITE, STEP_TRUNCATE, STEP_RENAME, STEP_REMOVE, STEP_FSYNC, STEP_FSYNC_DIRECTORY,
 };
 enum change { /* see changes.py */
@@ -144,6 +144,7 @@ void pause_for(int64_t nanoseconds);
 void delay_step(int64_t nanoseconds);
 
 /* steps.c */
+void report_step(enum step kind, const char *name);
 void step(enum step kind, const char *name);
 void step_at_path(enum step kind, int folder, const char *path);
 void step_at_open(int folder, const char *path, int flags);

@@ -7,14 +7,17 @@
 static int has_steps(void) { return is_scheduled() && shared->flags & HAS_STEPS; }
 
 /* Of a long name, the end is reported. */
-void step(enum step kind, const char *name) {
-    if (!has_steps()) return;
+void report_step(enum step kind, const char *name) {
     struct message message = {.kind = STEP, .first = kind};
     size_t length = strlen(name), size = length < MAX_PAYLOAD ? length : MAX_PAYLOAD;
     memcpy(message.payload, name + length - size, size);
     int64_t answer = exchange(&message, size, NULL, 0);
     if (answer == KILL_SELF) sys(SYS_kill, sys(SYS_getpid), SIGKILL);
     delay_step(answer);
+}
+
+void step(enum step kind, const char *name) {
+    if (has_steps()) report_step(kind, name);
 }
 
 void exclude_output_from_steps(void) {
