@@ -8,7 +8,16 @@ from ..properties.history import Operation, Outcome
 from ..sim.record import HandledError, Handling, Record
 from .formatting import clean, format_count
 
-__all__ = ["describe_call_errors", "describe_errors", "describe_refusals", "file_lines", "label_call_error", "label_error"]
+__all__ = [
+    "describe_call_errors",
+    "describe_differences",
+    "describe_errors",
+    "describe_refusals",
+    "difference_lines",
+    "file_lines",
+    "label_call_error",
+    "label_error",
+]
 
 _SHOWN = 5
 """The most source lines that are shown for one kind of handling."""
@@ -28,6 +37,8 @@ _HEADINGS = {
 
 def label_error(error: HandledError) -> str:
     """Return `KeyError at file:line in function`."""
+    if error.handling is Handling.DIFFERS:
+        return f"On {error.where}, unlike on Linux, {error.error}"
     return f"{error.error} at {error.where}" if error.where else error.error
 
 
@@ -61,6 +72,16 @@ def describe_refusals(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
     """Return a sentence for each line at which the program caught the refusal of a call."""
     labels = sorted(errors.get(Handling.REFUSED, {}))
     return [f"A call cannot be simulated, and the program went on without it: {clean(label, 300)}." for label in labels]
+
+
+def describe_differences(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
+    """Return a sentence for each difference from Linux that real processes have met."""
+    return [f"{clean(label, 300)}." for label in sorted(errors.get(Handling.DIFFERS, {}))]
+
+
+def difference_lines(record: Record) -> list[str]:
+    """Return the sentences of `describe_differences` for the report of one run."""
+    return [f"{clean(label_error(error), 300)}." for error in record.errors if error.handling is Handling.DIFFERS]
 
 
 def _describe_hidden(errors: Mapping[str, Mapping[str, int]]) -> list[str]:

@@ -24,7 +24,7 @@ from ...sim.record import FailoverTime, Handling, KeyUse, Record
 from ...sim.recording import list_last_output
 from ...sim.schedule import READ_BACK, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
-from ..handled import describe_call_errors, describe_refusals, label_call_error, label_error
+from ..handled import describe_call_errors, describe_differences, describe_refusals, label_call_error, label_error
 from .checked import describe_idle, describe_unmet
 from .failover import list_failover_warnings
 from .key_use import describe_key_use, describe_unreadable
@@ -399,7 +399,7 @@ class Tally(msgspec.Struct):
                 found.append(f"{host} was not running at the end of {runs}: its program had returned.{output}")
         for place, number in sorted(self.escapes.items()):
             found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
-        found += describe_refusals(self.errors)
+        found += [*describe_refusals(self.errors), *describe_differences(self.errors)]
         if not self.has_failed and self.dead is None:
             found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped(), *describe_key_use(self.key_use)]
             found += describe_unreadable(self.unreadable_runs, self.first_unreadable)

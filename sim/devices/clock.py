@@ -182,6 +182,11 @@ class MachineClock:
         self.true = False
         self.update()
 
+    @property
+    def is_frozen(self) -> bool:
+        """Whether the wall clock is stopped."""
+        return self._frozen is not None
+
     def freeze(self) -> None:
         """Stop the wall clock."""
         self._frozen = EPOCH + self._elapsed() + self._machine.world.wall_lead

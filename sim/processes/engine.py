@@ -156,9 +156,17 @@ class LockstepEngine:
         if not self._is_launched:
             self._is_launched = True
             self._program.start(machine, self)
-        lockstep, relay, world = self.lockstep, self.relay, machine.world
+        lockstep = self.lockstep
         lockstep.is_halted = False
-        lockstep.set_time(round(machine.clock.wall() * 1e6) * 1000, round(machine.clock.monotonic() * 1e6) * 1000)
+        clock = machine.clock
+        lockstep.set_time(round(clock.wall() * 1e6) * 1000, round(clock.monotonic() * 1e6) * 1000, is_frozen=clock.is_frozen)
+        try:
+            self._give_turns()
+        finally:
+            machine.world.wall_lead += lockstep.ticks / 1e9
+
+    def _give_turns(self) -> None:
+        lockstep, relay, world = self.lockstep, self.relay, self._machine.world
         for _ in range(_MAX_BATCHES):
             if 0 not in lockstep.processes or self.notes.failures.fatal is not None:
                 self._end()
@@ -172,7 +180,7 @@ class LockstepEngine:
                 world.slices += 1  # each turn has its own limit, so the watchdog must not add them up
                 lockstep.run_batch()
                 if lockstep.is_concurrent and self._program.is_app:
-                    world.noise.threaded_code.add((CodeUse.CONCURRENT_PROCESSES, machine.name))
+                    world.noise.threaded_code.add((CodeUse.CONCURRENT_PROCESSES, self._machine.name))
             elif self._requests:  # last, so that a program which starts at this instant has set its signal handlers
                 self._requests.pop(0)()
             else:

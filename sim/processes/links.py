@@ -11,6 +11,7 @@ import struct
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
+from errno import EAGAIN, EDESTADDRREQ, ENOTCONN, EPIPE
 from select import POLLERR, POLLHUP, POLLIN, POLLOUT
 from typing import TYPE_CHECKING, Any
 
@@ -19,7 +20,7 @@ from ..kernel.socket import SimSocket
 from ..kernel.stream_socket import StreamSocket
 from ..runtime.engine import Watch
 from .errors import HostKilledError
-from .protocol import FILLER
+from .protocol import FILLER, HAS_TOKEN, IS_ESTABLISHED
 
 if TYPE_CHECKING:
     from .lockstep import Lockstep
@@ -29,6 +30,8 @@ __all__ = ["DatagramLink", "Handshake", "Link", "StreamLink"]
 _CHUNK = 1 << 17
 _NO_SIGNAL = int(socket.MSG_NOSIGNAL)
 _ENDED = POLLHUP | POLLERR
+_SO_TIMESTAMP = 29
+_TIMESTAMP_SPACE = socket.CMSG_SPACE(16)
 _RESET_ON_CLOSE = socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0)
 
 
@@ -84,6 +87,20 @@ class Link:
         """Pass what the processes have done with their socket to the simulated one."""
         raise NotImplementedError
 
+    def check(self, events: int) -> int:
+        """Return the errno of a call or 0, and the flags of `CHECK`.  `events` is POLLIN to receive, POLLOUT to send, and 0 to shut down."""
+        raise NotImplementedError
+
+    @property
+    def failures(self) -> int:
+        """Those of POLLERR and POLLHUP that the processes' socket should show."""
+        return POLLERR if self.error else 0
+
+    def _send_token(self) -> None:
+        """Make the processes' socket readable."""
+        with suppress(OSError):
+            self._end.send(b"!", _NO_SIGNAL)
+
     def _check_alive(self) -> None:
         if self.socket.fenced:
             raise HostKilledError
@@ -129,6 +146,8 @@ class StreamLink(Link):
         self._inbound = self._outbound = b""
         self._has_input = self._has_output = True
         """False once the end of the stream has passed in that direction."""
+        if simulated.peer is None:
+            self._send_token()
 
     def deliver(self) -> None:
         """Pass the news of the simulated socket to the processes."""
@@ -137,16 +156,39 @@ class StreamLink(Link):
         if simulated.listening:
             if simulated.readable and not self.has_token:
                 self.has_token = True
-                with suppress(OSError):
-                    self._end.send(b"!", _NO_SIGNAL)
+                self._send_token()
             return
         if self.is_connecting and simulated.events:
             self.is_connecting, self.is_connected = False, not simulated.broken
             with suppress(OSError):
                 self._end.recv(FILLER)
+            if not self.is_connected:
+                self._send_token()
         if self.is_connected:
             self._send()
             self._receive()
+            if (
+                not self._has_input and not self.is_closed and simulated.events & POLLERR
+            ):  # a peer that had closed has answered with a reset
+                self.error = simulated.take_error()
+                self.close()
+
+    def check(self, events: int) -> int:
+        """See `Link.check`."""
+        if self.is_connected:
+            return IS_ESTABLISHED
+        if self.is_connecting:
+            return EAGAIN if events else 0
+        if not events:
+            return ENOTCONN
+        return self.socket.take_error() or (EPIPE if events == POLLOUT else ENOTCONN)
+
+    @property
+    def failures(self) -> int:
+        """See `Link.failures`."""
+        if self.is_connected or self.is_connecting:
+            return super().failures
+        return self.socket.events & _ENDED
 
     def _receive(self) -> None:
         while not self.is_closed and self._write() and self._has_input:
@@ -259,19 +301,38 @@ class DatagramLink(Link):
         super().__init__(lockstep, end, simulated, mark)
         self.destination: tuple[str, int] | None = None
         self.sources: deque[tuple[Any, ...]] = deque()
+        self._has_token = False
+        end.setsockopt(socket.SOL_SOCKET, _SO_TIMESTAMP, 1)  # only its time stamp distinguishes an empty datagram from the end
 
     def deliver(self) -> None:
-        """Pass the datagrams to the processes.  Those that do not fit are lost, and so are errors."""
+        """Pass the datagrams and errors to the processes.  Datagrams that do not fit are lost."""
         super().deliver()
+        self.error = self.socket.take_error() or self.error
+        if self.error and not self.sources and not self._has_token:
+            self._has_token = True
+            self._send_token()
         while self.socket.readable:
             with suppress(OSError):
                 message = self.socket.receive_message(_CHUNK, 0)
                 self._end.send(message.data, _NO_SIGNAL)
                 self.sources.append(message.source or self.socket.getpeername())
 
+    def check(self, events: int) -> int:
+        """See `Link.check`."""
+        if not events:
+            return 0
+        self.collect(0)
+        error, self.error = self.error, 0
+        if events == POLLOUT and self.destination is None and self.socket.peer is None:
+            error = EDESTADDRREQ
+        if error:
+            self.destination = None
+        had_token, self._has_token = self._has_token, False
+        return error | HAS_TOKEN if had_token else error
+
     def collect(self, events: int) -> None:
         """Send the datagrams of the processes."""
-        while data := self._read():
+        while (data := self._read()) is not None:
             self._lockstep.has_changed = True
             destination, self.destination = self.destination, None
             with suppress(OSError):
@@ -283,8 +344,9 @@ class DatagramLink(Link):
         if events & _ENDED:
             self.close()
 
-    def _read(self) -> bytes:
+    def _read(self) -> bytes | None:
         try:
-            return self._end.recv(_CHUNK)
+            data, stamps, _, _ = self._end.recvmsg(_CHUNK, _TIMESTAMP_SPACE)
         except OSError:
-            return b""
+            return None
+        return data if data or stamps else None

@@ -33,7 +33,7 @@ class Process:
     """One process.  `number` is that of its first thread, and `pid` is its real id.  `threads` has the main thread first.
 
     `stubs` are the real ids that it had before each takeover (see `library/takeover.c`), the latest first.  `is_killed` is set
-    once a fault has chosen it, so that it takes no further step.
+    once a fault has chosen it, so that it takes no further step.  It gets `death_signal` when its parent ends.
     """
 
     number: int
@@ -41,6 +41,7 @@ class Process:
     parent: Process | None
     threads: list[_Thread] = field(default_factory=list)
     stubs: list[int] = field(default_factory=list)
+    death_signal: int = 0
     is_killed: bool = False
 
 
@@ -71,6 +72,7 @@ class Lockstep:
         choose_order: Takes the number of runnable threads, and returns their order or None for oldest first.
         is_halted: Set it to end a batch after the current turn.
         has_changed: A callback sets it if it has read or closed a descriptor, which may have made a thread runnable.
+        ticks: The nanoseconds by which readings have advanced the wall clock since `set_time`.
         is_querying: True during `query`.
     """
 
@@ -87,7 +89,8 @@ class Lockstep:
         self._threads: dict[int, _Thread] = {}
         self._poller = select.poll()
         self._callbacks: dict[int, Callable[[int], None]] = {}
-        self._wall = self._monotonic = 0
+        self._wall = self._monotonic = self.ticks = 0
+        self._frozen_flag = b""
 
     def begin(self) -> None:
         """Wait until the first process is parked."""
@@ -103,8 +106,9 @@ class Lockstep:
         """Whether the host has several threads or processes now."""
         return len(self._threads) > 1
 
-    def set_time(self, wall: int, monotonic: int) -> None:
-        """Set the clocks, in nanoseconds."""
+    def set_time(self, wall: int, monotonic: int, *, is_frozen: bool) -> None:
+        """Set the clocks, in nanoseconds.  Readings do not advance a frozen wall clock."""
+        self.ticks, self._frozen_flag = 0, bytes([is_frozen])
         self._wall, self._monotonic = wall, monotonic
         for thread in self._threads.values():
             if thread.deadline <= monotonic:
@@ -187,7 +191,7 @@ class Lockstep:
         del self.runnable[thread.number]
         self.running = thread.process
         number, thread.signal = thread.signal, 0
-        self._command(thread, HEADER.pack(RUN, self._wall, self._monotonic, number))
+        self._command(thread, HEADER.pack(RUN, self._wall + self.ticks, self._monotonic, number) + self._frozen_flag)
         self.poll()
 
     def dump_stacks(self, process: Process) -> None:
@@ -207,6 +211,7 @@ class Lockstep:
                 return
             if message.kind == _PARKED:
                 thread.deadline = message.first
+                self.ticks += message.second
                 return
             if message.kind == _THREAD_ENDED:
                 self._end_thread(thread, message.first)
@@ -240,6 +245,10 @@ class Lockstep:
         elif kind == _KILLED:
             if message.first in self.processes:
                 self._remove_process(self.processes[message.first])
+        elif kind == Report.DEATH_SIGNAL:
+            answer = thread.process.death_signal
+            if message.first >= 0:
+                thread.process.death_signal = message.first
         else:
             answer = self.answer(message)
         if isinstance(answer, bytes):
@@ -290,6 +299,9 @@ class Lockstep:
         del self.processes[process.number]
         for thread in process.threads[:]:
             self._remove_thread(thread)
+        for child in self.processes.values():
+            if child.parent is process and child.death_signal:
+                self.send_signal(child, child.death_signal)
         if process.number == 0:
             self.is_halted = True
         elif process.parent is not None:

@@ -57,6 +57,8 @@ class Notes:
             self._refuse(text, self._machine.name, text, ENOSYS)
         elif kind == "sync":
             self._instance.unmodelled_sync = text
+        elif kind == "differs":
+            world.errors.counts[Handling.DIFFERS, text, self._machine.name] += 1
         elif kind == "uvloop":
             world.noise.threaded_code.add((CodeUse.UVLOOP, self._machine.name))
         elif kind == "logged":

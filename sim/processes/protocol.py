@@ -11,8 +11,10 @@ from typing import NamedTuple
 __all__ = [
     "DUMP_STACKS",
     "FILLER",
+    "HAS_TOKEN",
     "HEADER",
     "HOME",
+    "IS_ESTABLISHED",
     "NEVER",
     "NOT_SIMULATED",
     "RUN",
@@ -40,6 +42,9 @@ CHANGES = ("create", "mkdir", "link", "write", "truncate", "rename", "remove", "
 STEP_CALLS = ("open", "stat", "list", "read", "close", "lock", "unlock", "fork", "signal", "exit", "replay", *CHANGES)
 """The kinds of step, by number."""
 
+IS_ESTABLISHED, HAS_TOKEN = 0x100, 0x200
+"""The flags beside the errno in the answer to `CHECK`.  See `library/socket_states.c`."""
+
 RUN, DUMP_STACKS = range(2)
 HEADER = struct.Struct("4q")
 
@@ -64,6 +69,7 @@ class Report(IntEnum):
     STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE = 5, 6, 7, 8, 9, 10
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER = 11, 12, 13, 14, 15, 16, 17
     SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE = 18, 19, 20, 21, 22
+    CHECK, FAILURES, DEATH_SIGNAL = 70, 71, 72
     STEP = 40
     DISK = 50
 

@@ -219,6 +219,12 @@ class Relay:
         error, link.error = link.error, 0
         return error
 
+    def _check(self, link: Link, message: Message) -> Answer:
+        return link.check(message.second)
+
+    def _find_failures(self, link: Link, _message: Message) -> Answer:
+        return link.failures
+
     def _set_destination(self, link: Link, message: Message) -> Answer:
         if isinstance(link, DatagramLink):
             link.collect(0)
@@ -242,5 +248,7 @@ _CALLS: Mapping[int, Callable[[Relay, Link, Message], Answer]] = {
     Report.GET_OPTION: Relay._get_option,
     Report.TAKE_ERROR: Relay._take_error,
     Report.DESTINATION: Relay._set_destination,
+    Report.CHECK: Relay._check,
+    Report.FAILURES: Relay._find_failures,
     Report.SOURCE: Relay._find_source,
 }

@@ -104,6 +104,8 @@ class Handling(StrEnum):
     """A lookup failed although the real machine has the file.  The file's path takes the place of the exception's type."""
     CHANGED = "changed"
     """Not an exception: the program changed a file that came from its real project.  The path takes the place of the type."""
+    DIFFERS = "differs"
+    """Not an exception: a call of a real process did not behave as on Linux.  The difference takes the place of the type."""
 
 
 class HandledError(msgspec.Struct, frozen=True):

@@ -8,10 +8,11 @@ from __future__ import annotations
 import faulthandler
 import os
 import sys
+import time
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder
 from importlib.util import module_from_spec, spec_from_file_location
-from types import ModuleType
+from types import MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or __package__:
@@ -90,6 +91,12 @@ def _learn_libraries(util: Any) -> None:
     util.find_library = search_and_note
 
 
+def _use_raw_clock() -> None:
+    """Let `perf_counter` read the clock whose readings differ.  A bound method, unlike a function, also works as a class attribute."""
+    time.perf_counter = MethodType(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)
+    time.perf_counter_ns = MethodType(time.clock_gettime_ns, time.CLOCK_MONOTONIC_RAW)
+
+
 def _run_next_sitecustomize() -> None:
     spec = PathFinder.find_spec("sitecustomize", [entry for entry in sys.path if entry != _HERE])
     if spec is not None and spec.loader is not None:
@@ -97,6 +104,7 @@ def _run_next_sitecustomize() -> None:
 
 
 if __name__ == "sitecustomize":
+    _use_raw_clock()
     _run_next_sitecustomize()
     killpoint_errors.install()
     sys.meta_path.insert(0, _UvloopFinder)  # type: ignore[arg-type, unused-ignore]

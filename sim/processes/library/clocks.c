@@ -7,7 +7,7 @@
 #include <sys/timerfd.h>
 #include <sys/times.h>
 
-#define MAX_TICKS 999
+#define ROUNDING (2 * MICROSECOND) /* the most by which the rounding of a new turn sets the wall clock back */
 #define YIELD (100 * MICROSECOND)
 
 static int is_wall(clockid_t clock) { return clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI; }
@@ -25,18 +25,43 @@ int64_t deadline_at(clockid_t clock, const struct timespec *end) {
     return deadline_after(left > 0 ? left : 0);
 }
 
-/* An app's readings at one instant are a nanosecond apart, because programs make unique names of them. */
+static int is_processor(clockid_t clock) { return clock == CLOCK_PROCESS_CPUTIME_ID || clock == CLOCK_THREAD_CPUTIME_ID || clock < 0; }
+
+/* An app's readings are a microsecond apart, because programs make names and orders of them.  See `MachineClock.read_distinct`. */
+static int64_t read_wall(void) {
+    if (!is_scheduled() || !is_app() || shared->is_frozen) return shared->wall;
+    int64_t behind = shared->last_wall - shared->wall;
+    if (behind >= 0 && behind <= ROUNDING) {
+        shared->wall += behind + MICROSECOND;
+        shared->ticks += behind + MICROSECOND;
+    }
+    return shared->last_wall = shared->wall;
+}
+
+/* Readings of the raw clock are a nanosecond apart, because programs divide by durations.  It is Python's `perf_counter` in a host.
+ * The monotonic clock cannot do that: each lock of Python reads it, so its value would depend on the cache of bytecode. */
+static int64_t read_raw(void) {
+    if (!is_scheduled() || !is_app()) return shared->monotonic;
+    return shared->last_raw = shared->last_raw < shared->monotonic ? shared->monotonic : shared->last_raw + 1;
+}
+
+static int64_t take_reading(clockid_t clock) {
+    if (is_wall(clock)) return read_wall();
+    if (is_processor(clock)) return 0;
+    return clock == CLOCK_MONOTONIC_RAW ? read_raw() : shared->monotonic;
+}
+
 int clock_gettime(clockid_t clock, struct timespec *result) {
     touches += is_wall(clock); /* each lock of Python reads the other clock, so zygote.py counts that itself */
-    if (is_scheduled() && is_app() && is_wall(clock) && shared->ticks < MAX_TICKS) shared->ticks++;
-    int64_t now = read_clock(clock) + (is_wall(clock) ? shared->ticks : 0);
+    int64_t now = take_reading(clock);
     *result = (struct timespec){now / SECOND, now % SECOND};
     return 0;
 }
 
 int gettimeofday(struct timeval *result, void *zone) {
     touches++;
-    *result = (struct timeval){shared->wall / SECOND, shared->wall % SECOND / MICROSECOND};
+    int64_t now = read_wall();
+    *result = (struct timeval){now / SECOND, now % SECOND / MICROSECOND};
     if (zone) memset(zone, 0, sizeof(struct timezone));
     return 0;
 }
@@ -120,8 +145,9 @@ int getitimer(__itimer_which_t kind, struct itimerval *timer) {
 int setitimer(__itimer_which_t kind, const struct itimerval *timer, struct itimerval *previous) {
     touches++;
     if (previous) getitimer(kind, previous);
-    if (kind != ITIMER_REAL) return 0;
     int64_t duration = from_timeval(timer->it_value);
+    if (kind != ITIMER_REAL && duration) note("differs", "timers for processor time never expire");
+    if (kind != ITIMER_REAL) return 0;
     shared->processes[self].alarm = duration ? deadline_after(duration) : NEVER;
     shared->processes[self].interval = from_timeval(timer->it_interval);
     return 0;

@@ -19,7 +19,7 @@ int is_reserved(int descriptor) { return descriptor >= MEMORY_FD && descriptor <
 
 /* Move a descriptor above those that the program usually has.  Return its new number, or -1. */
 int reserve(int descriptor) {
-    int moved = sys(SYS_fcntl, descriptor, F_DUPFD_CLOEXEC, FIRST_THREAD_FD);
+    int moved = call_above_limit(SYS_fcntl, descriptor, F_DUPFD_CLOEXEC, FIRST_THREAD_FD);
     sys(SYS_close, descriptor);
     if (moved < 0 || moved >= MAX_RESERVED) return fail(EMFILE);
     mark_reserved(moved);
@@ -28,7 +28,7 @@ int reserve(int descriptor) {
 
 void move_descriptor(int descriptor, int target) {
     if (descriptor == target) return;
-    if (sys(SYS_dup3, descriptor, target, 0) < 0) {
+    if (call_above_limit(SYS_dup3, descriptor, target, 0) < 0) {
         perror("cannot move a descriptor; raise the limit on open files");
         _exit(1);
     }
@@ -114,6 +114,12 @@ int flock(int file, int operation) {
     return await_file_lock(SYS_flock, file, operation | LOCK_NB, NULL);
 }
 
+static int find_lock(int file, int command, struct flock *region) {
+    if (sys(SYS_fcntl, file, command, region)) return -1;
+    if (region->l_type != F_UNLCK) region->l_pid = find_logical_id(region->l_pid);
+    return 0;
+}
+
 int fcntl(int file, int command, ...) {
     va_list arguments;
     va_start(arguments, command);
@@ -124,7 +130,11 @@ int fcntl(int file, int command, ...) {
     step_at_fcntl(file, command, argument);
     if (command == F_SETLKW) return await_file_lock(SYS_fcntl, file, F_SETLK, argument);
     if (command == F_OFD_SETLKW) return await_file_lock(SYS_fcntl, file, F_OFD_SETLK, argument);
-    if (command == F_SETOWN || command == F_SETOWN_EX) return fail(EPERM); /* the id would name a real process */
+    if (command == F_GETLK || command == F_OFD_GETLK) return find_lock(file, command, argument);
+    if (command == F_SETOWN || command == F_SETOWN_EX) { /* the id would name a real process */
+        note("missing", "F_SETOWN");
+        return fail(EPERM);
+    }
     return sys(SYS_fcntl, file, command, argument);
 }
 ALIAS(fcntl64, fcntl);

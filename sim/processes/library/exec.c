@@ -107,7 +107,10 @@ static int spawn(__typeof__(posix_spawn) *real, pid_t *pid, const char *path, co
     short flags, leaving = POSIX_SPAWN_SETPGROUP | POSIX_SPAWN_SETSID;
     posix_spawnattr_getflags(&attributes, &flags);
     posix_spawnattr_setflags(&attributes, flags & ~leaving);
-    if (flags & leaving) shared->processes[child.number].group = child.number;
+    pid_t group;
+    posix_spawnattr_getpgroup(&attributes, &group);
+    if (flags & leaving) shared->processes[child.number].group = group ? group - shared->first_pid : child.number;
+    if (flags & POSIX_SPAWN_SETSID) shared->processes[child.number].session = child.number;
     char *variables[count_entries(given) + 3], state[STATE_SIZE], room[PATH_MAX];
     extend(variables, given, state, child.number, &child);
     set_inheritable(&child, 1);

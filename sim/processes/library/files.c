@@ -22,7 +22,7 @@ static int open_at(int folder, const char *path, int flags, mode_t mode) {
     if (access != FOLLOWS && refuse_write(folder, path, access)) return -1;
     step_at_open(folder, path, flags);
     if (flags & O_DSYNC && !is_app()) note("sync", "O_SYNC or O_DSYNC");
-    return record_open(sys(SYS_openat, folder, path, flags, mode), flags);
+    return adapt_proc_file(record_open(sys(SYS_openat, folder, path, flags, mode), flags));
 }
 
 #define READ_MODE(flags) ({ va_list rest; va_start(rest, flags); mode_t given = va_arg(rest, mode_t); va_end(rest); given; })
@@ -56,7 +56,7 @@ DIR *opendir(const char *path) {
     note_read("list", path);
     LOCATE(path);
     step_at_path(STEP_LIST, AT_FDCWD, path);
-    return REAL(opendir)(path);
+    return adapt_proc_folder(REAL(opendir)(path), path);
 }
 
 /* -- reading names ------------------------------------------------------------------------------- */

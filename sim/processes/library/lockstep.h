@@ -11,6 +11,7 @@
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE
 #endif
+#include <dirent.h>
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -67,6 +68,7 @@ enum report {
     /* The rest get an answer. */
     STARTED, KILLED, FLUSH, SYNC, SUSPEND, RESOLVE,
     OPEN, BIND, LISTEN, ACCEPT, CONNECT, LOCAL, PEER, SET_OPTION, GET_OPTION, TAKE_ERROR, DESTINATION, SOURCE,
+    CHECK = 70, FAILURES, DEATH_SIGNAL,
     STEP = 40,
     DISK = 50,
 };
@@ -79,16 +81,21 @@ enum change { /* see changes.py */
     OPENED /* flags */, WROTE /* offset, size */, RESIZED, REWRITTEN, CLOSED, SET_STATUS, SET_TIMES /* two times */, GET_TIMES,
     SYNCED, SYNCED_DATA, SYNCED_PART, SYNCED_PART_DATA /* both: offset, size */, SYNCED_MAP /* address, size */, SYNCED_ALL,
 };
+enum check { ERROR_MASK = 0xFF, IS_ESTABLISHED = 0x100, HAS_TOKEN = 0x200 };
 struct message { int64_t kind, first, second, third; char payload[MAX_PAYLOAD]; };
 
 /* A process has the number of its first thread.  `real` is 0 once it is reaped.  `mask` has the signals that its main thread blocks.
- * `stub` is the real process that its parent waits for after a takeover, and else 0. */
-struct process { pid_t real, stub; int parent, group; uint64_t mask; int64_t alarm, interval; };
+ * `stub` is the real process that its parent waits for after a takeover, and else 0.  `reaped` keeps the id that it has waited for.
+ * `hidden_files` is the part of the real hard limit on open files that the process has given up. */
+struct process { pid_t real, stub, reaped; int parent, group, session, hidden_files; uint64_t mask; int64_t started, alarm, interval; };
 struct waiter { int thread, process; uint64_t key; };
 
 /* The state that the processes of a host share.  It needs no lock, because only one thread runs. */
 struct host {
-    int64_t wall, monotonic, ticks;
+    int64_t ticks; /* the nanoseconds that readings have added to the wall clock, and that lockstep.py does not know yet */
+    int64_t last_wall, last_raw; /* the latest readings */
+    int is_frozen, has_entropy_file;
+    int64_t wall, monotonic;
     int64_t real_start; /* the real Unix time from which the host's files have their real time stamps */
     uint64_t entropy, tickets;
     uint64_t interpreter_device, interpreter_inode; /* of the spare, or 0 */
@@ -101,7 +108,7 @@ struct host {
 };
 
 /* `poller` is an epoll object with the descriptors that the parked thread waits for.  lockstep.py polls it. */
-struct thread { int number, channel, poller, is_main, spins; };
+struct thread { int number, channel, poller, is_main, spins, skips_steps; };
 
 /* One call that may wait.  `mask` replaces the signal mask meanwhile.  With `restarts`, a handler with SA_RESTART does not end it. */
 struct wait { int64_t deadline; const struct pollfd *files; nfds_t count; const sigset_t *mask; int restarts, is_interrupted; };
@@ -181,6 +188,8 @@ long call_futex(uint32_t *word, int operation, uint32_t value, const struct time
 /* processes.c */
 int find_process(pid_t pid);
 pid_t find_waited(int process);
+pid_t find_logical_id(pid_t real);
+pid_t find_parent_id(int process);
 int create_thread(struct thread *created, int *scheduler_end);
 void announce(const struct thread *created, int scheduler_end, int process, pid_t real);
 void adopt_child(void);
@@ -214,7 +223,28 @@ int replace_times(int folder, const char *path, struct stat *status, int flags);
 
 /* machine.c */
 int open_entropy(int flags);
+int is_entropy_file(int file);
 unsigned draw_below(unsigned limit);
+
+/* threads.c */
+int has_threads(void);
+
+/* limits.c */
+long call_above_limit(long number, long a, long b, long c);
+
+/* procfs.c */
+int adapt_proc_file(int file);
+struct dirent *read_entry(DIR *folder);
+DIR *adapt_proc_folder(DIR *folder, const char *path);
+
+/* socket_states.c */
+void mark_socket(int file, int is_set);
+int is_marked(int file);
+int check_socket(int file, short events);
+void discard_token(int file);
+void discard_source(int file);
+short find_failures(int file);
+short find_failures_in(int poller, uint64_t data);
 
 /* sockets.c */
 int64_t ask_socket(enum report kind, int descriptor, int64_t value, void *data, socklen_t *size);

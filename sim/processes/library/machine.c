@@ -9,7 +9,8 @@
 
 #define PROCESSORS 2
 #define HASH_SEED_BYTES 16
-#define DEVICE_BYTES 65536 /* what a program can read from /dev/urandom before it must open it again */
+#define DEVICE_BYTES 65536 /* the content of /dev/urandom for other calls than `read`, which never reaches an end */
+#define DEVICE_MODE 01666
 
 /* The generator is SplitMix64. */
 static uint64_t draw(void) {
@@ -50,7 +51,15 @@ int open_entropy(int flags) {
         char page[4096];
         sys(SYS_pwrite64, file, page, getrandom(page, sizeof page, 0), offset);
     }
+    if (file >= 0) sys(SYS_fchmod, file, DEVICE_MODE);
+    shared->has_entropy_file = is_app();
     return file;
+}
+
+int is_entropy_file(int file) {
+    struct stat status;
+    if (!shared->has_entropy_file || sys(SYS_fstat, file, &status)) return 0;
+    return status.st_mode == (S_IFREG | DEVICE_MODE) && status.st_nlink == 0 && status.st_size == DEVICE_BYTES;
 }
 
 int gethostname(char *name, size_t size) {

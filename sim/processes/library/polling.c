@@ -16,11 +16,17 @@
 
 static int64_t deadline_of(const struct timespec *timeout) { return timeout ? deadline_after(nanoseconds_of(timeout)) : NEVER; }
 
+static int try_epoll(int poller, struct epoll_event *events, int capacity) {
+    int count = sys(SYS_epoll_pwait, poller, events, capacity, 0, NULL);
+    for (int index = 0; index < count; index++) events[index].events |= find_failures_in(poller, events[index].data.u64);
+    return count;
+}
+
 int epoll_pwait(int poller, struct epoll_event *events, int capacity, int milliseconds, const sigset_t *mask) {
     if (!is_scheduled()) return sys(SYS_epoll_pwait, poller, events, capacity, milliseconds, mask, sizeof(uint64_t));
     struct pollfd file = {.fd = poller, .events = POLLIN};
     struct wait wait = {.deadline = deadline_after(milliseconds * MILLISECOND), .files = &file, .count = 1, .mask = mask};
-    RETURN_WHEN_READY(&wait, sys(SYS_epoll_pwait, poller, events, capacity, 0, NULL))
+    RETURN_WHEN_READY(&wait, try_epoll(poller, events, capacity))
 }
 
 int epoll_wait(int poller, struct epoll_event *events, int capacity, int milliseconds) {
@@ -32,11 +38,19 @@ int epoll_pwait2(int poller, struct epoll_event *events, int capacity, const str
     return epoll_pwait(poller, events, capacity, milliseconds < INT_MAX ? milliseconds : INT_MAX, mask);
 }
 
+static int try_poll(struct pollfd *files, nfds_t count) {
+    int ready = sys(SYS_ppoll, files, count, &(struct timespec){0}, NULL);
+    for (nfds_t index = 0; ready > 0 && index < count; index++) {
+        if (files[index].revents) files[index].revents |= find_failures(files[index].fd);
+    }
+    return ready;
+}
+
 int ppoll(struct pollfd *files, nfds_t count, const struct timespec *timeout, const sigset_t *mask) {
     if (!is_scheduled()) return REAL(ppoll)(files, count, timeout, mask);
     struct wait wait = {.deadline = deadline_of(timeout), .count = count, .mask = mask};
     wait.files = files;
-    RETURN_WHEN_READY(&wait, sys(SYS_ppoll, files, count, &(struct timespec){0}, NULL))
+    RETURN_WHEN_READY(&wait, try_poll(files, count))
 }
 
 int poll(struct pollfd *files, nfds_t count, int milliseconds) {

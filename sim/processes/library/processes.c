@@ -15,6 +15,16 @@ int find_process(pid_t pid) {
 /* Return the real process that the parent of a process waits for. */
 pid_t find_waited(int process) { return shared->processes[process].stub ?: shared->processes[process].real; }
 
+/* Return the logical id for a real one.  As in a container, a process outside the host has the id 0. */
+pid_t find_logical_id(pid_t real) {
+    if (real <= 0) return real;
+    for (int process = shared->count - 1; process >= 0; process--) {
+        const struct process *entry = &shared->processes[process];
+        if (entry->real == real || entry->stub == real || entry->reaped == real) return shared->first_pid + process;
+    }
+    return 0;
+}
+
 /* Number a thread, and open its channel and its poller.  Return -1 on failure. */
 int create_thread(struct thread *created, int *scheduler_end) {
     int ends[2];
@@ -28,7 +38,10 @@ int create_thread(struct thread *created, int *scheduler_end) {
         release(created->poller);
         return fail(EAGAIN);
     }
-    shared->processes[shared->count++] = (struct process){.parent = self, .group = shared->processes[self].group, .alarm = NEVER};
+    const struct process *own = &shared->processes[self];
+    shared->processes[shared->count++] = (struct process){
+        .parent = self, .group = own->group, .session = own->session, .hidden_files = own->hidden_files, .started = shared->monotonic, .alarm = NEVER,
+    };
     return 0;
 }
 
@@ -81,12 +94,16 @@ pid_t getpid(void) {
     return shared->first_pid + self;
 }
 
-pid_t getppid(void) {
-    int parent = is_attached() ? shared->processes[self].parent : -1;
+/* Return the logical id of a process's parent, or 1 if that has ended. */
+pid_t find_parent_id(int process) {
+    int parent = is_attached() ? shared->processes[process].parent : -1;
     if (parent < 0) return 1;
-    int has_parent = shared->processes[self].stub ? is_alive(parent) : shared->processes[parent].real == sys(SYS_getppid);
+    int asks_kernel = process == self && !shared->processes[self].stub;
+    int has_parent = asks_kernel ? shared->processes[parent].real == sys(SYS_getppid) : is_alive(parent);
     return has_parent ? shared->first_pid + parent : 1;
 }
+
+pid_t getppid(void) { return find_parent_id(self); }
 
 pid_t getpgid(pid_t pid) {
     int process = pid ? find_process(pid) : self;
@@ -101,9 +118,17 @@ int setpgid(pid_t pid, pid_t group) {
 }
 
 pid_t getpgrp(void) { return getpgid(0); }
-pid_t getsid(pid_t pid) { return getpgid(pid); }
 int setpgrp(void) { return setpgid(0, 0); }
-pid_t setsid(void) { return setpgid(0, 0) ? -1 : getpid(); }
+
+pid_t getsid(pid_t pid) {
+    int process = pid ? find_process(pid) : self;
+    return process < 0 ? fail(ESRCH) : shared->first_pid + shared->processes[process].session;
+}
+
+pid_t setsid(void) {
+    shared->processes[self].group = shared->processes[self].session = self;
+    return getpid();
+}
 
 /* -- waiting for children ------------------------------------------------------------------------ */
 
@@ -113,6 +138,7 @@ static pid_t identify(pid_t real, int is_reaped) {
         if (find_waited(process) != real) continue;
         if (is_reaped) {
             forget_waiters(process);
+            shared->processes[process].reaped = real;
             shared->processes[process].real = shared->processes[process].stub = 0;
         }
         return shared->first_pid + process;
@@ -120,7 +146,21 @@ static pid_t identify(pid_t real, int is_reaped) {
     return real;
 }
 
-/* lockstep.py wakes all threads of the parent when a process ends.  A group stands for any child. */
+/* Return the real id of a child in a logical group, if possible one that has ended, or else 0.  The group 0 is the caller's. */
+static pid_t choose_in_group(pid_t group) {
+    int number = (group ?: getpgrp()) - shared->first_pid;
+    pid_t chosen = 0;
+    for (int process = 0; process < shared->count; process++) {
+        siginfo_t details = {0};
+        if (!shared->processes[process].real || shared->processes[process].group != number) continue;
+        if (sys(SYS_waitid, P_PID, find_waited(process), &details, WEXITED | WNOHANG | WNOWAIT, NULL)) continue;
+        chosen = find_waited(process);
+        if (details.si_pid) break;
+    }
+    return chosen;
+}
+
+/* lockstep.py wakes all threads of the parent when a process ends. */
 pid_t wait4(pid_t pid, int *status, int options, struct rusage *usage) {
     if (!is_scheduled()) return sys(SYS_wait4, pid, status, options, usage);
     if (pid > 0 && find_process(pid) < 0) return fail(ECHILD);
@@ -128,6 +168,8 @@ pid_t wait4(pid_t pid, int *status, int options, struct rusage *usage) {
     pid_t wanted = pid > 0 ? find_waited(find_process(pid)) : -1;
     struct wait wait = {.deadline = options & WNOHANG ? 0 : NEVER, .restarts = 1};
     for (;;) {
+        if (pid == 0 || pid < -1) wanted = choose_in_group(-pid);
+        if (!wanted) return fail(ECHILD);
         pid_t real = sys(SYS_wait4, wanted, status, options | WNOHANG, NULL);
         if (real) return real < 0 ? -1 : identify(real, 1);
         int error = wait_once(&wait);
@@ -146,7 +188,9 @@ int waitid(idtype_t kind, id_t id, siginfo_t *details, int options) {
     struct wait wait = {.deadline = options & WNOHANG ? 0 : NEVER, .restarts = 1};
     for (;;) {
         details->si_pid = 0;
-        if (sys(SYS_waitid, kind == P_PGID ? P_ALL : kind, id, details, options | WNOHANG, NULL)) return -1;
+        id_t wanted = kind == P_PGID ? (id_t)choose_in_group(id) : id;
+        if (kind == P_PGID && !wanted) return fail(ECHILD);
+        if (sys(SYS_waitid, kind == P_PGID ? P_PID : kind, wanted, details, options | WNOHANG, NULL)) return -1;
         if (details->si_pid) break;
         int error = wait_once(&wait);
         if (error) return error == EINTR ? fail(EINTR) : 0;

@@ -49,7 +49,7 @@ static int is_volatile(int folder, const char *name) {
 
 struct dirent *readdir(DIR *folder) {
     struct dirent *entry;
-    while ((entry = REAL(readdir)(folder)) && is_volatile(dirfd(folder), entry->d_name)) {}
+    while ((entry = read_entry(folder)) && is_volatile(dirfd(folder), entry->d_name)) {}
     return entry;
 }
 ALIAS(readdir64, readdir);

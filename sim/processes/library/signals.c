@@ -2,6 +2,7 @@
 #include "lockstep.h"
 
 #include <pthread.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 
 /* SIGCHLD arrives at some real time meanwhile.  Its handler may take a step, which must not overtake the report. */
@@ -49,12 +50,35 @@ int kill(pid_t pid, int number) {
 
 int killpg(pid_t group, int number) { return group < 0 ? fail(EINVAL) : kill(-group, number); }
 
-int sigqueue(pid_t pid, int number, const union sigval value UNUSED) { return kill(pid, number); }
+int sigqueue(pid_t pid, int number, const union sigval value) {
+    if (value.sival_int) note("differs", "sigqueue does not pass its value");
+    return kill(pid, number);
+}
 
 int pthread_kill(pthread_t target, int number) {
     int error = REAL(pthread_kill)(target, number);
     if (!error && number && is_scheduled()) report(SIGNALLED, self, 1);
     return error;
+}
+
+/* The kernel would send the signal for a parent's death outside any turn, so lockstep.py sends it. */
+int prctl(int option, ...) {
+    long given[4];
+    va_list rest;
+    va_start(rest, option);
+    for (size_t index = 0; index < COUNT(given); index++) given[index] = va_arg(rest, long);
+    va_end(rest);
+    if (is_scheduled() && option == PR_SET_PDEATHSIG) {
+        if ((unsigned)given[0] >= NSIG) return fail(EINVAL);
+        ask(DEATH_SIGNAL, (unsigned)given[0], 0);
+        return 0;
+    }
+    if (is_scheduled() && option == PR_GET_PDEATHSIG) {
+        *(int *)given[0] = ask(DEATH_SIGNAL, -1, 0);
+        return 0;
+    }
+    if (option == PR_SET_CHILD_SUBREAPER) note("differs", "the end of an adopted process does not wake a subreaper");
+    return sys(SYS_prctl, option, given[0], given[1], given[2], given[3]);
 }
 
 /* -- waiting for signals ------------------------------------------------------------------------- */
@@ -68,6 +92,7 @@ int sigtimedwait(const sigset_t *wanted, siginfo_t *details, const struct timesp
     struct wait wait = {.deadline = timeout ? deadline_after(nanoseconds_of(timeout)) : NEVER};
     for (;;) {
         int number = REAL(sigtimedwait)(wanted, details, &(struct timespec){0});
+        if (number > 0 && details) details->si_pid = find_logical_id(details->si_pid);
         if (number > 0) return number;
         int error = wait_once(&wait);
         if (error) return fail(error == EINTR ? EINTR : EAGAIN);
@@ -101,8 +126,9 @@ int signalfd(int file, const sigset_t *wanted, int flags) {
 void forward_signals(void) {
     if (!forwarding.has_reader || forwarding.process != self) return;
     int error = errno;
-    for (int number; (number = sys(SYS_rt_sigtimedwait, &forwarding.wanted, NULL, &(struct timespec){0}, sizeof(uint64_t))) > 0;) {
-        struct signalfd_siginfo details = {.ssi_signo = number};
+    siginfo_t taken;
+    for (int number; (number = sys(SYS_rt_sigtimedwait, &forwarding.wanted, &taken, &(struct timespec){0}, sizeof(uint64_t))) > 0;) {
+        struct signalfd_siginfo details = {.ssi_signo = number, .ssi_pid = find_logical_id(taken.si_pid), .ssi_status = taken.si_status};
         sys(SYS_write, forwarding.input, &details, sizeof details);
     }
     errno = error;

@@ -48,6 +48,7 @@ int open_simulated(enum report kind, int64_t origin, int type, void *address, so
     int64_t answer = exchange(&message, 0, &ends[1], 1);
     sys(SYS_close, ends[1]);
     copy_answer(&message, address, size);
+    if (kind == OPEN) mark_socket(ends[0], 1);
     if (answer >= 0) return ends[0];
     sys(SYS_close, ends[0]);
     return fail(answer == NOT_SIMULATED ? EINVAL : -answer);
@@ -56,6 +57,7 @@ int open_simulated(enum report kind, int64_t origin, int type, void *address, so
 int socket(int family, int type, int protocol) {
     touches++;
     if (family == AF_UNIX) return sys(SYS_socket, family, type, protocol);
+    if (family != AF_INET && family != AF_INET6 && is_app()) note("missing", "a socket of another family than IP and Unix");
     if (!is_scheduled() || (family != AF_INET && family != AF_INET6)) return fail(EAFNOSUPPORT);
     if ((type & TYPE_MASK) != SOCK_STREAM && (type & TYPE_MASK) != SOCK_DGRAM) return fail(EPERM);
     return open_simulated(OPEN, family, type, NULL, NULL);
@@ -100,7 +102,12 @@ int bind(int file, __CONST_SOCKADDR_ARG address, socklen_t size) {
     return ANSWER_OR(ask_socket(BIND, file, size, (void *)address.__sockaddr__, NULL), call_with_address(SYS_bind, file, address.__sockaddr__, size));
 }
 
-int listen(int file, int backlog) { return ANSWER_OR(ask_socket(LISTEN, file, backlog, NULL, NULL), sys(SYS_listen, file, backlog)); }
+int listen(int file, int backlog) {
+    if (ANSWER_OR(ask_socket(LISTEN, file, backlog, NULL, NULL), sys(SYS_listen, file, backlog))) return -1;
+    if (is_marked(file)) discard_token(file);
+    mark_socket(file, 0);
+    return 0;
+}
 
 /* The filler makes the socket unwritable.  The relay reads it when the simulated handshake has ended. */
 int connect(int file, __CONST_SOCKADDR_ARG address, socklen_t size) {
@@ -108,6 +115,7 @@ int connect(int file, __CONST_SOCKADDR_ARG address, socklen_t size) {
     int64_t answer = ask_socket(CONNECT, file, size, (void *)address.__sockaddr__, NULL);
     if (answer == NOT_SIMULATED) return call_with_address(SYS_connect, file, address.__sockaddr__, size);
     if (answer != -EINPROGRESS) return answer ? fail(-answer) : 0;
+    discard_token(file);
     sys(SYS_write, file, filler, sizeof filler);
     if (sys(SYS_fcntl, file, F_GETFL) & O_NONBLOCK) return fail(EINPROGRESS);
     struct pollfd entry = {.fd = file, .events = POLLOUT};
@@ -133,7 +141,14 @@ int setsockopt(int file, int level, int name, const void *value, socklen_t size)
     return ANSWER_OR(result, sys(SYS_setsockopt, file, level, name, value, size));
 }
 
+static int get_real_option(int file, int level, int name, void *value, socklen_t *size) {
+    if (sys(SYS_getsockopt, file, level, name, value, size)) return -1;
+    struct ucred *peer = value;
+    if (is_attached() && level == SOL_SOCKET && name == SO_PEERCRED && *size >= sizeof peer->pid) peer->pid = find_logical_id(peer->pid);
+    return 0;
+}
+
 int getsockopt(int file, int level, int name, void *value, socklen_t *size) {
     int64_t result = is_timeout(level, name) ? NOT_SIMULATED : ask_socket(GET_OPTION, file, pack_option(level, name), value, size);
-    return ANSWER_OR(result, sys(SYS_getsockopt, file, level, name, value, size));
+    return ANSWER_OR(result, get_real_option(file, level, name, value, size));
 }

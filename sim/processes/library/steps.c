@@ -4,7 +4,7 @@
 
 #define NETWORK_MODE (S_ISVTX | 0777) /* marks a simulated socket, whose delays come from the network */
 
-static int has_steps(void) { return is_scheduled() && shared->flags & HAS_STEPS; }
+static int has_steps(void) { return is_scheduled() && shared->flags & HAS_STEPS && !thread.skips_steps; }
 
 /* Of a long name, the end is reported. */
 void report_step(enum step kind, const char *name) {

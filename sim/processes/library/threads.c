@@ -69,6 +69,9 @@ static int is_running(pthread_t id) {
     return 0;
 }
 
+/* Return whether this process has more than its main thread.  Its own threads come before those of the parent. */
+int has_threads(void) { return running && is_running(running->id); }
+
 int pthread_join(pthread_t id, void **result) {
     while (is_scheduled() && is_running(id) && !pthread_equal(id, pthread_self())) await_key(self, (uintptr_t)id, NEVER);
     return REAL(pthread_join)(id, result);

@@ -3,6 +3,7 @@
 
 #include <netinet/in.h>
 #include <sys/eventfd.h>
+#include <sys/random.h>
 #include <sys/sendfile.h>
 #include <sys/uio.h>
 
@@ -18,6 +19,7 @@ static long call_once(const struct call *call) {
 static long attempt(struct call *call) {
     int flags = sys(SYS_fcntl, call->file, F_GETFL);
     call->is_blocking &= flags >= 0 && !(flags & O_NONBLOCK);
+    if ((flags & O_ACCMODE) == O_RDWR && check_socket(call->file, call->events)) return -1;
     if (!call->is_blocking) return call_once(call);
     sys(SYS_fcntl, call->file, F_SETFL, flags | O_NONBLOCK);
     long result = call_once(call);
@@ -75,7 +77,12 @@ static long transfer_all(struct call *call) {
 
 #define CALL(number, file, events, flags, ...) (&(struct call){number, file, events, !((flags) & MSG_DONTWAIT), {__VA_ARGS__}})
 
-ssize_t read(int file, void *buffer, size_t size) { return transfer(CALL(SYS_read, file, POLLIN, 0, (long)buffer, size)); }
+ssize_t read(int file, void *buffer, size_t size) {
+    if (is_entropy_file(file)) return getrandom(buffer, size, 0);
+    long result = transfer(CALL(SYS_read, file, POLLIN, 0, (long)buffer, size));
+    if (result > 0) discard_source(file);
+    return result;
+}
 ALIAS(__read_chk, read);
 
 ssize_t write(int file, const void *buffer, size_t size) { return transfer_all(CALL(SYS_write, file, POLLOUT, 0, (long)buffer, size)); }
@@ -114,6 +121,7 @@ int eventfd_read(int file, eventfd_t *value) { return read(file, value, sizeof *
 
 /* Replace the empty address of the relay with the sender of a simulated datagram. */
 static long add_source(int file, long result, int flags, void *address, socklen_t *size, socklen_t room) {
+    if (result >= 0 && !address && !(flags & MSG_PEEK)) discard_source(file);
     if (result < 0 || !address || *size) return result;
     if (ask_socket(SOURCE, file, flags & MSG_PEEK, address, &room) == 0) *size = room;
     return result;
@@ -178,7 +186,7 @@ int accept4(int file, __SOCKADDR_ARG peer, socklen_t *size, int flags) {
     if (is_listening || !is_scheduled()) return transfer(CALL(SYS_accept4, file, POLLIN, 0, (long)address, (long)size, flags));
     char token;
     long received = recv(file, &token, 1, 0);
-    if (received <= 0) return received ? -1 : fail(EINVAL);
+    if (received <= 0) return received && errno != ENOTCONN ? -1 : fail(EINVAL);
     return open_simulated(ACCEPT, file, SOCK_STREAM | flags, address, size);
 }
 

@@ -1,0 +1,119 @@
+/* Show an app only its host's processes in /proc, with their logical ids.  paths.c finds the real folder of each. */
+#include "lockstep.h"
+
+#include <linux/magic.h>
+#include <sys/mman.h>
+#include <sys/statfs.h>
+
+#define TEXT_BYTES 8192
+#define FIRST_COPIED_FIELD 7 /* proc(5) numbers the fields of `stat` from 1 */
+#define START_FIELD 22
+
+static pid_t id_of(int process) { return shared->first_pid + process; }
+
+/* Return whether a field of `stat` counts page faults or processor time. */
+static int is_usage(int field) { return field >= 10 && field <= 17; }
+
+/* A parked process may not have reached its sleep in the kernel yet. */
+static char find_state(int process, char real) { return real == 'Z' ? 'Z' : process == self ? 'R' : 'S'; }
+
+static void write_stat(FILE *copy, int process, char *text) {
+    const struct process *entry = &shared->processes[process];
+    char *name = strchr(text, '('), *rest = strrchr(text, ')') + 2;
+    fprintf(copy, "%d %.*s%c", id_of(process), (int)(rest - name), name, find_state(process, *rest));
+    fprintf(copy, " %d %d %d", find_parent_id(process), id_of(entry->group), id_of(entry->session));
+    for (int field = 3; rest; field++) {
+        const char *value = strsep(&rest, " ");
+        if (field == START_FIELD) fprintf(copy, " %lld", entry->started / (10 * MILLISECOND));
+        else if (field >= FIRST_COPIED_FIELD) fprintf(copy, " %s", is_usage(field) ? "0" : value);
+    }
+}
+
+static void write_status(FILE *copy, int process, char *text) {
+    for (const char *line; (line = strsep(&text, "\n")) && *line;) {
+        if (starts_with(line, "Pid:")) fprintf(copy, "Pid:\t%d\n", id_of(process));
+        else if (starts_with(line, "Tgid:")) fprintf(copy, "Tgid:\t%d\n", id_of(process));
+        else if (starts_with(line, "PPid:")) fprintf(copy, "PPid:\t%d\n", find_parent_id(process));
+        else if (!starts_with(line, "NS")) fprintf(copy, "%s\n", line);
+    }
+}
+
+/* Return a file in memory with the translation of a real file, which is closed. */
+static int translate(int file, int process, void (*write_copy)(FILE *, int, char *)) {
+    char text[TEXT_BYTES] = "", translated[TEXT_BYTES] = "";
+    if (sys(SYS_pread64, file, text, sizeof text - 1, 0) <= 0) return file;
+    FILE *stream = fmemopen(translated, sizeof translated - 1, "w");
+    if (!stream) return file;
+    write_copy(stream, process, text);
+    fclose(stream);
+    int flags = sys(SYS_fcntl, file, F_GETFD) & FD_CLOEXEC ? MFD_CLOEXEC : 0;
+    sys(SYS_close, file);
+    int copy = sys(SYS_memfd_create, "proc", flags);
+    if (copy >= 0) sys(SYS_pwrite64, copy, translated, strlen(translated), 0);
+    return copy;
+}
+
+static int has_real_figures(const char *name) {
+    static const char *const names[] = {"statm", "smaps", "smaps_rollup", "io", "meminfo", "loadavg", "uptime", "diskstats"};
+    for (size_t index = 0; index < COUNT(names); index++) {
+        if (strcmp(name, names[index]) == 0) return 1;
+    }
+    return starts_with(name, "net/") || starts_with(name, "task/");
+}
+
+/* Take a descriptor that was just opened, or -1, and return the descriptor that the program gets.  ps opens these files by relative paths. */
+int adapt_proc_file(int file) {
+    struct statfs system;
+    if (file < 0 || !is_scheduled() || !is_app() || sys(SYS_fstatfs, file, &system) || system.f_type != PROC_SUPER_MAGIC) return file;
+    char link[32], path[128] = "", *name;
+    snprintf(link, sizeof link, "/proc/self/fd/%d", file);
+    sys(SYS_readlinkat, AT_FDCWD, link, path, sizeof path - 1);
+    int process = find_process(find_logical_id(strtol(path + strlen("/proc/"), &name, 10)));
+    if (*name == '/') name++;
+    if (has_real_figures(name)) note("differs", "/proc shows the real machine's memory, load, threads and network");
+    if (process >= 0 && strcmp(name, "stat") == 0) return translate(file, process, write_stat);
+    if (process >= 0 && strcmp(name, "status") == 0) return translate(file, process, write_status);
+    return file;
+}
+
+/* -- listing ------------------------------------------------------------------------------------- */
+
+static struct listing { DIR *folder; int process; struct dirent entry; struct listing *next; } *listings;
+
+static struct listing **find_listing(DIR *folder) {
+    struct listing **link = &listings;
+    while (*link && (*link)->folder != folder) link = &(*link)->next;
+    return link;
+}
+
+/* Return a folder that was just opened, and remember it if it is /proc. */
+DIR *adapt_proc_folder(DIR *folder, const char *path) {
+    if (!folder || !is_scheduled() || (strcmp(path, "/proc") && strcmp(path, "/proc/"))) return folder;
+    struct listing *added = malloc(sizeof *added);
+    if (!added) return folder;
+    *added = (struct listing){.folder = folder, .entry = {.d_ino = 1, .d_reclen = sizeof added->entry, .d_type = DT_DIR}, .next = listings};
+    listings = added;
+    return folder;
+}
+
+static struct dirent *read_proc(struct listing *listing) {
+    for (struct dirent *entry; (entry = REAL(readdir)(listing->folder));) {
+        if (!atoi(entry->d_name)) return entry;
+    }
+    while (listing->process < shared->count && !shared->processes[listing->process].real) listing->process++;
+    if (listing->process == shared->count) return NULL;
+    sprintf(listing->entry.d_name, "%d", id_of(listing->process++));
+    return &listing->entry;
+}
+
+struct dirent *read_entry(DIR *folder) {
+    struct listing *listing = *find_listing(folder);
+    return listing ? read_proc(listing) : REAL(readdir)(folder);
+}
+
+int closedir(DIR *folder) {
+    struct listing **link = find_listing(folder), *found = *link;
+    if (found) *link = found->next;
+    free(found);
+    return REAL(closedir)(folder);
+}
