@@ -52,8 +52,8 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
             return CrashReport(note="The files after the crash are not shown, because a second run of the schedule differed.")
         due = time.monotonic() + LIMIT
         found, note = _suggest(observer.crashes, CrashTrials(record, scenario, observer.crashes, lambda: stop() or time.monotonic() >= due))
-    in_sqlite = {each.call.source for crash in observer.crashes for each in crash.operations if each.by_sqlite}
-    found = {replace(each, fix=_SQLITE_FIX) if each.source in in_sqlite else each: node for each, node in found.items()}
+    in_sqlite = {each.call.source or each.node for crash in observer.crashes for each in crash.operations if each.by_sqlite}
+    found = {replace(each, fix=_SQLITE_FIX) if (each.source or node) in in_sqlite else each: node for each, node in found.items()}
     blamed = {suggestion.host for suggestion in found}
     crashes = [crash for crash in observer.crashes if crash.interrupted or crash.written != crash.left or crash.host in blamed]
     if not crashes:

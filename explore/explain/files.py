@@ -52,7 +52,8 @@ def compare(
         nodes = [entry.node for entry in (old, new) if entry is not None]
         state = _describe(path, old, new)
         is_source_folder = any(isinstance(node, Directory) and node.holds_code for node in nodes)
-        if state.difference or not (path in parents or is_source_folder):
+        is_project_link = any(isinstance(node, Symlink) and node.permanent for node in nodes)
+        if state.difference or not (path in parents or is_source_folder or is_project_link):
             rank = min(ranks.get(node, len(ranks)) for node in nodes)
             rows.append(((not any(node in first for node in nodes), not state.difference, rank, new is None, path), state))
     return [state for _, state in sorted(rows, key=lambda row: row[0])]

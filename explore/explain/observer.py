@@ -33,6 +33,7 @@ WRITES = ("write", "append", "truncate", "store")
 _READS = ("read", "list", "exists")
 _CALLS = {"append": "write", "remove": "unlink", "fsync_directory": "fsync", "list": "listdir", "exists": "stat", "store": "mmap store"}
 _ENTRANCES = (SimDisk.at_once.__code__, SimDisk._begin.__code__)
+_SQLITE_HEADER = b"SQLite format 3\0"
 _MAPPED = 1 << 16
 """The largest mapped file that is copied before each store, in bytes.  The offset of a store is not known."""
 
@@ -48,6 +49,7 @@ class ObservedDiskOperation:
         length: The size of that file before the operation.
         replaced: The bytes from `offset` on that it overwrote or cut off, or None if they are not known.
         change: The change of names that it made.
+        is_step: Whether a real process made the call, so that its source line and its data are not known.
         by_sqlite: Whether SQLite made the call, so that the program cannot add a sync itself.
     """
 
@@ -61,6 +63,7 @@ class ObservedDiskOperation:
     length: int = 0
     replaced: bytes | None = b""
     change: JournalEntry | None = None
+    is_step: bool = False
     by_sqlite: bool = field(default_factory=lambda: any("/sim/sqlite/" in frame.f_code.co_filename for frame in calling_frames()))
 
     @property
@@ -144,7 +147,9 @@ class CrashObserver(Observer):
         if event.kind == "disk":
             if event.detail["operation"] not in _READS:
                 self._attach_change(machine)
-                if (operation := self._current_operation(machine, event.index)) is not None:
+                if machine.processes is not None:
+                    self._operations[machine.name].append(_describe_step(machine, event))
+                elif (operation := self._current_operation(machine, event.index)) is not None:
                     self._operations[machine.name].append(operation)
         elif event.kind == "kill":
             self._after_crash(machine, self._add_crash(machine, "kill"))
@@ -185,8 +190,14 @@ class CrashObserver(Observer):
             for change in reversed(machine.disk.journal.changes):
                 if change.boundary < last.boundary:
                     break
-                if change.boundary == last.boundary and change.operation != "close":
+                if change.boundary != last.boundary or change.operation == "close":
+                    continue
+                if not last.is_step:
                     last.change, last.node = change, change.node
+                elif change.entries and last.change is None:  # a step names only the target of a rename
+                    paths = [directory.path(name) for directory, name in change.entries]
+                    if paths[-1] == last.call.path:
+                        last.change, last.node, last.call = change, change.node, DiskCall(last.call.call, " -> ".join(paths), None)
 
     def _add_crash(self, machine: Machine, kind: str) -> ObservedCrash:
         world, name, files = cast("World", machine.world), machine.name, machine.files
@@ -234,6 +245,19 @@ class CrashObserver(Observer):
         for operation in crash.operations:
             if operation.boundary == edit.file and isinstance(operation.node, Inode):
                 _replace_file(machine.disk, operation.node, edit.content)
+
+
+def _describe_step(machine: Machine, event: TraceEvent) -> ObservedDiskOperation:
+    """Return the disk operation that a real process is about to make."""
+    name, path = str(event.detail["operation"]), str(event.detail["path"]).removeprefix("/")
+    call = DiskCall("open(O_CREAT)" if name == "create" else _CALLS.get(name, name), path, None)
+    operation = ObservedDiskOperation(name, call, event.index, machine.disk_operations, machine.incarnation, replaced=None, is_step=True)
+    disk = machine.disk
+    if name in (*WRITES, "fsync") and disk.exists(path):
+        operation.node = disk.file(path)
+    database = path.removesuffix("-journal").removesuffix("-wal")
+    operation.by_sqlite = disk.exists(database) and disk.file(database).cached.startswith(_SQLITE_HEADER)
+    return operation
 
 
 def _replace_file(disk: DiskImage, inode: Inode, content: bytes | None) -> None:

@@ -50,7 +50,7 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
 
     Paths are relative to `folder`.  `driver` identifies the thread that drives the world.
     """
-    if machine.world.running is not machine:
+    if machine.world.running is not machine or machine.processes is not None:
         return None
     stack = running_stack()
     frames = [*_waiting_frames(machine, driver), *(entry.frame for entry in (stack.entries if stack else ()))]

@@ -117,6 +117,8 @@ class Shadow:
         self.begin_operation()
         disk.sync_all()
         earlier = dict(walk(disk.root))
+        for node in earlier.values():
+            node.links = 0
         disk.root.entries, disk.root.durable = {}, {}
         self.register(self.root.stat(), disk.root)
         self._load_directory(disk.root, self.root, set())
@@ -125,6 +127,7 @@ class Shadow:
             self._inherit(node, earlier.get(path))
 
     def _load_directory(self, directory: Directory, folder: Path, loaded: set[Node]) -> None:
+        directory.explicit = False  # reports list only the folders that a program has made
         directory.temporary = directory.path() in TEMPORARY
         os.utime(folder)  # folders are reused, and the library asks only about inodes that have changed in this run
         with accessible(folder):

@@ -8,6 +8,7 @@ import pytest
 from process_runs import declare, play, printed
 
 from killpoint import Boundary, Inject, Session, app, faults
+from killpoint.explore.explain.crashes import explain_crashes
 from killpoint.sim.base.decisions import CodeUse
 
 pytestmark = pytest.mark.slow
@@ -171,6 +172,20 @@ def test_the_simulator_knows_whether_anything_is_unsynced(create, source, expect
     has_unsynced = session.world.targeting.has_unsynced(session.world.machines["a"])
     session.finish()
     assert has_unsynced == expected
+
+
+@pytest.mark.parametrize(
+    ("source", "check", "fix"),
+    [
+        (SAVES["no sync of the folder"][0], "assert read('f') == 'new'", "fsync the directory that holds srv/host/data/f"),
+        (SAVES["no sync of the file"][0], "assert read('f') == 'new'", "fsync srv/host/data/t between the write and the rename"),
+        ("sqlite3.connect('db').execute('CREATE TABLE t (n)')", "sqlite3.connect('db').execute('SELECT n FROM t')", "synchronous = EXTRA"),
+    ],
+)
+def test_the_report_names_the_missing_sync(create, source, check, fix):
+    hosts = {"a": create(f"{source}; print('saved', flush=True)", check)}
+    (suggestion,) = explain_crashes(play(hosts, cut()), declare(hosts)).suggestions
+    assert fix in suggestion.fix
 
 
 def test_the_files_of_a_static_executable_survive_and_the_run_says_so(create, tmp_path):
