@@ -128,6 +128,8 @@ def _find_counterparts(inputs: Sequence[Input], moves: Mapping[str, str]) -> lis
     """
     found = []
     for each in inputs:
+        if not each.is_listed and any(_is_inside(root, each.path) for root in moves):  # `realpath` visits the folders above a root
+            continue
         likely, *others = dict.fromkeys(_list_places(each.path, moves))
         if likely == each.path and each.is_current():
             found.append(each)

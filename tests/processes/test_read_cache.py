@@ -2,7 +2,9 @@
 
 import os
 import shutil
+import sys
 from math import inf
+from pathlib import Path
 
 import pytest
 
@@ -30,7 +32,7 @@ def open_cache(project):
 
 
 def store(project, content=b"", began=inf):
-    paths = project / "main.py", project / "missing", project / "current", project.parent / "rows"
+    paths = project / "main.py", project / "missing", project / "current", project.parent / "rows", *Path(sys.prefix).parents
     inputs = read_inputs([(f"{project}/steps", True), *((str(path), False) for path in paths)])
     open_cache(project).store(Entry([f"{project}/main.py"], {"table": content}, inputs), began)
 

@@ -91,7 +91,9 @@ def test_a_bad_setting_or_a_wrapped_program_is_an_error():
 
 def test_a_server_that_does_not_follow_the_clock_is_refused(monkeypatch):
     set_time = Lockstep.set_time
-    monkeypatch.setattr(Lockstep, "set_time", lambda server, wall, monotonic, **options: set_time(server, wall + 10**11, monotonic, **options))
+    monkeypatch.setattr(
+        Lockstep, "set_time", lambda server, wall, monotonic, **options: set_time(server, wall + 10**11, monotonic, **options)
+    )
     with pytest.raises(servers.ServerError, match="does not follow the virtual clock"):
         _check_clock.__wrapped__(servers.redis().find_executable())
 

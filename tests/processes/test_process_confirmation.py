@@ -1,0 +1,39 @@
+"""The fresh process that confirms a failure sees what the search has seen."""
+
+import os
+import subprocess
+import sys
+
+import pytest
+
+pytestmark = pytest.mark.slow
+
+SCENARIO = """
+import shop
+from killpoint import Scenario, app
+
+class Broken(Scenario):
+    hosts = {"a": app("python", args=["-c", shop.PROGRAM], process=True)}
+    run_for = 0.5
+"""
+SEND_ADDRESSES = """
+import importlib.util, socket
+importlib.util.find_spec("a_missing_plugin")
+objects = [bytes(size) for size in range(8, 200, 8)]
+server = socket.create_server(("", 80))
+socket.create_connection(("a", 80)).sendall(repr([*map(id, objects)]).encode())
+server.accept()[0].recv(1)
+raise KeyError
+"""
+
+
+def test_neither_a_new_output_folder_nor_a_local_copy_of_a_package_changes_the_replay(tmp_path):
+    files = {"site/shop.py": f"PROGRAM = {SEND_ADDRESSES!r}", "checkout/shop.py": "PROGRAM = ''", "checkout/tests/broken.py": SCENARIO}
+    for name, text in files.items():
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).write_text(text)
+    env = {**os.environ, "PYTHONPATH": str(tmp_path / "site"), "PYTHONSAFEPATH": "", "KILLPOINT_SHRINKING": "0"}
+    command = [sys.executable, "-P", "-m", "killpoint", "explore", "tests/broken.py:Broken", "--examples=1", "--jobs=1"]
+    ended = subprocess.run(command, cwd=tmp_path / "checkout", env=env, capture_output=True, text=True, check=False)
+    assert "KeyError" in ended.stdout
+    assert ", confirmed in a fresh process" in ended.stdout
