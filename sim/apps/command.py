@@ -26,7 +26,7 @@ __all__ = ["GUEST", "Command"]
 
 GUEST = Path(__file__).resolve().parents[1] / "processes" / "guest"
 
-_INHERITED = ("PYTHONDONTWRITEBYTECODE", "PYTHONPYCACHEPREFIX", "PYTHONHOME")
+_INHERITED = ("PYTHONPYCACHEPREFIX", "PYTHONHOME")
 _LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis", "__pycache__", ".mypy_cache", ".ruff_cache")
 """Entries of the project that come and go, so that a host must not see them."""
 _ABOVE_HOME = str(Path(HOME).parent)
@@ -92,7 +92,7 @@ class Command:
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
         env |= {"GRPC_DNS_RESOLVER": "native"}  # the default resolver would ask a name server
         env |= {name: os.environ[name] for name in _INHERITED if name in os.environ}
-        return env | dict(self.env) | {"PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
+        return env | dict(self.env) | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
 
     def list_visible(self) -> dict[str, Path]:
         """Return the real entries that the working directory and its parent show, by relative path."""

@@ -81,7 +81,7 @@ class ProcessApp(ProcessProgram):
         self._zygotes[name]()
 
     def _find_preload(self, name: str, servers: Mapping[str, Any], loop: str) -> Preload:
-        cache = self.command.open_cache(("imports/2", name, loop, [f"{host} {program}" for host, program in servers.items()]))
+        cache = self.command.open_cache(("imports/3", name, loop, [f"{host} {program}" for host, program in servers.items()]))
         entry = cache.load()
         if entry is not None:
             with suppress(msgspec.ValidationError):

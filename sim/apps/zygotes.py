@@ -5,7 +5,11 @@ from __future__ import annotations
 import json
 import sys
 import tempfile
-from collections.abc import Mapping
+import warnings
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from importlib.machinery import SourceFileLoader
+from importlib.util import cache_from_source
 from pathlib import Path
 
 import msgspec
@@ -64,6 +68,7 @@ def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], No
     searches = (text.rpartition(" ") for kind, text in notes if kind == "library")
     libraries = {name: found or None for name, _, found in searches}
     preload = Preload(tuple(origins), origins, _list_variables(command, notes), changed, libraries, sources, installed, executes_python)
+    _cache_bytecode(installed.values())
     while True:
         output = _start(command, loop, preload, learns=False, is_trial=True).early_output or ""
         try:
@@ -94,6 +99,7 @@ def start_zygote(command: Command, loop: str, preload: Preload, *, learns: bool 
     Raises:
         ServerError: Python does not start.
     """
+    _cache_bytecode([*map(str, GUEST.iterdir()), *preload.installed.values()])
     server = _start(command, loop, preload, learns=learns, is_trial=False)
     if server.early_output is None:
         return server
@@ -104,12 +110,27 @@ def start_zygote(command: Command, loop: str, preload: Preload, *, learns: bool 
     )
 
 
+def _cache_bytecode(files: Iterable[str]) -> None:
+    """Write the missing bytecode of source files, because neither a zygote nor a host may.  This executes none of them."""
+    if sys.dont_write_bytecode:
+        return
+    with warnings.catch_warnings(action="ignore"):
+        for file in files:
+            if not file.endswith(".py"):
+                continue
+            cached = Path(cache_from_source(file))
+            with suppress(OSError, SyntaxError, ValueError):  # the host gets the error
+                if not cached.exists() or cached.stat().st_mtime <= Path(file).stat().st_mtime:
+                    SourceFileLoader("module", file).get_code("module")
+
+
 def _start(command: Command, loop: str, preload: Preload, *, learns: bool, is_trial: bool) -> ForkServer:
     target, imported = command.target, set(preload.modules)
     settings = msgspec.structs.asdict(preload) | {"target": command.entry_point, "loop": loop, "learns": learns, "is_trial": is_trial}
     settings["installed"] = [file for name, file in preload.installed.items() if name not in imported and file.endswith(".py")]
     settings["argv"] = [str(target).partition(":")[0], *command.args]
     settings["path"] = str(target.parent) if isinstance(target, Path) else HOME
+    settings["own_paths"] = [HOME, *(path for path in command.files if path.startswith("/"))]
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="killpoint-") as file:
         json.dump(settings, file)
         file.flush()

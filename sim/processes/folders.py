@@ -23,7 +23,7 @@ from .errors import ServerError
 from .protocol import HOME, SKELETON_MODE
 from .real_files import remove_tree
 
-__all__ = ["DataFolder", "Snapshot", "acquire_folder", "find_server_user", "index_folder"]
+__all__ = ["DataFolder", "Snapshot", "acquire_folder", "find_folders_root", "find_server_user", "index_folder"]
 
 _NOBODY = 65534
 _MEMORY = Path("/dev/shm")  # noqa: S108  # only the parent of a private folder
@@ -210,6 +210,11 @@ def acquire_folder(kind: str, *, for_server: bool = True) -> DataFolder:
     if pools[kind]:
         return pools[kind].pop()
     return DataFolder(Path(tempfile.mkdtemp(dir=root)).resolve(), pools[kind], for_server=for_server)
+
+
+def find_folders_root() -> Path:
+    """Return the temporary folder that contains the folders of all hosts of this process."""
+    return _create_root(os.getpid())[0]
 
 
 @cache

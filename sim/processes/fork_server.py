@@ -26,7 +26,7 @@ from weakref import finalize
 from ..base.c_library import build_library
 from ..devices.clock import EPOCH
 from .errors import ServerError
-from .folders import find_server_user
+from .folders import find_folders_root, find_server_user
 from .protocol import Flag
 
 __all__ = ["ForkServer", "HostGroup", "build_preload", "find_fork_server", "run_tool"]
@@ -130,10 +130,13 @@ class ForkServer:
         self._control.setblocking(True)  # whatever the default timeout is
         self._unanswered = 1
         with tempfile.TemporaryFile() as output:
-            try:
-                process, lifeline = _launch(command, env, Path("/"), output, {"LOCKSTEP_CONTROL": theirs.fileno()})
-            finally:
-                theirs.close()
+            with ExitStack() as passed:
+                passed.callback(theirs.close)
+                descriptors = {"LOCKSTEP_CONTROL": theirs.fileno()}
+                if is_app:
+                    folders = descriptors["LOCKSTEP_FOLDERS"] = os.open(find_folders_root(), os.O_PATH)
+                    passed.callback(os.close, folders)
+                process, lifeline = _launch(command, env, Path("/"), output, descriptors)
             self._process = process
             finalize(self, self._control.close)
             self.close = finalize(self, _stop, os.getpid(), process, lifeline)

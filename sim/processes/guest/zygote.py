@@ -2,10 +2,12 @@
 
 The argument is the path of a JSON file that `apps/zygotes.py` has written.
 
-A module is imported before the fork only if its import touches nothing that differs between starts: the clock, entropy, the process id, the
-host's name and files, sockets, threads, or an environment variable that the app has changed by then.  The preloaded library counts most of
-those.  If a module does, or fails, or needs one that is left out, this process prints the names of the others and ends.  The caller then
-tries again with them.
+A module is imported before the fork only if its import touches nothing but code.  A touch is a use of the clock, entropy, the process id,
+the host's name, another file, a socket or a thread, or of an environment variable that the app has changed by then.  Output is a touch too,
+and so is a change of the environment or of a signal handler.  The preloaded library counts most touches.
+
+If a module touches something, or fails, or needs one that is left out, this process prints the names of the others and ends.  The caller
+then tries again with them.  This process is confined like a host, so such an attempt changes nothing.
 """
 
 from __future__ import annotations
@@ -24,14 +26,21 @@ from contextlib import ExitStack, suppress
 from functools import partial, reduce
 from importlib.machinery import ModuleSpec, SourceFileLoader
 from types import CodeType, FrameType
-from typing import Any
+from typing import TYPE_CHECKING, Any
+
+if TYPE_CHECKING or __package__:
+    from .killpoint_code_paths import CodePaths
+    from .killpoint_errors import note_uncaught
+else:
+    from killpoint_code_paths import CodePaths
+    from killpoint_errors import note_uncaught
 
 _library = ctypes.PyDLL(None)
 _hooks: Any = sys.modules.get("sitecustomize")
+_signal: Any = importlib.import_module("_signal")
 _bootstrap: Any = sys.modules["_frozen_importlib"]
 
 _HARMLESS = {
-    "babel.localtime": "looks for a file that is named like the time zone",
     "billiard.process": "draws a key that `_renew_state` replaces",
     "dateutil.parser._parser": "reads the current year",
     "opentelemetry.": "draws keys that never leave the process",
@@ -39,7 +48,9 @@ _HARMLESS = {
     "rich.style": "draws the first id for links in a terminal",
     "urllib3.util.connection": "tests for IPv6, which `_renew_state` repeats",
 }
-"""The prefixes of modules whose touches cannot matter.  Popular packages import them, and would otherwise be left out with them."""
+"""The prefixes of modules whose counted touches cannot matter.  Popular packages import them, and would otherwise be left out with them."""
+_TIME_ZONE_PROBE = "UTC"
+"""Libraries test whether the value of `TZ` names a file."""
 
 
 class _LeftOutError(BaseException):
@@ -50,8 +61,21 @@ def _is_standard(module: str) -> bool:
     return module.partition(".")[0] in sys.stdlib_module_names
 
 
+def _read_process_state() -> object:
+    """Return the state that must change at the moment at which the app imports a module, and not before."""
+    handlers = list(map(_signal.getsignal, range(1, _signal.NSIG)))
+    printed = os.lseek(1, 0, os.SEEK_CUR)
+    return handlers, printed, dict(vars(os.environ)["_data"])
+
+
+def _restore_spec(module: Any, spec: ModuleSpec) -> None:
+    """Give a spec to a module that has replaced itself in `sys.modules`.  `find_spec` and `runpy` would raise for it."""
+    if getattr(module, "__spec__", None) is None:
+        module.__spec__ = spec
+
+
 class _Preloader:
-    """Imports modules.  The arguments are the fields of `Preload` in `apps/zygotes.py`.
+    """Imports modules.  The arguments besides `code` are the fields of `Preload` in `apps/zygotes.py`.
 
     Attributes:
         generators: The generators that were seeded with entropy, and the state of each after its latest known use.
@@ -63,6 +87,7 @@ class _Preloader:
         variables: Collection[str],
         changed: Mapping[str, Collection[str]],
         libraries: Mapping[str, str | None],
+        code: CodePaths,
     ) -> None:
         self.is_clean = True
         self.left_out: dict[str, None] = {}
@@ -71,10 +96,12 @@ class _Preloader:
         self._variables = variables
         self._changed = changed
         self._libraries = libraries
+        self._code = code
+        _library.lockstep_take_paths.restype = ctypes.c_char_p
         self._urandom = os.urandom
         self._importing: list[str] = []
         self._misled: set[str] = set()
-        """The modules that have read an environment variable whose value differs in a host."""
+        """The modules that have read a variable or a file that may differ in a host, or have changed the process."""
         self._correction = 0
         """The touches that the library cannot see, minus the harmless ones that it has counted."""
         self._by_children = 0
@@ -87,6 +114,18 @@ class _Preloader:
                 self._correction += 1
         descriptors = len(os.listdir("/proc/self/fd"))  # noqa: PTH208
         return int(_library.lockstep_count_touches()) + self._correction + descriptors
+
+    def _blame_importer(self) -> None:
+        """Mark the innermost module that is being imported."""
+        self._misled.update(self._importing[-1:])
+
+    def _check_paths(self) -> None:
+        """Check the paths that have been used since the previous call."""
+        for line in os.fsdecode(_library.lockstep_take_paths()).splitlines():
+            kind, _, path = line.partition(" ")
+            if path != _TIME_ZONE_PROBE and not self._code.covers(path, is_listed=kind == "list"):
+                self._blame_importer()
+        _library.lockstep_take_paths()  # those of the check itself
 
     def _draw_entropy(self, size: int) -> bytes:
         """Stand in for `os.urandom`.  A harmless module stays harmless when another one calls it during an import."""
@@ -107,6 +146,22 @@ class _Preloader:
         for name in ("monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "clock_gettime", "clock_gettime_ns"):
             setattr(time, name, partial(count_and_call, getattr(time, name)))
 
+    def watch_host_name(self) -> None:
+        """Count the readings of the host's name through `uname`, but not the common questions about the system.  See `watch_clocks`."""
+
+        def count_and_read(read: Any, result: object) -> object:
+            self._blame_importer()
+            return read(result)
+
+        platform: Any = importlib.import_module("platform")
+        for kind, name in ((os.uname_result, "nodename"), (platform.uname_result, "node")):
+            setattr(kind, name, property(partial(count_and_read, getattr(kind, name).__get__)))
+
+            def read_item(result: tuple[str, ...], index: Any, name: str = name, read: Any = kind.__getitem__) -> object:
+                return getattr(result, name) if index == 1 else read(result, index)
+
+            kind.__getitem__ = read_item  # type: ignore[method-assign, assignment, unused-ignore]
+
     def _load(self, spec: ModuleSpec, load: Any) -> object:
         is_standard = _is_standard(spec.name)
         is_known = self._origins.get(spec.name) == (spec.origin or "")
@@ -114,16 +169,23 @@ class _Preloader:
             self.is_clean = False
             raise _LeftOutError
         before, outer, self._by_children = self._count_touches(), self._by_children, 0
+        state = _read_process_state()
+        self._check_paths()
         self._importing.append(spec.name)
+        failure = None
         try:
             module = load(spec)
+            _restore_spec(module, spec)
             self._prepare(spec.name, module)
-        except ImportError:
-            raise  # the importer may expect it
+        except ImportError as error:
+            failure = error  # the importer may expect it
         except BaseException:  # noqa: BLE001  # each start imports it, and gets the error there
             self._leave_out(spec.name)
             raise _LeftOutError from None
         finally:
+            self._check_paths()
+            if _read_process_state() != state:
+                self._blame_importer()
             self._importing.pop()
             total = self._count_touches() - before
             own, self._by_children = total - self._by_children, outer + total
@@ -131,6 +193,8 @@ class _Preloader:
         if not is_standard and (has_touched or spec.name in self._misled):  # `_renew_state` repairs the standard library
             self._leave_out(spec.name)
             raise _LeftOutError
+        if failure is not None:
+            raise failure
         return module
 
     def _prepare(self, name: str, module: Any) -> None:
@@ -153,12 +217,17 @@ class _Preloader:
     def run(self, names: Sequence[str]) -> list[str]:
         """Import the modules, and return the names of those that are loaded."""
         load, read, seed = _bootstrap._load_unlocked, type(os.environ).__getitem__, random.Random.seed
+        list_names = type(os.environ).__iter__
 
         def note_and_read(variables: Any, name: Any) -> Any:
             for module in self._importing[-1:]:
                 if name in self._variables or name in self._changed.get(module, ()):
                     self._misled.add(module)
             return read(variables, name)
+
+        def note_and_list(variables: Any) -> Any:
+            self._blame_importer()
+            return list_names(variables)
 
         def seed_later(generator: random.Random, a: Any = None, version: int = 2) -> None:
             """Leave the entropy to `_renew_state`.  Only a number that is drawn before then is a touch."""
@@ -170,6 +239,7 @@ class _Preloader:
         hooks = [
             (_bootstrap, "_load_unlocked", lambda spec: self._load(spec, load)),
             (type(os.environ), "__getitem__", note_and_read),
+            (type(os.environ), "__iter__", note_and_list),
             (random.Random, "seed", seed_later),
             (os, "urandom", self._draw_entropy),
         ]
@@ -220,7 +290,6 @@ def _read_entry_points() -> None:
 def _renew_state(generators: Iterable[random.Random]) -> None:
     """Give the modules the state that they would have computed in this process."""
     modules: Mapping[str, Any] = sys.modules
-    sys.dont_write_bytecode = True
     for generator in generators:
         random.Random.seed(generator)
     with suppress(KeyError, AttributeError):
@@ -266,9 +335,11 @@ def main() -> None:
         settings = json.load(file)
     sys.argv = settings["argv"]
     del sys.path[0]
-    preloader = _Preloader(settings["origins"], settings["variables"], settings["changed"], settings["libraries"])
+    code = CodePaths(settings["own_paths"])
+    preloader = _Preloader(settings["origins"], settings["variables"], settings["changed"], settings["libraries"], code)
     if settings["is_trial"]:
         preloader.watch_clocks()
+        preloader.watch_host_name()
     loaded = preloader.run(settings["modules"])
     is_complete = preloader.is_clean and loaded == settings["modules"]
     if is_complete:
@@ -282,7 +353,6 @@ def main() -> None:
     sys.modules.pop("python_command", None)
     modules = frozenset(loaded)
     generators = [generator for generator, _ in preloader.generators]
-    os.environ["PYTHONDONTWRITEBYTECODE"] = "1"
     gc.collect()
     gc.freeze()  # a collection in a fork would copy every page
     is_successor = _library.lockstep_serve(commands is not None)
@@ -301,7 +371,7 @@ def main() -> None:
     try:
         status: Any = _run_target(settings["target"], settings["loop"])
     except BaseException as error:
-        sys.modules["killpoint_errors"].note_uncaught(error)
+        note_uncaught(error)
         raise
     sys.exit(status)
 

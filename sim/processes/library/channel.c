@@ -59,6 +59,7 @@ int64_t ask(enum report kind, int64_t first, int64_t second) {
 
 /* Write a record for notes.py. */
 void note(const char *kind, const char *text) {
+    touches++;
     if (!is_attached()) return;
     int error = errno;
     char record[PATH_MAX];

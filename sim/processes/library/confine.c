@@ -44,8 +44,8 @@ void forbid_calls(void) {
     prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter);
 }
 
-/* Allow writes only in the host's folder, and signals only to its processes.  Version 1 would also refuse moves between folders. */
-void confine_files(void) {
+/* Allow writes only below a folder, and signals only to descendants.  Version 1 would also refuse moves between folders. */
+void confine_files(int folder) {
     long version = sys(CREATE_RULESET, NULL, 0, QUERY_VERSION);
     if (version < 2) return;
     struct ruleset handled = {.files = WRITE_FILE | REMOVE_AND_MAKE | REFER};
@@ -53,7 +53,7 @@ void confine_files(void) {
     if (version >= 6) handled.scopes = SCOPE_ABSTRACT_SOCKETS | SCOPE_SIGNALS;
     int rules = sys(CREATE_RULESET, &handled, sizeof handled, 0);
     int null = sys(SYS_openat, AT_FDCWD, "/dev/null", O_PATH);
-    struct rule own = {handled.files, ROOT_FD}, discard = {handled.files & (WRITE_FILE | TRUNCATE), null};
+    struct rule own = {handled.files, folder}, discard = {handled.files & (WRITE_FILE | TRUNCATE), null};
     if (sys(ADD_RULE, rules, PATH_BENEATH, &own, 0) || sys(ADD_RULE, rules, PATH_BENEATH, &discard, 0) || sys(RESTRICT_SELF, rules, 0)) {
         perror("cannot confine the host with Landlock");
         _exit(1);

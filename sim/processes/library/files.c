@@ -93,7 +93,7 @@ ALIAS(__realpath_chk, realpath);
 
 /* A zygote shows the working directory that all its hosts will have. */
 char *getcwd(char *buffer, size_t size) {
-    if (!is_attached() && is_app() && buffer && size >= sizeof HOME_PATH) return strcpy(buffer, HOME_PATH);
+    if (is_zygote() && buffer && size >= sizeof HOME_PATH) return strcpy(buffer, HOME_PATH);
     char *result = REAL(getcwd)(buffer, size);
     if (result) hide_root(result);
     return result;

@@ -128,6 +128,7 @@ static inline int fail(int error) { errno = error; return -1; }
 static inline int is_attached(void) { return shared->count > 0; }
 static inline int is_scheduled(void) { return thread.channel > 0; }
 static inline int is_app(void) { return shared->flags & IS_APP; }
+static inline int is_zygote(void) { return is_app() && !is_attached(); }
 static inline int starts_with(const char *text, const char *prefix) { return strncmp(text, prefix, strlen(prefix)) == 0; }
 
 /* syscalls.c */
@@ -253,7 +254,7 @@ int locate_socket(const struct sockaddr **address, socklen_t *size, struct socka
 
 /* confine.c */
 void forbid_calls(void);
-void confine_files(void);
+void confine_files(int folder);
 
 /* postgres.c */
 void hook_postgres(void);

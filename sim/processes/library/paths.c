@@ -38,8 +38,25 @@ static const char *locate_in_proc(const char *path, char *buffer) {
     return buffer;
 }
 
+/* The paths that a zygote has used, as lines of a kind and a path.  zygote.py decides whether they are code. */
+static char used_paths[1 << 20];
+static size_t used_size;
+
+static void remember_path(const char *kind, const char *path) {
+    if (used_size + strlen(kind) + strlen(path) + sizeof " \n" > sizeof used_paths) touches++;
+    else used_size += sprintf(used_paths + used_size, "%s %s\n", kind, path);
+}
+
+/* Return the lines since the previous call. */
+const char *lockstep_take_paths(void) {
+    used_paths[used_size] = 0;
+    used_size = 0;
+    return used_paths;
+}
+
 /* Report an absolute path on which the result of a cached command depends. */
 void note_read(const char *kind, const char *path) {
+    if (is_zygote()) remember_path(kind, path);
     if (!(shared->flags & NOTES_READS)) return;
     char absolute[2 * PATH_MAX] = "";
     if (*path != '/' && sys(SYS_getcwd, absolute, PATH_MAX) > 0) strcat(absolute, "/");
@@ -50,11 +67,8 @@ void note_read(const char *kind, const char *path) {
 /* Return the path for the kernel.  It may be in `buffer`, which has PATH_MAX bytes. */
 const char *locate(const char *path, char *buffer) {
     if (!path || !*path) return path;
-    if (!is_attached()) {
-        touches += *path != '/' || starts_with(path, HOME_PATH);
-        return path;
-    }
     note_read("path", path);
+    if (!is_attached()) return path;
     if (*path != '/' || strlen(path) + sizeof ROOT_PATH > PATH_MAX) return path;
     if (starts_with(path, "/proc/")) return locate_in_proc(path, buffer);
     int error = errno, is_redirected = leads_to_host(path, buffer);
@@ -99,7 +113,6 @@ int is_own(int folder, const char *path, enum access access) {
 /* Return -1 and report the path if an app may not make the call.  Landlock alone guards a server, which opens many files. */
 int refuse_write(int folder, const char *path, enum access access) {
     if (!is_app()) return 0;
-    if (!is_attached() && path && (strstr(path, "/__pycache__") || strstr(path, ".pyc") || access == CREATES)) return 0; /* Python's cache */
     if (is_own(folder, path, access)) return 0;
     touches++;
     note("write", !path ? "an open file" : path + (starts_with(path, ROOT_PATH) ? strlen(ROOT_PATH) : 0));

@@ -67,6 +67,10 @@ int socket(int family, int type, int protocol) {
 int locate_socket(const struct sockaddr **address, socklen_t *size, struct sockaddr_storage *buffer) {
     size_t offset = offsetof(struct sockaddr_un, sun_path);
     struct sockaddr_un given = {0}, *located = (struct sockaddr_un *)buffer;
+    if (is_zygote() && *size > offset) {
+        touches++;
+        return fail(ENOENT);
+    }
     if (!is_attached() || *size <= offset || *size > sizeof given || (*address)->sa_family != AF_UNIX) return 0;
     memcpy(&given, *address, *size);
     char name[sizeof given.sun_path + 16] = "", room[PATH_MAX];

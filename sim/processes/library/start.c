@@ -64,7 +64,7 @@ static int attach(const struct request *request, const int *passed, int keeps_sp
     shared->processes[shared->count++] = (struct process){.real = sys(SYS_getpid), .parent = -1, .alarm = NEVER};
     if (sys(SYS_readlinkat, AT_FDCWD, ROOT_PATH, shared->root, sizeof shared->root - 1) < 0) abort_start("cannot read /proc");
     if (sys(SYS_chdir, ROOT_PATH HOME_PATH)) abort_start("cannot enter the host's folder");
-    confine_files();
+    confine_files(ROOT_FD);
     if (keeps_spare && start_spare()) return 1;
     thread = (struct thread){.channel = reserve(passed[CHANNEL]), .poller = reserve(passed[POLLER]), .is_main = 1};
     block_signals();
@@ -154,9 +154,14 @@ __attribute__((constructor)) static void start(int count, char **arguments) {
     move_descriptor(read_number("LOCKSTEP_LIBRARY"), LIBRARY_FD);
     move_descriptor(read_number("LOCKSTEP_LIFELINE"), LIFELINE_FD);
     detached.flags = read_number("LOCKSTEP_FLAGS");
+    int folders = read_number("LOCKSTEP_FOLDERS");
     while (take_variable("LOCKSTEP_") || take_variable("LD_PRELOAD=")) {}
     forbid_calls();
-    if (is_app()) return; /* zygote.py calls lockstep_serve after its imports */
+    if (is_app()) {
+        confine_files(folders); /* hosts inherit this limit, so it must leave them their folders */
+        sys(SYS_close, folders);
+        return; /* zygote.py calls lockstep_serve after its imports */
+    }
     hook_postgres();
     lockstep_serve(0);
 }
