@@ -7,7 +7,7 @@ from ...sim.execution import list_readers, list_spelling_warnings
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
 
-__all__ = ["preflight_warnings"]
+__all__ = ["list_guard_warnings", "preflight_warnings"]
 
 ALONE = {
     "disk-swap": "there is no other disk to swap with; use disk-loss to give the host an empty disk",
@@ -16,14 +16,20 @@ ALONE = {
 """The fault kinds that need a second host, each with an explanation that suggests alternatives."""
 
 
+def list_guard_warnings(scenario: type[Scenario]) -> tuple[str, ...]:
+    """Return a warning for each guard that the kernel lacks, if the scenario has an app with real processes."""
+    if any(program.is_app for _, program in find_process_hosts(scenario)):
+        return list_missing_guards()
+    return ()
+
+
 def preflight_warnings(scenario: type[Scenario]) -> list[str]:
     """Return a warning for a likely misspelling, a fault kind that cannot be injected, and `Progress` without a final operation."""
     lines = list_spelling_warnings(scenario)
     if len(scenario.hosts) == 1:
         kinds = dict.fromkeys(scenario.faults.names())
         lines += [f"{kind} cannot be injected, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
-    if any(program.is_app for _, program in find_process_hosts(scenario)):
-        lines += list_missing_guards()
+    lines += list_guard_warnings(scenario)
     servers = [name for name, _ in find_process_hosts(scenario) if name in scenario.hosts]
     refused = list_refused_kinds(scenario.faults)
     if servers and refused:

@@ -22,6 +22,7 @@ from ..sim.record import Record
 from ..sim.runtime import NO_REFUSAL
 from .config import NO_SETTINGS, Config, configure
 from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError, UntestedError
+from .guard_warnings import warn_about_guards
 from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
 from .progress import Progress
@@ -49,6 +50,7 @@ class MachineTestCase(unittest.TestCase):
         kind, options = self.killpoint_machine, current()
         refuse_misplaced_checks(type(self), "the TestCase", kind.scenario)
         config = configure(kind, self.settings, options)
+        warn_about_guards(kind.scenario)
         with monitor_checks(CheckTimer(options.tell, limit=check_time_limit())):
             failed = _run_test(kind, config)
         if failed is not None:

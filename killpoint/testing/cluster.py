@@ -35,6 +35,7 @@ from ..sim.scenario import Failed, Scenario, ScenarioError, Unique, Unknown
 from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Call, Inject, Noise, Schedule, Trigger
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
+from .guard_warnings import warn_about_guards
 from .script_gaps import warn_about_gaps
 from .scripts import is_final_attempt, save_script, script_path
 
@@ -144,6 +145,7 @@ class Cluster:
         if not (isinstance(scenario, type) and issubclass(scenario, Scenario)):
             raise ScenarioError(f"Cluster takes a Scenario class, not {scenario!r}")
         reference, limit = _reference(scenario, Path.cwd()), budget or UNLIMITED
+        warn_about_guards(scenario)
         session = Session(
             scenario,
             seed=seed,

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import unittest
+import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -20,6 +21,7 @@ __all__ = [
     "UndecidedError",
     "UntestedError",
     "is_failure",
+    "warn_without_failing",
 ]
 
 
@@ -76,7 +78,16 @@ class ClusterError(AssertionError):
 
 
 class KillpointWarning(UserWarning):
-    """A Hypothesis setting cannot apply to a Killpoint test, or a script has left a property untested."""
+    """A Hypothesis setting cannot apply to a Killpoint test, a script has left a property untested, or the kernel lacks a guard."""
+
+
+def warn_without_failing(message: str) -> None:
+    """Warn without failing the test, also in a project whose warnings are errors."""
+    try:
+        warnings.warn(message, KillpointWarning, stacklevel=2)
+    except KillpointWarning:
+        with warnings.catch_warnings(action="always"):
+            warnings.warn(message, KillpointWarning, stacklevel=2)
 
 
 def is_failure(error: BaseException) -> bool:

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import time
 import unittest
-import warnings
 from collections.abc import Mapping
 from pathlib import Path
 from traceback import walk_tb
@@ -37,7 +36,8 @@ from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.runtime.watchdog import watchdog
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session
-from .errors import KillpointWarning, NotDeterministicError, PropertyFailedError, UndecidedError
+from .errors import NotDeterministicError, PropertyFailedError, UndecidedError, warn_without_failing
+from .guard_warnings import warn_about_guards
 from .leaks import finding_leaks
 from .reports import Reporter
 
@@ -125,6 +125,7 @@ class MarkedSearch:
             ScheduleError: The file of `--killpoint-replay` is not a schedule of this test.
         """
         self._scenario._private_hooks().check_nemesis(self._options.nemesis if self._explicit else None)
+        warn_about_guards(self._scenario)
         try:
             prepare_process_hosts(self._scenario)
             self._started = time.monotonic()  # loading a schema does not count
@@ -174,7 +175,7 @@ class MarkedSearch:
         if self._leaks:
             self._reporter.notes.append(f"The test {self._describe_leaks()}")
         if self._leaks and self._explicit:
-            _warn(f"{self._scenario.label()} {self._describe_leaks()}")
+            warn_without_failing(f"{self._scenario.label()} {self._describe_leaks()}")
         return None
 
     def _refuse_unmarked(self, record: Record) -> None:
@@ -367,12 +368,3 @@ def _hide_simulator(error: BaseException) -> None:
         entry = entry.tb_next
     if entry is not None:
         error.__traceback__ = entry
-
-
-def _warn(message: str) -> None:
-    """Warn without failing the test, also in a project whose warnings are errors."""
-    try:
-        warnings.warn(message, KillpointWarning, stacklevel=2)
-    except KillpointWarning:
-        with warnings.catch_warnings(action="always"):
-            warnings.warn(message, KillpointWarning, stacklevel=2)

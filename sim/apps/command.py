@@ -1,4 +1,4 @@
-"""The command of an app with real processes, and the environment in which it starts."""
+"""The description of an app of either kind: its command, its environment and its files."""
 
 from __future__ import annotations
 
@@ -11,13 +11,12 @@ import sys
 import sysconfig
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
-from fnmatch import fnmatch
 from functools import cached_property
 from importlib import metadata
 from importlib.machinery import PathFinder
 from pathlib import Path
 
-from ..interpose.filesystem.project_files import DATA_SUFFIXES, find_project
+from ..interpose.filesystem.project_files import ProjectFiles, find_project, is_hidden
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
 from .sources import find_start_folder
@@ -26,7 +25,10 @@ __all__ = ["GUEST", "Command"]
 
 GUEST = Path(__file__).resolve().parents[1] / "processes" / "guest"
 
-_INHERITED = ("PYTHONPYCACHEPREFIX", "PYTHONHOME")
+_DEFAULTS = {"HOME": "/", "LANG": "C.UTF-8", "PATH": "/usr/local/bin:/usr/bin:/bin"}
+_INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
+"""The prefixes of the real variables that every app gets."""
+_INHERITED_BY_PROCESSES = ("PYTHONPYCACHEPREFIX", "PYTHONHOME")
 _LEFTOVERS = (".killpoint", ".pytest_cache", ".hypothesis", "__pycache__", ".mypy_cache", ".ruff_cache")
 """Entries of the project that come and go, so that a host must not see them."""
 _ABOVE_HOME = str(Path(HOME).parent)
@@ -45,6 +47,7 @@ class Command:
     reload: frozenset[str]
     folder: Path
     hide: tuple[str, ...]
+    preload: bool = True
 
     @cached_property
     def digest(self) -> str:
@@ -55,10 +58,18 @@ class Command:
     @cached_property
     def folders(self) -> tuple[str, ...]:
         """The real folders whose entries the working directory shows: the one in which the app starts, and the top of its project."""
+        start = self._find_start_folder()
+        return tuple(dict.fromkeys([start, find_project(start)]))
+
+    def _find_start_folder(self) -> str:
         is_executable = isinstance(self.target, Path) and self.target.suffix not in (".py", ".sh")
         start = None if is_executable else find_start_folder(self.target)
-        start = start or str(self.folder)
-        return tuple(dict.fromkeys([start, find_project(start)]))
+        return start or str(self.folder)
+
+    @property
+    def argv(self) -> tuple[str, ...]:
+        """The initial `sys.argv`."""
+        return str(self.target).partition(":")[0], *self.args
 
     @cached_property
     def entry_point(self) -> str:
@@ -85,27 +96,36 @@ class Command:
         own = [self.folders[0], str(self.folder), *self.folders[1:]]
         return tuple(entry for entry in dict.fromkeys([*given, *own, *inherited]) if Path(entry).exists())
 
+    def merge_environment(self, of_host: Mapping[str, str]) -> dict[str, str]:
+        """Return the environment variables, given those that depend on the host.  The app's `env` overrides all others."""
+        inherited = {name: os.environ[name] for name in sorted(os.environ) if name.startswith(_INHERITED)}
+        return {**_DEFAULTS, **of_host, **inherited, **self.env}
+
     def build_environment(self) -> dict[str, str]:
-        """Return the environment variables of all hosts.  Each also gets its own `HOSTNAME`."""
-        env = {"HOME": HOME, "LANG": "C.UTF-8", "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:/usr/local/bin:/usr/bin:/bin"}
+        """Return the environment variables of real processes.  Each host adds its `HOSTNAME`."""
+        env = {"HOME": HOME, "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:{_DEFAULTS['PATH']}"}
         env |= {"TMPDIR": "/var/tmp", "PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}  # noqa: S108  # the host's own
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
         env |= {"GRPC_DNS_RESOLVER": "native"}  # the default resolver would ask a name server
-        env |= {name: os.environ[name] for name in _INHERITED if name in os.environ}
-        return env | dict(self.env) | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
+        env |= {name: os.environ[name] for name in _INHERITED_BY_PROCESSES if name in os.environ}
+        return self.merge_environment(env) | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
+
+    def create_project(self) -> ProjectFiles:
+        """Return the real files that one start sees without real processes."""
+        project = ProjectFiles(self.hide)
+        project.add_working(self._find_start_folder())
+        return project
 
     def list_visible(self) -> dict[str, Path]:
-        """Return the real entries that the working directory and its parent show, by relative path."""
+        """Return the real entries that the working directory and its parent show to real processes, by relative path."""
         found: dict[str, Path] = {}
         above = Path(self.folders[-1]).parent
         if any((above / name).exists() for name in _ABOVE_PROJECT):
             found = {f"../{entry.name}": entry for entry in sorted(above.iterdir()) if entry.name != Path(HOME).name}
         for folder in self.folders:
             for entry in sorted(Path(folder).iterdir()):
-                is_hidden = any(fnmatch(entry.name, pattern.rstrip("/")) for pattern in self.hide)
-                if not is_hidden and entry.name not in _LEFTOVERS and not entry.name.endswith(DATA_SUFFIXES):
-                    found.setdefault(entry.name, entry)
-        return found
+                found.setdefault(entry.name, entry)
+        return {name: entry for name, entry in found.items() if entry.name not in _LEFTOVERS and not is_hidden(f"/{entry.name}", self.hide)}
 
     def list_real_paths(self, path: str) -> Iterator[str]:
         """Yield the real paths that a path of the host may stand for."""

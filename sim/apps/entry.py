@@ -10,6 +10,7 @@ import re
 import runpy
 import sys
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from functools import reduce
 from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, Protocol
@@ -25,14 +26,11 @@ from ..threaded.engine import ThreadEngine
 from .command import Command
 from .process import Process
 from .process_app import ProcessApp
-from .sources import find_sources, find_start_folder
+from .sources import find_sources
 
 __all__ = ["App", "AppRunner", "Launch", "app"]
 
 _NAME = r"[^\W\d]\w*(?:\.[^\W\d]\w*)*"
-_ENVIRONMENT = {"HOME": "/", "LANG": "C.UTF-8", "PATH": "/usr/local/bin:/usr/bin:/bin"}
-_INHERITED = ("KILLPOINT_", "PYTHONBREAKPOINT")
-"""The prefixes of the variables that Killpoint and debuggers read while a host runs."""
 
 _installed: WeakKeyDictionary[Machine, set[str]] = WeakKeyDictionary()
 """The digests of the apps whose initial files a simulated machine has received."""
@@ -47,6 +45,7 @@ def app(
     reload: Sequence[str] = (),
     hide: Sequence[str] = (),
     process: bool = False,
+    preload: bool = True,
 ) -> App | ProcessApp:
     """Return a host program that runs an existing entry point as if it had its own process.
 
@@ -67,6 +66,7 @@ def app(
         reload: More installed top-level packages to execute again at each start.  The package of the target always is.
         hide: Names or glob patterns of real files and folders of the project that the app must not see, such as data from a real run.
         process: Run the app as real processes.  This needs Linux with glibc, and a C compiler.
+        preload: With `process`, import installed modules once for all starts.  With False, each start imports everything, which is slower.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
@@ -87,16 +87,18 @@ def app(
             raise ScenarioError(f"app(): cannot reload {package!r}; name a top-level package other than trio and the standard library")
     caller = sys._getframe(1).f_globals.get("__file__")
     folder = Path(caller).resolve().parent if caller else Path.cwd()
-    if type(process) is not bool:
-        raise ScenarioError(f"app(): `process` must be True or False, not {process!r}")
+    for name, switch in (("process", process), ("preload", preload)):
+        if type(switch) is not bool:
+            raise ScenarioError(f"app(): `{name}` must be True or False, not {switch!r}")
+    if not preload and not process:
+        raise ScenarioError("app(): preload=False needs process=True; without it, name the packages in `reload`")
     resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
+    command = Command(resolved, tuple(args), _check_env(env or {}), checked, frozenset(reload), folder, tuple(hide), preload)
     if not process:
-        return App(resolved, tuple(args), _check_env(env or {}), checked, frozenset(reload), folder, tuple(hide))
+        return App(command)
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
-    # A relative path starts at the working directory, which is not the root there.
-    placed = {str(PurePosixPath(path)): checked[str(PurePosixPath(path.lstrip("/")))] for path in files or {}}
-    return ProcessApp(Command(resolved, tuple(args), _check_env(env or {}), placed, frozenset(reload), folder, tuple(hide)))
+    return ProcessApp(command)
 
 
 def _resolve_target(target: object, folder: Path, *, process: bool) -> str | Path:
@@ -124,7 +126,7 @@ def _check_env(env: object) -> dict[str, str]:
 
 
 def _check_files(files: object) -> dict[str, bytes | None]:
-    """Return the content of each file by its path from the root.  A directory has None."""
+    """Return the content of each file by its normalised path, which may be relative.  A directory has None."""
     if not isinstance(files, Mapping):
         raise ScenarioError(f"app(): `files` must map paths to their content, not be {files!r}")
     checked: dict[str, bytes | None] = {}
@@ -134,11 +136,17 @@ def _check_files(files: object) -> dict[str, bytes | None]:
         name = PurePosixPath(path.lstrip("/"))
         if not name.parts or ".." in name.parts or (path.endswith("/") and content):
             raise ScenarioError(f"app(): {path!r} in `files` must name a file without '..', or a directory whose content is \"\"")
-        checked[str(name)] = None if path.endswith("/") else content.encode() if isinstance(content, str) else content
-    for path in checked:
-        if any(checked.get(str(parent)) is not None for parent in PurePosixPath(path).parents):
+        checked[str(PurePosixPath(path))] = None if path.endswith("/") else content.encode() if isinstance(content, str) else content
+    from_root = _strip_roots(checked)
+    for path in from_root:
+        if any(from_root.get(str(parent)) is not None for parent in PurePosixPath(path).parents):
             raise ScenarioError(f"app(): /{path} in `files` is inside another file")
     return checked
+
+
+def _strip_roots(files: Mapping[str, bytes | None]) -> dict[str, bytes | None]:
+    """Return the files by their paths from the root, for a host whose working directory is the root."""
+    return {path.lstrip("/"): content for path, content in files.items()}
 
 
 class Launch(NamedTuple):
@@ -176,24 +184,17 @@ class AppRunner(Protocol):
 class App:
     """The program that `app` returns.  `folder` has the file that called `app`, and `package` is that of the entry point."""
 
-    def __init__(
-        self,
-        target: str | Path,
-        args: tuple[str, ...],
-        env: dict[str, str],
-        files: dict[str, bytes | None],
-        reload: frozenset[str],
-        folder: Path,
-        hide: tuple[str, ...] = (),
-    ) -> None:
-        self.folder = folder
-        self._hide = hide
-        self._target, self._args, self._env, self._files = target, args, env, files
-        self._packages = reload
+    def __init__(self, command: Command) -> None:
+        self.folder = command.folder
+        self._command = command
+        target = self._target = command.target
+        self._files = _strip_roots(command.files)
+        self._packages = command.reload
         self.package = re.split("[.:]", target)[0] if isinstance(target, str) else None
         if self.package is not None:
             self._packages |= {self.package} - sys.stdlib_module_names
-        self._digest = hashlib.sha256(ascii((str(target), args, sorted(env.items()), sorted(files.items()))).encode()).hexdigest()
+        identity = str(target), command.args, sorted(command.env.items()), sorted(self._files.items())
+        self._digest = hashlib.sha256(ascii(identity).encode()).hexdigest()
 
     def __repr__(self) -> str:
         return f"app({str(self._target)!r})"
@@ -205,7 +206,7 @@ class App:
 
     def to_command(self) -> Command:
         """Return the command that runs this app as real processes, without its initial files."""
-        return Command(self._target, self._args, self._env, {}, frozenset(), self.folder, ())
+        return replace(self._command, files={})
 
     def source_files(self) -> set[Path]:
         """Return the app's Python files, for `Scenario.code_digest`."""
@@ -224,18 +225,11 @@ class App:
         return self._run()
 
     def _launch(self, host: str) -> Launch:
-        inherited = {name: value for name, value in os.environ.items() if name.startswith(_INHERITED)}
-        env = _ENVIRONMENT | {"HOSTNAME": host} | inherited | self._env
+        env = self._command.merge_environment({"HOSTNAME": host})
         path = (str(self._target.parent),) if isinstance(self._target, Path) else ()
-        program = str(self._target).partition(":")[0]
-        return Launch((program, *self._args), env, path, self._packages, self._files, self._digest, self._show_project())
-
-    def _show_project(self) -> ProjectFiles:
-        project = ProjectFiles(self._hide)
         with as_real_thread(), running.outside():
-            folder = find_start_folder(self._target)
-        project.add_working(str(self.folder) if folder is None else folder)
-        return project
+            project = self._command.create_project()
+        return Launch(self._command.argv, env, path, self._packages, self._files, self._digest, project)
 
     def _start_simulated(self, engine: ThreadEngine, launch: Launch) -> None:
         machine = running.machine_of(engine)

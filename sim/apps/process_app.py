@@ -71,10 +71,12 @@ class ProcessApp(ProcessProgram):
         """Start the app's zygote, and a new one if a module of the user's has been edited since."""
         servers = {host: program for host, program in programs.items() if isinstance(program, ProcessProgram) and not program.is_app}
         first = next((host for host, program in programs.items() if program is self), name)  # its hosts share one zygote
-        key = self.command.digest, first, loop, tuple(f"{host} {program}" for host, program in servers.items())
+        command = self.command
+        identity = command.digest, command.preload, tuple(command.merge_environment({}).items())
+        key = identity, first, loop, tuple(f"{host} {program}" for host, program in servers.items())
         preload, states = self._preloads.get(key, (None, []))
         if preload is None or states != _read_states(preload):
-            preload = self._find_preload(first, servers, loop)
+            preload = self._find_preload(first, servers, loop) if command.preload else Preload()
             states = _read_states(preload)
             self._preloads[key] = preload, states
         self._zygotes[name] = partial(find_fork_server, (key, *states), partial(start_zygote, self.command, loop, preload))

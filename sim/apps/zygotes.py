@@ -128,7 +128,7 @@ def _start(command: Command, loop: str, preload: Preload, *, learns: bool, is_tr
     target, imported = command.target, set(preload.modules)
     settings = msgspec.structs.asdict(preload) | {"target": command.entry_point, "loop": loop, "learns": learns, "is_trial": is_trial}
     settings["installed"] = [file for name, file in preload.installed.items() if name not in imported and file.endswith(".py")]
-    settings["argv"] = [str(target).partition(":")[0], *command.args]
+    settings["argv"] = command.argv
     settings["path"] = str(target.parent) if isinstance(target, Path) else HOME
     settings["own_paths"] = [HOME, *(path for path in command.files if path.startswith("/"))]
     with tempfile.NamedTemporaryFile("w", encoding="utf-8", prefix="killpoint-") as file:

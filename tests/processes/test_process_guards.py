@@ -100,6 +100,37 @@ def test_a_missing_guard_is_named_at_the_start(script, monkeypatch):
     assert "from writing outside its folder" in warnings[0]
 
 
+UNGUARDED = """
+import pytest
+from hypothesis import settings
+from killpoint import Cluster, Scenario, app, machine
+from killpoint.sim.processes import guards
+guards._read_landlock_version = lambda: 5
+WEB = app("idle.py", process=True)
+
+class Idle(Scenario):
+    hosts, run_for = {"web": WEB}, 0.1
+
+TestMachine = machine(Idle).TestCase
+TestMachine.settings = settings(max_examples=1)
+
+def test_script():
+    with Cluster(Idle): pass
+
+@pytest.mark.killpoint(servers={"web": WEB})
+def test_marked(): pass
+"""
+
+
+def test_each_kind_of_test_warns_of_a_missing_guard_without_failing(tmp_path):
+    (tmp_path / "idle.py").write_text("import time\ntime.sleep(9999)")
+    (tmp_path / "test_idle.py").write_text(UNGUARDED)
+    command = [sys.executable, "-m", "pytest", "-q", "-W", "error::UserWarning"]
+    output = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False).stdout
+    assert "3 passed, 3 warnings" in output
+    assert "from signalling other processes" in output
+
+
 SPINNING = """
 import signal, sys
 signal.signal(signal.SIGINT, signal.default_int_handler)  # a shell starts a background job with SIGINT ignored

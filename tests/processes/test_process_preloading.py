@@ -1,12 +1,14 @@
 """The modules that a zygote imports early, and the state that each start still gets for itself."""
 
+import socket
 import sys
 import textwrap
 
 import pytest
 from process_runs import play, printed
 
-from killpoint.sim.processes import find_work
+from killpoint import Inject, ScenarioError, app, faults
+from killpoint.sim.processes import find_work, list_missing_guards
 from killpoint.sim.processes.fork_server import ForkServer
 from killpoint.sim.processes.stuck import TurnWatch
 
@@ -123,3 +125,72 @@ def test_the_profile_can_take_a_sample_in_the_middle_of_a_launch(script, monkeyp
     monkeypatch.setattr(TurnWatch, "__init__", initialize_under_sampler)
     play({"a": script("pass")})
     assert set(found) == {"starts of processes"}
+
+
+def test_an_import_sees_the_files_of_its_host(script, install, tmp_path):
+    state = tmp_path / "state"
+    install(
+        settings=f"import glob\nFOUND = len(glob.glob('{state}/*.ini'))",
+        optional=f"import os\nif not os.path.exists('{state}/shop.ini'): raise ImportError",
+        fallback="try: import optional\nexcept ImportError: optional = None",
+        restarts="import os\nSEEN = os.path.exists('/var/tmp/started-once')",
+    )
+    source = """
+        import fallback, restarts, settings, time
+        print(settings.FOUND, bool(fallback.optional), restarts.SEEN)
+        open("/var/tmp/started-once", "w").close()
+        time.sleep(99)
+    """
+    program = script(source, files={f"{state}/shop.ini": ""})
+    record = play({"a": program}, Inject(1.0, faults.Kill("a")), Inject(2.0, faults.Restart("a")))
+    assert printed(record) == ["1 True False", "1 True True"]
+
+
+def test_an_import_has_its_effects_when_the_app_makes_it(script, install):
+    install(
+        banner="print('banner')",
+        handler="import signal\nsignal.signal(signal.SIGUSR1, signal.SIG_IGN)",
+        copies="import os\nALL = dict(os.environ)",
+        node="import platform\nNAME = platform.node()",
+        item="import os\nNAME = os.uname()[1]",
+    )
+    source = """
+        import os, signal
+        signal.signal(signal.SIGUSR1, signal.SIG_DFL)
+        os.environ["MODE"] = "set"
+        import banner, copies, handler, item, node
+        print(signal.getsignal(signal.SIGUSR1).name, copies.ALL["MODE"], node.NAME, item.NAME)
+    """
+    assert printed(play({"a": script(source)})) == ["banner", "SIG_IGN set a a"]
+
+
+def test_an_import_reaches_no_real_folder_or_socket(script, install, tmp_path):
+    path = str(tmp_path / "log")
+    attempt = "import contextlib, ctypes, os, socket\nwith contextlib.suppress(OSError): "
+    install(
+        folder=f"{attempt}os.mkdir('{tmp_path}/cache')",
+        direct="" if list_missing_guards() else f"{attempt}ctypes.CDLL('libc.so.6').mkdir(b'{tmp_path}/cache', 0o700)",
+        sender=f"{attempt}socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(b'x', {path!r})",
+    )
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as log:
+        log.bind(path)
+        assert printed(play({"a": script("import folder, direct, sender\nprint('done')")})) == ["done"]
+        with pytest.raises(BlockingIOError):
+            log.recv(1, socket.MSG_DONTWAIT)
+    assert not (tmp_path / "cache").exists()
+
+
+def test_preloading_can_be_turned_off(script, install):
+    install(library="")
+    source = "import sys\nprint('library' in sys.modules)\nimport library"
+    assert printed(play({"a": script(source)})) == ["True"]
+    assert printed(play({"a": script(source, preload=False)})) == ["False"]
+    with pytest.raises(ScenarioError, match="needs process=True"):
+        app("library", preload=False)
+
+
+def test_a_package_that_replaces_itself_starts(install, tmp_path):
+    (tmp_path / "site-packages/lazy").mkdir()
+    source = "import sys, types\nnew = sys.modules[__name__] = types.ModuleType(__name__)\nnew.__path__ = __path__"
+    install(**{"lazy/__init__": source, "lazy/__main__": "print('started')"})
+    assert printed(play({"a": app("lazy", process=True)})) == ["started"]

@@ -24,13 +24,13 @@ from ...fs.filesystem import PRESENT, TEMPORARY
 from ...threaded.context import as_real_thread
 from .. import current as running
 
-__all__ = ["DATA_SUFFIXES", "ProjectEntry", "ProjectFiles", "find_project", "read_mode"]
+__all__ = ["ProjectEntry", "ProjectFiles", "find_project", "is_hidden", "read_mode"]
 
 _MARKERS = ("alembic.ini", "manage.py", "pyproject.toml", "setup.py", "requirements.txt", ".git")
 """The names that mark the top folder of a project."""
 
 _SOURCES = (".py", ".sql", ".html", ".jinja", ".jinja2", ".j2", ".mako", ".tmpl", ".tpl", ".css", ".js", ".mo", ".graphql", ".proto")
-DATA_SUFFIXES = (".db", ".sqlite", ".sqlite3", "-wal", "-shm", "-journal", ".log", ".pid", ".lock", "__pycache__")
+_DATA_SUFFIXES = (".db", ".sqlite", ".sqlite3", "-wal", "-shm", "-journal", ".log", ".pid", ".lock", "__pycache__")
 
 _SYSTEM = frozenset({"/", *(f"/{name}" for name in (*PRESENT, *TEMPORARY))})
 """Folders that every simulated disk has, and whose real content has nothing to do with a script in them."""
@@ -60,6 +60,11 @@ def find_project(folder: str) -> str:
             return top
         top = posixpath.dirname(top)
     return folder
+
+
+def is_hidden(path: str, hide: Sequence[str]) -> bool:
+    """Return True for data of a real run, and for a match of a pattern in `hide`.  `path` has the project's top folder as its root."""
+    return path.endswith(_DATA_SUFFIXES) or any(fnmatchcase(path, f"*/{pattern.strip('/')}") for pattern in hide)
 
 
 @cache
@@ -179,11 +184,8 @@ class ProjectFiles:
         step = ""
         for name in real.removeprefix(root).split("/"):
             step += f"/{name}"
-            if name.startswith(".") or name.endswith(DATA_SUFFIXES) or self._is_hidden_by_user(step):
+            if name.startswith(".") or is_hidden(step, self._hide):
                 return False
         if real.endswith(_SOURCES) or path_below.endswith(_SOURCES):
             return True
         return not f"{real}/".startswith(_list_ignored(root[:-1]))
-
-    def _is_hidden_by_user(self, path: str) -> bool:
-        return any(fnmatchcase(path, f"*/{pattern.strip('/')}") for pattern in self._hide or ())

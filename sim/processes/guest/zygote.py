@@ -363,7 +363,7 @@ def main() -> None:
         commands.run(command)
         return
     _renew_state(generators)
-    os.environ["HOSTNAME"] = os.uname().nodename
+    os.environ.setdefault("HOSTNAME", os.uname().nodename)
     if settings["learns"]:
         os.environ[_hooks.LEARNS] = "1"
         _hooks.learn_imports()
