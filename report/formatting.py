@@ -29,9 +29,11 @@ __all__ = [
     "link_pairs",
     "loss_text",
     "message_name",
+    "process_name",
     "result_text",
     "seconds",
     "short",
+    "step_text",
     "value_text",
 ]
 

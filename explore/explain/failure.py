@@ -16,6 +16,7 @@ from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport, statement_report_lines
+from ...report.failures.steps import step_lines
 from ...report.formatting import clean
 from ...report.text import failing_lines, output_lines, run_lines
 from ...report.wire import build_statement_report
@@ -63,6 +64,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         lines = failing_lines(record) if evidence else []
         if heading is not None:
             lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
+        lines += step_lines(record)
         lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report) + graph_lines(self.graph_check)
         if record.failure is not None:
             lines += output_lines(record)

@@ -27,6 +27,8 @@ def bursts(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
         return None
     grouped = group_calls(actions, ctx.clients, ctx.random)
     ctx.header = ctx.header.replace(noise=add_burst_noise(ctx.header.noise, ctx.random))
+    if ctx.header.noise.step_time:  # it interleaves only the requests that also arrive together
+        ctx.set_noise(latency=0.0, reorder=0.0, tcp=0.0)
     return grouped
 
 

@@ -10,6 +10,7 @@ from ..inspection.cost import is_protocol
 from .base import Nemesis, chance, first_of, when, with_background, with_rewrites
 from .bridge_restart import bridge_restart
 from .bursts import bursts
+from .context import Context
 from .director.nemesis import chains, hand_overs
 from .double_crash import crash_pairs, double_crash
 from .evidence import read_again, stop_writing
@@ -39,6 +40,13 @@ ONE_IN |= dict.fromkeys(("sleep", "once", "rivals", "contention", "relapse", "ch
 def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
     """Apply a nemesis to one in `ONE_IN[key]` schedules.  Unlike with `chance`, changing that rate does not alter the others."""
     return when(lambda ctx: ctx.selects(key, ONE_IN[key]), nemesis)
+
+
+def _needs_bursts(ctx: Context) -> bool:
+    """Return True for the usual share of the schedules, and for those that interleave real processes which use files."""
+    if ctx.selects("burst", ONE_IN["burst"]):
+        return True
+    return bool(ctx.header.noise.step_time) and ctx.swarm.uses_disk
 
 
 def is_directed(scenario: type[Scenario], number: int) -> bool:
@@ -82,7 +90,7 @@ DEFAULT = first_of(
         DEFAULT_WITHOUT_REWRITES,
         when(lambda ctx: not ctx.selects("relapse rounds", ONE_IN["relapse rounds"]), _if_selected("relapse", crash_pairs)),
         _if_selected("held", held_messages),
-        _if_selected("burst", bursts),
+        when(_needs_bursts, bursts),
         _if_selected("stop writing", stop_writing),
         _if_selected("read again", read_again),
     ),

@@ -23,6 +23,8 @@ def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random)
         return schedule
     if not any(program.has_steps for _, program in find_process_hosts(scenario)):
         return schedule
+    if random.random() < 0.45:
+        return schedule.replace(noise=msgspec.structs.replace(schedule.noise, step_time=round(log_uniform(random, 0.6, 4.0), 1)))
     return schedule.replace(noise=msgspec.structs.replace(schedule.noise, steps=round(log_uniform(random, 0.02, 0.5), 3)))
 
 

@@ -32,6 +32,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         threads: How often threads are preempted at random within lines, in operations and in marked tests.
         mocks: The probability that a call of an `AsyncMock` suspends its task, in a marked test.
         steps: The probability that a real process is delayed before a step, such as a read of a file or a fork.
+        step_time: The milliseconds that concurrent real processes take before each change, lock or signal.
     """
 
     latency: float = 0.0
@@ -46,6 +47,7 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
     threads: float = 0.0
     mocks: float = 0.0
     steps: float = 0.0
+    step_time: float = 0.0
 
     def __bool__(self) -> bool:
         return any(msgspec.structs.astuple(self))

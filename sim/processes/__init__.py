@@ -22,11 +22,9 @@ from .engine import find_work
 from .faults import find_refusal, list_refused_kinds
 from .guards import list_missing_guards
 from .program import ProcessProgram, find_process_hosts, prepare_process_hosts
-from .protocol import CHANGES
 from .steps import LONGEST_DELAY, read_steps
 
 __all__ = [
-    "CHANGES",
     "LONGEST_DELAY",
     "ProcessProgram",
     "find_process_hosts",

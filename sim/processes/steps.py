@@ -1,7 +1,10 @@
 """Delay the steps of an app's processes, and inject faults there.  `library/steps.c` is the other side.
 
 A **step** is a call through which processes can affect each other or their disk.  Calls take no virtual time, so without delays two
-processes would overlap only where one of them blocks.
+processes would overlap only where one of them blocks.  Two kinds of noise add delays:
+
+- `steps` delays a few steps for long, so that one process overtakes another.
+- `step_time` delays all actions briefly and equally, so that processes which begin together check a condition before either acts on it.
 
 Cost: one exchange with the process per step.
 """
@@ -33,6 +36,8 @@ _SHORTEST_DELAY, LONGEST_DELAY = 0.001, 0.05
 """The range of a drawn delay, in seconds."""
 _ALLOWANCE = 0.1
 """The seconds of delays that a host can have in a row.  Without a limit, a loop of writes would exceed any timeout."""
+_ACTIONS = frozenset(("lock", "signal", *CHANGES))
+"""The calls that take `step_time`.  A series of equal ones takes it once."""
 _UNSTABLE = re.compile(r"\d{12,}")
 """An address or a time stamp in a file's name.  It would detach a delay from its step."""
 
@@ -45,6 +50,8 @@ class Steps:
         self._engine = engine
         self._first_pid = first_pid
         self._visits: Counter[tuple[int, str, str]] = Counter()
+        self._latest: dict[int, tuple[str, str]] = {}
+        self._delayed_until = 0.0
         # The preparations of a single thread must not use up the delays that its workers need to overlap.
         self._alone, self._together = Allowance(_ALLOWANCE), Allowance(_ALLOWANCE)
 
@@ -90,25 +97,40 @@ class Steps:
     def _decide_delay(self, process: int, call: str, path: str, visit: int) -> float:
         """Return the seconds of the step's override, or else of a drawn delay."""
         machine, noise = self._machine, self._machine.world.noise
-        if not noise.steps and not noise.amount.steps:
+        if not (noise.steps or noise.amount.steps or noise.amount.step_time):
             return 0.0
         address = machine.name, machine.incarnation, process, call, path, visit
         override = noise.steps.get(("step", *address))
-        seconds = self._draw_delay("|".join(map(str, address))) if override is None else override.seconds
+        if override is None:
+            is_action = call in _ACTIONS and self._latest.get(process) != (call, path)
+            seconds = self._afford(self._draw_delay(address, is_action=is_action))
+        else:
+            seconds = override.seconds
+        self._latest[process] = call, path
         if seconds and noise.keep:
-            noise.kept.append(StepNoise(*address, seconds, machine.world.now))
+            noise.kept.append(StepNoise(*address, seconds, round(machine.world.now, 6)))
         return seconds
 
-    def _draw_delay(self, key: str) -> float:
-        world = self._machine.world
-        whether, length, *_ = world.noise.draw(f"s|{key}")
-        if whether >= world.noise.amount.steps:
-            return 0.0
-        seconds: float = round(_SHORTEST_DELAY * (LONGEST_DELAY / _SHORTEST_DELAY) ** length, 4)
+    def _draw_delay(self, address: tuple[object, ...], *, is_action: bool) -> float:
+        noise = self._machine.world.noise
+        whether, length, *_ = noise.draw("|".join(map(str, ("s", *address))))
+        if whether < noise.amount.steps:
+            return round(_SHORTEST_DELAY * float((LONGEST_DELAY / _SHORTEST_DELAY) ** length), 4)
+        if is_action and self._engine.lockstep.is_concurrent:
+            return round(noise.amount.step_time * (0.9 + 0.2 * length) / 1000, 6)  # with equal times, the oldest would win every tie
+        return 0.0
+
+    def _afford(self, seconds: float) -> float:
+        """Return `seconds` if the allowance covers them, and else 0.  Time in which another delay lasts costs nothing more."""
+        now = self._machine.world.now
+        cost = seconds - max(self._delayed_until - now, 0.0)
+        if cost <= 0:
+            return seconds
         allowance = self._together if self._engine.lockstep.is_concurrent else self._alone
-        if seconds > allowance.available(world.now):
+        if cost > allowance.available(now):
             return 0.0
-        allowance.spend(seconds)
+        allowance.spend(cost)
+        self._delayed_until = now + seconds
         return seconds
 
     def _record(self, process: Process, call: str, path: str, visit: int, seconds: float, *, is_change: bool) -> None:

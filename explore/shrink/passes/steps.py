@@ -6,6 +6,7 @@ schedule, and look there for the step that has the same steps before and after i
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from functools import partial
 from itertools import islice, takewhile
@@ -13,7 +14,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ....sim.processes import CHANGES, LONGEST_DELAY, read_steps
+from ....sim.processes import LONGEST_DELAY, read_steps
 from ....sim.schedule import Action, Call, Schedule, StepNoise
 from ..denoise import without_noise
 from ..runner import CandidateRunner
@@ -25,8 +26,8 @@ _SUSPECTS, _MATCHES = 8, 2
 _NEIGHBOURS = 20
 """The most steps that are compared on each side of a step."""
 
-_HEAD_START = 0.01
-"""The seconds between two calls that are to overlap."""
+_HEAD_START = 0.04
+"""The most seconds between two calls that are to overlap."""
 
 _ROUNDING = 0.00001
 """The seconds within which two virtual times count as equal."""
@@ -44,12 +45,23 @@ class _Step(NamedTuple):
         return self.burst[self.place]
 
 
-def isolate_delay(runner: CandidateRunner) -> None:
+def isolate_delay(runner: CandidateRunner, runs: int = 60) -> None:
     """Try to replace all noise with one long delay, at a step where the failing run has a delay during which others ran."""
     schedule = runner.schedule
-    delays = [override for override in schedule.overrides if isinstance(override, StepNoise)]
-    if not schedule.noise.steps and (not delays or len(schedule.overrides) == 1):
+    others = tuple(override for override in schedule.overrides if not isinstance(override, StepNoise))
+    undelayed = schedule.replace(noise=replace(schedule.noise, steps=0.0, step_time=0.0), overrides=others)
+    if undelayed == schedule or _has_one_delay(schedule):
         return
+    if not runner.attempt(undelayed):
+        runner.run_limited(_try_suspects, runs)
+
+
+def _has_one_delay(schedule: Schedule) -> bool:
+    return not schedule.noise and [type(override) for override in schedule.overrides] == [StepNoise]
+
+
+def _try_suspects(runner: CandidateRunner) -> None:
+    schedule = runner.schedule
     suspects = _list_suspects(_trace_steps(runner, schedule))[:_SUSPECTS]
     traced: dict[str, list[_Step]] = {}
     for base, suspect, time in _propose_bases(without_noise(schedule), suspects):
@@ -63,9 +75,7 @@ def isolate_delay(runner: CandidateRunner) -> None:
 def delete_around_delay(runner: CandidateRunner) -> None:
     """Delete actions from a schedule whose only noise is one delay, and keep the delay at its step.  Cost: two runs per candidate."""
     schedule = runner.schedule
-    if schedule.noise or len(schedule.overrides) != 1 or not isinstance(schedule.overrides[0], StepNoise):
-        return
-    if len(schedule.actions) <= 2:
+    if not _has_one_delay(schedule) or len(schedule.actions) <= 2:
         return
     delayed = next((step for step in _trace_steps(runner, schedule) if step.delay.seconds), None)
     if delayed is None:
@@ -77,6 +87,17 @@ def delete_around_delay(runner: CandidateRunner) -> None:
         return base.replace(overrides=tuple(replace(match, seconds=delayed.delay.seconds) for match in matches[:1]))
 
     runner.delete(schedule.actions, keep)
+
+
+def update_delay_times(runner: CandidateRunner) -> None:
+    """Give each delay the time at which it now begins, for the report.  Other passes move the actions that lead to it."""
+    schedule = runner.schedule
+    if not any(isinstance(override, StepNoise) for override in schedule.overrides):
+        return
+    taken = {delay.key: delay for delay in runner.observe(schedule, keep_noise=True).noise if isinstance(delay, StepNoise)}
+    overrides = tuple(taken.get(override.key, override) for override in schedule.overrides)
+    if overrides != schedule.overrides:
+        runner.keep(replace(runner.record, schedule=schedule.replace(overrides=overrides)))
 
 
 def _trace_steps(runner: CandidateRunner, schedule: Schedule) -> list[_Step]:
@@ -93,16 +114,19 @@ def _trace_steps(runner: CandidateRunner, schedule: Schedule) -> list[_Step]:
 
 
 def _list_suspects(steps: Sequence[_Step]) -> list[_Step]:
-    """Return the delayed steps that other steps have overtaken.  Those overtaken by a write come first, and then the latest."""
+    """Return the delayed steps that other steps have overtaken.  The latest of each kind come first."""
     ranked = []
-    for index, step in enumerate(steps):
+    kinds: Counter[tuple[object, ...]] = Counter()
+    for index, step in reversed(list(enumerate(steps))):
         if not step.delay.seconds:
             continue
         meanwhile = _list_until(steps[index + 1 :], step.delay.time + step.delay.seconds - _ROUNDING)
         if meanwhile:
-            has_write = any(other.call in CHANGES for other in meanwhile)
-            ranked.append((has_write, index))
-    return [steps[index] for _, index in sorted(ranked, reverse=True)]
+            is_shared = any(other.path == step.delay.path for other in meanwhile)
+            kind = is_shared, step.delay.path, *(each.call for each in step.burst[max(step.place - 1, 0) : step.place + 1])
+            ranked.append((kinds[kind], not is_shared, -index))
+            kinds[kind] += 1
+    return [steps[-index] for *_, index in sorted(ranked)]
 
 
 def _list_until(steps: Iterable[_Step], end: float) -> list[StepNoise]:
@@ -117,13 +141,13 @@ def _propose_bases(quiet: Schedule, suspects: Sequence[_Step]) -> Iterator[tuple
         if pair is None:
             continue
         earlier, later = pair
-        moved = move_action(later, round(earlier.at + _HEAD_START, 4))
+        moved = move_action(later, min(later.at, round(earlier.at + _HEAD_START, 4)))
         yield quiet.replace(actions=(earlier, moved)), suspect, earlier.at
         actions = sorted((moved if action is later else action for action in quiet.actions), key=time_of)
         longer.append((quiet.replace(actions=tuple(actions)), suspect, earlier.at))
-    yield from longer
     for suspect in suspects:
         yield quiet, suspect, suspect.delay.time
+    yield from longer
 
 
 def _find_racing_calls(schedule: Schedule, time: float) -> tuple[Call, Call] | None:
