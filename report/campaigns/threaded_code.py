@@ -26,6 +26,7 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} get no memory faults, and no disk faults except power losses."),
         (uses.get(CodeUse.CONCURRENT_PROCESSES, {}), _ONLY_AT_CALLS),
         (uses.get(CodeUse.UNSEEN_FILES, {}), "A program on {} changed files without the C library, so they all counted as synced."),
+        (uses.get(CodeUse.UNWATCHED_PYTHON, {}), "The exceptions of a Python on {} were not judged: it had -E, -I or -S, or was too old."),
         (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
     )
     return [sentence.format(_join_names(names)) for names, sentence in sentences if names]

@@ -124,6 +124,8 @@ class CodeUse(StrEnum):
     """Such a host had several processes or threads, which switch only at steps and when they block."""
     UNSEEN_FILES = "unseen files"
     """A real process changed files without the C library, so all files of its host counted as synced at that time."""
+    UNWATCHED_PYTHON = "unwatched python"
+    """A real process ran Python without the hooks that report its exceptions."""
     UVLOOP = "uvloop"
     """A host asked for uvloop, and got asyncio's loop."""
 

@@ -61,6 +61,8 @@ class Notes:
             world.errors.counts[Handling.DIFFERS, text, self._machine.name] += 1
         elif kind == "uvloop":
             world.noise.threaded_code.add((CodeUse.UVLOOP, self._machine.name))
+        elif kind == "unwatched":
+            world.noise.threaded_code.add((CodeUse.UNWATCHED_PYTHON, self._machine.name))
         elif kind == "logged":
             level, _, message = text.partition("\n")
             world.event_log.log(level, message)

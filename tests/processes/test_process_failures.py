@@ -4,6 +4,7 @@ import pytest
 from process_runs import play
 
 from killpoint import app
+from killpoint.report.campaigns.stats import Tally
 
 pytestmark = pytest.mark.slow
 
@@ -102,7 +103,7 @@ def test_both_kinds_of_app_judge_an_exception_alike(judge, statement, error, exp
         ("multiprocessing.Process(target=fail).start()", OTHER, ["logged"]),
         ("os.wait() if os.fork() else fail()", ASSERTION, ["crash"]),
         ("subprocess.run(COMMAND); sys.exit()", ASSERTION, ["crash"]),
-        ("subprocess.run(COMMAND, env={**os.environ, 'PYTHONUTF8': '1'})", ASSERTION, ["crash"]),
+        ("subprocess.run(COMMAND, env={'PYTHONPATH': 'src'})", ASSERTION, ["crash"]),
         ("subprocess.run(COMMAND)", "SystemExit(3)", []),
         ("assert subprocess.run(' '.join(COMMAND), shell=True).returncode == 1", ASSERTION, ["logged"]),
         ("with suppress(subprocess.CalledProcessError): subprocess.check_output(COMMAND)", ASSERTION, ["logged"]),
@@ -115,6 +116,13 @@ def test_both_kinds_of_app_judge_an_exception_alike(judge, statement, error, exp
 def test_a_child_fails_the_run_only_with_an_assertion_that_is_not_expected(judge, tmp_path, statement, error, expected):
     found = judge(statement, error)
     assert [(each[0], each[-1]) for each in found] == [(result, f"{tmp_path}/main.py:7 in fail") for result in expected]
+
+
+@pytest.mark.parametrize(("options", "is_named"), [(["-W", "ignore", "-uI"], True), (["-Wignore::ImportWarning"], False)])
+def test_the_summary_names_a_python_whose_exceptions_are_not_seen(script, options, is_named):
+    tally = Tally()
+    tally.add(play({"a": script(f"import subprocess, sys\nsubprocess.run([sys.executable, *{options}, '-c', 'pass', '-S'])")}))
+    assert any("were not judged" in line for line in tally.unpreempted) == is_named
 
 
 @pytest.mark.parametrize("kind", [AssertionError, "AssertionError"])

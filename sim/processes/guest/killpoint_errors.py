@@ -339,6 +339,9 @@ class _WatchingFinder:
 
 def install() -> None:
     """Install all hooks."""
+    if not hasattr(sys, "exception"):  # the app has executed a Python before 3.11
+        note("unwatched", "")
+        return
     _watch_logging()
     _watch_ends()
     for name, watch in _WATCHERS.items():

@@ -102,7 +102,7 @@ struct host {
     uint64_t outputs[2]; /* the inodes of the pipes for stdout and stderr */
     long user, group;
     int flags, first_pid, count, waiter_count;
-    char name[MAX_PAYLOAD], root[PATH_MAX];
+    char name[MAX_PAYLOAD], root[PATH_MAX], guest[PATH_MAX];
     struct waiter waiters[MAX_WAITERS];
     struct process processes[MAX_THREADS];
 };
@@ -194,6 +194,10 @@ pid_t find_parent_id(int process);
 int create_thread(struct thread *created, int *scheduler_end);
 void announce(const struct thread *created, int scheduler_end, int process, pid_t real);
 void adopt_child(void);
+
+/* interpreters.c */
+void remember_guest(void);
+void restore_guest(char **arguments);
 
 /* takeover.c */
 int start_spare(void);

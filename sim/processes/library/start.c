@@ -64,6 +64,7 @@ static int attach(const struct request *request, const int *passed, int keeps_sp
     shared->processes[shared->count++] = (struct process){.real = sys(SYS_getpid), .parent = -1, .alarm = NEVER};
     if (sys(SYS_readlinkat, AT_FDCWD, ROOT_PATH, shared->root, sizeof shared->root - 1) < 0) abort_start("cannot read /proc");
     if (sys(SYS_chdir, ROOT_PATH HOME_PATH)) abort_start("cannot enter the host's folder");
+    remember_guest();
     confine_files(ROOT_FD);
     if (keeps_spare && start_spare()) return 1;
     thread = (struct thread){.channel = reserve(passed[CHANNEL]), .poller = reserve(passed[POLLER]), .is_main = 1};
@@ -140,6 +141,7 @@ __attribute__((constructor)) static void start(int count, char **arguments) {
     if (state) {
         take_variable("LD_PRELOAD=");
         continue_thread(state);
+        restore_guest(arguments);
         offer_takeover(count, arguments);
         return;
     }
