@@ -128,3 +128,17 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> WorkSte
     from xdist.scheduler import WorkStealingScheduling
 
     return WorkStealingScheduling(config, log)
+
+
+@pytest.fixture(scope="session")
+def preloaded_library() -> None:
+    """Build the library of real processes.  Skip without a C compiler, or fail if KILLPOINT_REQUIRE_SERVERS is 1."""
+    from killpoint.sim.base.user_errors import AuthorError
+    from killpoint.sim.processes.fork_server import build_preload
+
+    try:
+        build_preload()
+    except AuthorError as error:
+        if os.environ.get("KILLPOINT_REQUIRE_SERVERS") == "1":
+            pytest.fail(str(error), pytrace=False)
+        pytest.skip(str(error))

@@ -321,7 +321,6 @@ class DatagramLink(Link):
         """See `Link.check`."""
         if not events:
             return 0
-        self.collect(0)
         error, self.error = self.error, 0
         if events == POLLOUT and self.destination is None and self.socket.peer is None:
             error = EDESTADDRREQ

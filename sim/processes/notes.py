@@ -25,6 +25,7 @@ __all__ = ["Notes"]
 _THREAD = re.compile(r"(?m)^(?:Current thread|Thread|Stack) .*$")
 _FRAME = re.compile(r'File "(.*)", line (\d+) in (.*)')
 _SHOWN_FRAMES = 6
+_LINKED = "the project's folders are links in the working directory, which find, os.walk and rglob do not enter"
 _OPTIONAL = ("/__pycache__", "/dev/tty", "/var/lib/libuuid/")
 """Parts of paths that libraries try to write, and that most servers refuse too."""
 
@@ -59,6 +60,8 @@ class Notes:
             self._instance.unmodelled_sync = text
         elif kind == "differs":
             world.errors.counts[Handling.DIFFERS, text, self._machine.name] += 1
+        elif kind in ("link-seen", "link-read"):
+            self._count_link(is_read=kind == "link-read")
         elif kind == "uvloop":
             world.noise.threaded_code.add((CodeUse.UVLOOP, self._machine.name))
         elif kind == "unwatched":
@@ -73,6 +76,14 @@ class Notes:
             self.failures.mark_retrieved(text)
         elif self._instance.notes is not None:
             self._instance.notes[kind, text] = None
+
+    def _count_link(self, *, is_read: bool) -> None:
+        """Count the looks at a link to the project after which the link was not read.  See `library/project_links.c`."""
+        counts = self._machine.world.errors.counts
+        key = Handling.DIFFERS, _LINKED, self._machine.name
+        counts[key] += -1 if is_read else 1
+        if counts[key] <= 0:
+            del counts[key]
 
     def _refuse(self, call: str, where: str, subject: str, error: int) -> None:
         self.failures.refusals.append(subject)

@@ -220,6 +220,8 @@ class Relay:
         return error
 
     def _check(self, link: Link, message: Message) -> Answer:
+        if isinstance(link, DatagramLink):
+            self._lockstep.poll()  # earlier datagrams and closes of this turn come first
         return link.check(message.second)
 
     def _find_failures(self, link: Link, _message: Message) -> Answer:

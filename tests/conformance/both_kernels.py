@@ -9,13 +9,19 @@ from collections.abc import Iterator
 
 import trio
 
-from killpoint.sim.world import World
-
 SAME = {}
 """Programs whose results must be equal.  Each starts in an empty working directory."""
 
 DIFFERENT = {}
 """Programs that show an intended difference, each with its result in a host."""
+
+WITH_PROCESSES = {}
+"""Programs that start processes or call C, which only a host with real processes can do."""
+
+
+def with_processes(program):
+    WITH_PROCESSES[program.__name__] = program
+    return program
 
 
 def same(program):
@@ -64,6 +70,8 @@ class Host:
     """A simulated host that runs one function after another, in the directory `/srv/run`."""
 
     def __init__(self, persistence="posix"):
+        from killpoint.sim.world import World  # not in a process host, which imports this module too
+
         self._calls, self._results = [], []
         self.world = World({"n1": self._serve}, persistence=persistence)
         self.world.boot()

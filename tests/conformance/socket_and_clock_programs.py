@@ -3,6 +3,7 @@
 import contextlib
 import http.client
 import os
+import select
 import socket
 import time
 import warnings
@@ -107,6 +108,66 @@ async def dropped_sockets_are_closed():
                 wrap(listener.accept()[0])
                 found.append(await in_thread(client.recv, 1))
         return found
+
+
+@same
+def calls_before_connect():
+    with socket.socket() as stream, socket.socket(type=socket.SOCK_DGRAM) as datagrams:
+        stream.settimeout(5)
+        calls = (stream.recv, 1), (stream.send, b"x"), (stream.shutdown, socket.SHUT_WR), (stream.accept,), (datagrams.send, b"x")
+        return [attempt(*call) for call in calls]
+
+
+@same
+async def events_of_a_refused_connection():
+    with socket.socket() as unused, socket.socket() as client, select.epoll() as epoll:
+        unused.bind(("127.0.0.1", 0))
+        client.setblocking(False)
+        client.connect_ex(unused.getsockname())
+        await trio.sleep(0.05)
+        poll = select.poll()
+        poll.register(client, select.POLLIN)
+        epoll.register(client, select.EPOLLOUT)
+        return [poller.poll(0)[0][1] for poller in (poll, epoll)], attempt(client.send, b"x"), attempt(client.send, b"x")
+
+
+@same
+async def sending_to_a_peer_that_has_closed():
+    async with connection() as (client, server):
+        server.close()
+        found = []
+        for _ in range(3):
+            await trio.sleep(0.05)
+            found.append(attempt(client.send, b"x"))
+        return found, client.recv(1)
+
+
+@same
+async def datagrams_keep_their_size_and_sender():
+    with contextlib.ExitStack() as stack:
+        receiver, *senders = [stack.enter_context(socket.socket(type=socket.SOCK_DGRAM)) for _ in range(3)]
+        receiver.bind(("127.0.0.1", 0))
+        for sender, data in zip(senders, (b"", b"second"), strict=True):
+            sender.sendto(data, receiver.getsockname())
+            await trio.sleep(0.02)
+        first, (second, source) = receiver.recv(9), receiver.recvfrom(9)
+        return first, second, source[1] == senders[1].getsockname()[1], attempt(receiver.sendto, bytes(70_000), source)
+
+
+@same
+def wall_clock_never_repeats():
+    readings = []
+    for _ in range(3):
+        readings += [sum(range(500)) and time.time() for _ in range(1500)]
+        time.sleep(0.0001)
+    return readings == sorted(set(readings))
+
+
+@same
+def entropy_has_no_end():
+    with open("/dev/urandom", "rb") as device:
+        blocks = [device.read(50_000) for _ in range(5)]
+    return sum(map(len, set(blocks)))
 
 
 @same

@@ -1,23 +1,15 @@
 """Fixtures for tests of apps with real processes.  They skip without a C compiler, and fail instead if KILLPOINT_REQUIRE_SERVERS is 1."""
 
-import os
 import textwrap
 
 import pytest
 
 from killpoint import app
-from killpoint.sim.base.user_errors import AuthorError
-from killpoint.sim.processes.fork_server import build_preload
 
 
 @pytest.fixture(autouse=True, scope="session")
-def _needs_library():
-    try:
-        build_preload()
-    except AuthorError as error:
-        if os.environ.get("KILLPOINT_REQUIRE_SERVERS") == "1":
-            pytest.fail(str(error), pytrace=False)
-        pytest.skip(str(error))
+def _needs_library(preloaded_library):
+    pass
 
 
 @pytest.fixture

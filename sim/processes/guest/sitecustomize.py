@@ -92,9 +92,9 @@ def _learn_libraries(util: Any) -> None:
 
 
 def _use_raw_clock() -> None:
-    """Let `perf_counter` read the clock whose readings differ.  A bound method, unlike a function, also works as a class attribute."""
+    """Let the finest clocks read the one whose readings differ.  A bound method, unlike a function, also works as a class attribute."""
     time.perf_counter = MethodType(time.clock_gettime, time.CLOCK_MONOTONIC_RAW)
-    time.perf_counter_ns = MethodType(time.clock_gettime_ns, time.CLOCK_MONOTONIC_RAW)
+    time.perf_counter_ns = time.monotonic_ns = MethodType(time.clock_gettime_ns, time.CLOCK_MONOTONIC_RAW)
 
 
 def _run_next_sitecustomize() -> None:

@@ -38,7 +38,7 @@ static int64_t read_wall(void) {
     return shared->last_wall = shared->wall;
 }
 
-/* Readings of the raw clock are a nanosecond apart, because programs divide by durations.  It is Python's `perf_counter` in a host.
+/* Readings of the raw clock are a nanosecond apart, because programs divide by durations.  See guest/sitecustomize.py.
  * The monotonic clock cannot do that: each lock of Python reads it, so its value would depend on the cache of bytecode. */
 static int64_t read_raw(void) {
     if (!is_scheduled() || !is_app()) return shared->monotonic;

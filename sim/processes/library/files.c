@@ -73,6 +73,7 @@ ssize_t readlinkat(int folder, const char *path, char *target, size_t size) {
     LOCATE_AT(folder, path);
     char content[PATH_MAX] = "";
     if (sys(SYS_readlinkat, folder, path, content, sizeof content - 1) < 0) return -1;
+    note_project_link("link-read", folder, path);
     hide_root(content);
     const char *shown = content + (starts_with(content, ROOT_PATH "/") ? strlen(ROOT_PATH) : 0);
     size_t length = strnlen(shown, size);
@@ -206,6 +207,7 @@ int fstatat(int folder, const char *path, struct stat *status, int flags) {
     LOCATE_AT(folder, path);
     step_at_path(STEP_STAT, folder, path);
     if (sys(SYS_newfstatat, folder, path, status, flags)) return -1;
+    if (S_ISLNK(status->st_mode)) note_project_link("link-seen", folder, path);
     replace_times(folder, path, status, flags);
     return 0;
 }

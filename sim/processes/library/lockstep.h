@@ -237,6 +237,9 @@ int has_threads(void);
 /* limits.c */
 long call_above_limit(long number, long a, long b, long c);
 
+/* project_links.c */
+void note_project_link(const char *kind, int folder, const char *path);
+
 /* procfs.c */
 int adapt_proc_file(int file);
 struct dirent *read_entry(DIR *folder);
@@ -246,6 +249,7 @@ DIR *adapt_proc_folder(DIR *folder, const char *path);
 void mark_socket(int file, int is_set);
 int is_marked(int file);
 int check_socket(int file, short events);
+int is_too_long(int file, size_t size);
 void discard_token(int file);
 void discard_source(int file);
 short find_failures(int file);
@@ -254,6 +258,7 @@ short find_failures_in(int poller, uint64_t data);
 /* sockets.c */
 int64_t ask_socket(enum report kind, int descriptor, int64_t value, void *data, socklen_t *size);
 int open_simulated(enum report kind, int64_t origin, int type, void *address, socklen_t *size);
+int restore_address(int result, struct sockaddr *address, socklen_t *size, socklen_t room);
 int locate_socket(const struct sockaddr **address, socklen_t *size, struct sockaddr_storage *buffer);
 
 /* confine.c */

@@ -4,8 +4,10 @@
 #include <linux/magic.h>
 #include <sys/mman.h>
 #include <sys/statfs.h>
+#include <sys/sysinfo.h>
 
 #define TEXT_BYTES 8192
+#define CLOCK_TICK (10 * MILLISECOND)
 #define FIRST_COPIED_FIELD 7 /* proc(5) numbers the fields of `stat` from 1 */
 #define START_FIELD 22
 
@@ -24,7 +26,7 @@ static void write_stat(FILE *copy, int process, char *text) {
     fprintf(copy, " %d %d %d", find_parent_id(process), id_of(entry->group), id_of(entry->session));
     for (int field = 3; rest; field++) {
         const char *value = strsep(&rest, " ");
-        if (field == START_FIELD) fprintf(copy, " %lld", entry->started / (10 * MILLISECOND));
+        if (field == START_FIELD) fprintf(copy, " %lld", entry->started / CLOCK_TICK);
         else if (field >= FIRST_COPIED_FIELD) fprintf(copy, " %s", is_usage(field) ? "0" : value);
     }
 }
@@ -36,6 +38,15 @@ static void write_status(FILE *copy, int process, char *text) {
         else if (starts_with(line, "PPid:")) fprintf(copy, "PPid:\t%d\n", find_parent_id(process));
         else if (!starts_with(line, "NS")) fprintf(copy, "%s\n", line);
     }
+}
+
+/* Write /proc/stat.  The processors have always been idle, because computing takes no virtual time. */
+static void write_totals(FILE *copy, int process UNUSED, char *text UNUSED) {
+    long long idle = shared->monotonic / CLOCK_TICK;
+    fprintf(copy, "cpu  0 0 0 %lld 0 0 0 0 0 0\n", idle * get_nprocs());
+    for (int number = 0; number < get_nprocs(); number++) fprintf(copy, "cpu%d 0 0 0 %lld 0 0 0 0 0 0\n", number, idle);
+    fprintf(copy, "intr 0\nctxt 0\nbtime %lld\n", (shared->wall - shared->monotonic) / SECOND);
+    fprintf(copy, "processes %d\nprocs_running 1\nprocs_blocked 0\nsoftirq 0\n", shared->count);
 }
 
 /* Return a file in memory with the translation of a real file, which is closed. */
@@ -71,6 +82,7 @@ int adapt_proc_file(int file) {
     int process = find_process(find_logical_id(strtol(path + strlen("/proc/"), &name, 10)));
     if (*name == '/') name++;
     if (has_real_figures(name)) note("differs", "/proc shows the real machine's memory, load, threads and network");
+    if (strcmp(path, "/proc/stat") == 0) return translate(file, self, write_totals);
     if (process >= 0 && strcmp(name, "stat") == 0) return translate(file, process, write_stat);
     if (process >= 0 && strcmp(name, "status") == 0) return translate(file, process, write_status);
     return file;

@@ -50,6 +50,7 @@ static int is_volatile(int folder, const char *name) {
 struct dirent *readdir(DIR *folder) {
     struct dirent *entry;
     while ((entry = read_entry(folder)) && is_volatile(dirfd(folder), entry->d_name)) {}
+    if (entry && entry->d_type == DT_LNK && is_app()) entry->d_type = DT_UNKNOWN; /* the caller must ask, which project_links.c notices */
     return entry;
 }
 ALIAS(readdir64, readdir);

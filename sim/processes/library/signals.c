@@ -81,6 +81,30 @@ int prctl(int option, ...) {
     return sys(SYS_prctl, option, given[0], given[1], given[2], given[3]);
 }
 
+/* -- handlers that get the sender's id ----------------------------------------------------------- */
+
+typedef void detailed_handler(int, siginfo_t *, void *);
+static detailed_handler *handlers[NSIG];
+
+static void call_handler(int number, siginfo_t *details, void *context) {
+    if (number == SIGCHLD || details->si_code <= SI_USER) details->si_pid = find_logical_id(details->si_pid);
+    handlers[number](number, details, context);
+}
+
+int sigaction(int number, const struct sigaction *given, struct sigaction *previous) {
+    extern int __sigaction(int, const struct sigaction *, struct sigaction *);
+    if (number < 1 || number >= NSIG) return fail(EINVAL);
+    detailed_handler *earlier = handlers[number];
+    struct sigaction action = given ? *given : (struct sigaction){0};
+    if (is_app() && action.sa_flags & SA_SIGINFO && action.sa_handler != SIG_DFL && action.sa_handler != SIG_IGN) {
+        handlers[number] = action.sa_sigaction;
+        action.sa_sigaction = call_handler;
+    }
+    if (__sigaction(number, given ? &action : NULL, previous)) return -1;
+    if (previous && previous->sa_sigaction == call_handler) previous->sa_sigaction = earlier;
+    return 0;
+}
+
 /* -- waiting for signals ------------------------------------------------------------------------- */
 
 int sigsuspend(const sigset_t *mask) { return ppoll(NULL, 0, NULL, mask); }

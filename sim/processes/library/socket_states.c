@@ -7,6 +7,7 @@
 #include <sys/epoll.h>
 
 #define MARK SO_DONTROUTE
+#define LARGEST_DATAGRAM 65507
 
 void mark_socket(int file, int is_set) { sys(SYS_setsockopt, file, SOL_SOCKET, MARK, &is_set, sizeof is_set); }
 
@@ -24,6 +25,13 @@ int check_socket(int file, short events) {
     if (answer & IS_ESTABLISHED) mark_socket(file, 0);
     if (answer & HAS_TOKEN) discard_token(file);
     return answer & ERROR_MASK ? fail(answer & ERROR_MASK) : 0;
+}
+
+/* Return whether a socket is for UDP, and `size` bytes do not fit into a datagram. */
+int is_too_long(int file, size_t size) {
+    int type = 0;
+    if (size > LARGEST_DATAGRAM && is_marked(file)) sys(SYS_getsockopt, file, SOL_SOCKET, SO_TYPE, &type, &(socklen_t){sizeof type});
+    return type == SOCK_SEQPACKET;
 }
 
 /* Read the byte with which the relay has made a socket readable to show an error, or that it is not connected. */

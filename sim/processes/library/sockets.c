@@ -63,6 +63,9 @@ int socket(int family, int type, int protocol) {
     return open_simulated(OPEN, family, type, NULL, NULL);
 }
 
+/* Write what the host's abstract addresses begin with, and return its size. */
+static size_t write_prefix(char *name) { return sprintf(name, "%c%08x", 0, (unsigned)sys(SYS_getpgid, 0)); }
+
 /* Turn the address of a Unix socket into one that only this host has.  Fail as if the real machine's sockets did not exist. */
 int locate_socket(const struct sockaddr **address, socklen_t *size, struct sockaddr_storage *buffer) {
     size_t offset = offsetof(struct sockaddr_un, sun_path);
@@ -85,7 +88,7 @@ int locate_socket(const struct sockaddr **address, socklen_t *size, struct socka
             return fail(ENOENT);
         }
     } else {
-        int prefix = 1 + sprintf(name + 1, "%08x", (unsigned)sys(SYS_getpgid, 0));
+        size_t prefix = write_prefix(name);
         memcpy(name + prefix, given.sun_path, length);
         length += prefix;
     }
@@ -95,6 +98,23 @@ int locate_socket(const struct sockaddr **address, socklen_t *size, struct socka
     *address = (struct sockaddr *)located;
     *size = offset + length;
     return 0;
+}
+
+/* Undo `locate_socket` in an address that a call has written into `room` bytes, and return the call's result. */
+int restore_address(int result, struct sockaddr *address, socklen_t *size, socklen_t room) {
+    size_t offset = offsetof(struct sockaddr_un, sun_path);
+    if (result < 0 || !address || *size <= offset || *size > room || address->sa_family != AF_UNIX) return result;
+    char *name = (char *)address + offset, prefix[] = ROOT_PATH;
+    size_t length = *name ? strlen(prefix) : write_prefix(prefix);
+    if (*size < offset + length || memcmp(name, prefix, length)) return result;
+    *size -= length;
+    memmove(name, name + length, *size - offset);
+    return result;
+}
+
+static int get_real_address(long number, int file, struct sockaddr *address, socklen_t *size) {
+    socklen_t room = *size;
+    return restore_address(sys(number, file, address, size), address, size, room);
 }
 
 static int call_with_address(long number, int file, const struct sockaddr *address, socklen_t size) {
@@ -128,11 +148,11 @@ int connect(int file, __CONST_SOCKADDR_ARG address, socklen_t size) {
 }
 
 int getsockname(int file, __SOCKADDR_ARG address, socklen_t *size) {
-    return ANSWER_OR(ask_socket(LOCAL, file, 0, address.__sockaddr__, size), sys(SYS_getsockname, file, address.__sockaddr__, size));
+    return ANSWER_OR(ask_socket(LOCAL, file, 0, address.__sockaddr__, size), get_real_address(SYS_getsockname, file, address.__sockaddr__, size));
 }
 
 int getpeername(int file, __SOCKADDR_ARG address, socklen_t *size) {
-    return ANSWER_OR(ask_socket(PEER, file, 0, address.__sockaddr__, size), sys(SYS_getpeername, file, address.__sockaddr__, size));
+    return ANSWER_OR(ask_socket(PEER, file, 0, address.__sockaddr__, size), get_real_address(SYS_getpeername, file, address.__sockaddr__, size));
 }
 
 static int64_t pack_option(int level, int name) { return (int64_t)((level & 0x7FFF) << 16 | (name & 0xFFFF)) << 32; }

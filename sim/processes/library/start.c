@@ -70,6 +70,7 @@ static int attach(const struct request *request, const int *passed, int keeps_sp
     thread = (struct thread){.channel = reserve(passed[CHANNEL]), .poller = reserve(passed[POLLER]), .is_main = 1};
     block_signals();
     await_turn(0);
+    shared->processes[0].started = shared->monotonic;
     set_mask(0);
     return 0;
 }

@@ -122,7 +122,7 @@ int eventfd_read(int file, eventfd_t *value) { return read(file, value, sizeof *
 /* Replace the empty address of the relay with the sender of a simulated datagram. */
 static long add_source(int file, long result, int flags, void *address, socklen_t *size, socklen_t room) {
     if (result >= 0 && !address && !(flags & MSG_PEEK)) discard_source(file);
-    if (result < 0 || !address || *size) return result;
+    if (result < 0 || !address || *size) return restore_address(result, address, size, room);
     if (ask_socket(SOURCE, file, flags & MSG_PEEK, address, &room) == 0) *size = room;
     return result;
 }
@@ -162,6 +162,7 @@ static int apply_destination(int file, const struct sockaddr **address, socklen_
 ssize_t sendto(int file, const void *buffer, size_t size, int flags, __CONST_SOCKADDR_ARG destination, socklen_t address_size) {
     const struct sockaddr *address = destination.__sockaddr__;
     struct sockaddr_storage located;
+    if (is_too_long(file, size)) return fail(EMSGSIZE);
     if (apply_destination(file, &address, &address_size, &located)) return -1;
     return transfer_all(CALL(SYS_sendto, file, POLLOUT, flags, (long)buffer, size, flags, (long)address, address_size));
 }
@@ -183,7 +184,10 @@ int accept4(int file, __SOCKADDR_ARG peer, socklen_t *size, int flags) {
     struct sockaddr *address = peer.__sockaddr__;
     int is_listening = 0;
     sys(SYS_getsockopt, file, SOL_SOCKET, SO_ACCEPTCONN, &is_listening, &(socklen_t){sizeof is_listening});
-    if (is_listening || !is_scheduled()) return transfer(CALL(SYS_accept4, file, POLLIN, 0, (long)address, (long)size, flags));
+    if (is_listening || !is_scheduled()) {
+        socklen_t room = address ? *size : 0;
+        return restore_address(transfer(CALL(SYS_accept4, file, POLLIN, 0, (long)address, (long)size, flags)), address, size, room);
+    }
     char token;
     long received = recv(file, &token, 1, 0);
     if (received <= 0) return received && errno != ENOTCONN ? -1 : fail(EINVAL);

@@ -1,0 +1,54 @@
+"""The programs of `test_conformance.py`, and those that need processes, give the same results in a process host as on the real kernel."""
+
+import os
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+import pytest
+
+if sys.platform != "linux":
+    pytest.skip("hosts imitate Linux", allow_module_level=True)
+
+from both_kernels import DIFFERENT
+from run_programs import PROGRAMS
+
+from killpoint import Scenario, Session, app
+from killpoint.report.campaigns.stats import Tally
+
+pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("preloaded_library")]
+
+RUNNER = Path(__file__).with_name("run_programs.py")
+
+NAMED = {"full_device": "writing /dev/full"}
+"""The programs whose results differ, each with the words of the summary."""
+AS_SIMULATED = ("access_time", "port_in_time_wait", "time_of_a_computation")
+"""The differences that both kinds of host have."""
+BY_FILE_SYSTEM = DIFFERENT.keys() - {*AS_SIMULATED, "socket_wait_in_event_loop", "unix_socket", "permissions"}
+"""The programs whose results depend on the real file system, which may be another one for a host."""
+
+
+def test_programs_behave_as_on_linux_or_the_summary_names_the_difference():
+    names = [name for name in PROGRAMS if name not in BY_FILE_SYSTEM]
+    with tempfile.TemporaryDirectory() as folder:  # the path of `tmp_path` is too long for a Unix socket
+        output = subprocess.check_output([sys.executable, RUNNER, *names], env={**os.environ, "TMPDIR": folder}, text=True)
+    expected = dict(line.split(" ", 1) for line in output.splitlines())
+    assert [name for name, result in expected.items() if not result.startswith("raised")] == names
+    expected |= {name: ascii(DIFFERENT[name][1]) for name in AS_SIMULATED}
+
+    class Programs(Scenario):
+        hosts = {"a": app(RUNNER, args=names, process=True)}
+
+    session = Session(Programs)
+    session.advance_to(60)
+    record = session.finish()
+    assert record.status == "valid"
+    found = dict(line.text.split(" ", 1) for line in record.logs if line.level == "print")
+    tally = Tally()
+    tally.add(record)
+    for name, words in NAMED.items():
+        assert found.pop(name) != expected.pop(name)
+        assert words in " ".join(tally.warnings)
+    assert found == expected
+    assert len(record.errors) == len(NAMED)
