@@ -14,6 +14,7 @@ import subprocess
 import tempfile
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Mapping
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from typing import NamedTuple
@@ -103,6 +104,7 @@ class DataFolder:
     def reset_root(self, visible: Collection[str] = ()) -> None:
         """Remove everything outside the working directory, and create the temporary folders.  The real ones in `visible` are left out."""
         self.make_folder(HOME)  # the previous host may have changed its mode
+        _remove_attributes(self.path)
         for folder in (self.root, self.path.parent):
             for entry in folder.iterdir():
                 if not self.path.is_relative_to(entry):
@@ -202,6 +204,13 @@ class DataFolder:
     def _give_away(self, file: Path | int) -> None:
         if self._owner is not None:
             os.chown(file, self._owner, self._owner)
+
+
+def _remove_attributes(path: Path) -> None:
+    with suppress(OSError):  # the file system may have none
+        for name in os.listxattr(path):
+            if not name.startswith("security."):
+                os.removexattr(path, name)
 
 
 def acquire_folder(kind: str, *, for_server: bool = True) -> DataFolder:

@@ -211,7 +211,6 @@ class Lockstep:
                 return
             if message.kind == _PARKED:
                 thread.deadline = message.first
-                self.ticks += message.second
                 return
             if message.kind == _THREAD_ENDED:
                 self._end_thread(thread, message.first)
@@ -245,6 +244,8 @@ class Lockstep:
         elif kind == _KILLED:
             if message.first in self.processes:
                 self._remove_process(self.processes[message.first])
+        elif kind == Report.TICKS:
+            self.ticks += message.first
         elif kind == Report.DEATH_SIGNAL:
             answer = thread.process.death_signal
             if message.first >= 0:

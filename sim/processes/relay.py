@@ -15,6 +15,7 @@ from ..kernel.address import format_endpoint, resolve
 from ..kernel.datagram_socket import DatagramSocket
 from ..kernel.descriptors import OPEN_FILES
 from ..kernel.stream_socket import StreamSocket
+from ..recording.outcomes import Handling
 from ..runtime.engine import Watch
 from .addresses import decode_address, encode_address
 from .errors import HostKilledError
@@ -30,6 +31,7 @@ __all__ = ["Relay", "SocketOptions"]
 SocketOptions = Mapping[tuple[int, int], int]
 """Values for `setsockopt`, by level and option."""
 
+_NO_TIME_WAIT = "a port can be bound again at once without SO_REUSEADDR"
 _INT = struct.Struct("i")
 
 
@@ -178,8 +180,18 @@ class Relay:
 
     def _bind(self, link: Link, message: Message) -> Answer:
         self._lockstep.poll()  # the process may have closed another socket on this port during its turn
-        link.socket.bind(decode_address(message.payload, link.socket.family))
+        address = decode_address(message.payload, link.socket.family)
+        link.socket.bind(address)
+        if isinstance(link, StreamLink) and not link.socket.options["SO_REUSEADDR"] and self._may_be_in_time_wait(address[1]):
+            self._machine.world.errors.counts[Handling.DIFFERS, _NO_TIME_WAIT, self._machine.name] += 1
         return 0
+
+    def _may_be_in_time_wait(self, port: int) -> bool:
+        """Return True if this start has had a connection on a port, or an earlier start may have had one."""
+        if not port:
+            return False
+        connected = (link.socket for link in self._links.values() if isinstance(link, StreamLink) and link.is_connected)
+        return self._machine.incarnation > 1 or any(each.getsockname()[1] == port for each in connected)
 
     def _listen(self, link: Link, message: Message) -> Answer:
         link.socket.listen(message.second)

@@ -21,11 +21,11 @@ pytestmark = [pytest.mark.slow, pytest.mark.usefixtures("preloaded_library")]
 
 RUNNER = Path(__file__).with_name("run_programs.py")
 
-NAMED = {"full_device": "writing /dev/full"}
+NAMED = {"full_device": "writing /dev/full", "port_in_time_wait": "without SO_REUSEADDR"}
 """The programs whose results differ, each with the words of the summary."""
-AS_SIMULATED = ("access_time", "port_in_time_wait", "time_of_a_computation")
+AS_SIMULATED = ("access_time", "time_of_a_computation")
 """The differences that both kinds of host have."""
-BY_FILE_SYSTEM = DIFFERENT.keys() - {*AS_SIMULATED, "socket_wait_in_event_loop", "unix_socket", "permissions"}
+BY_FILE_SYSTEM = DIFFERENT.keys() - {*NAMED, *AS_SIMULATED, "socket_wait_in_event_loop", "unix_socket", "permissions"}
 """The programs whose results depend on the real file system, which may be another one for a host."""
 
 
@@ -37,10 +37,7 @@ def test_programs_behave_as_on_linux_or_the_summary_names_the_difference():
     assert [name for name, result in expected.items() if not result.startswith("raised")] == names
     expected |= {name: ascii(DIFFERENT[name][1]) for name in AS_SIMULATED}
 
-    class Programs(Scenario):
-        hosts = {"a": app(RUNNER, args=names, process=True)}
-
-    session = Session(Programs)
+    session = Session(type("Programs", (Scenario,), {"hosts": {"a": app(RUNNER, args=names, process=True)}}))
     session.advance_to(60)
     record = session.finish()
     assert record.status == "valid"

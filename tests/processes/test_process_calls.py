@@ -93,7 +93,10 @@ def test_extended_attributes_stay_inside_one_run_of_the_host(script, tmp_path):
     before = os.listxattr(real)
     program = script(source, args=[str(real)], files={"given": "x"})
     for _ in range(2):
-        assert printed(play({"a": program})) == ["refused"] * 6 + ["False b'1'"] * 2
+        record = play({"a": program})
+        if any("Operation not supported" in line.text for line in record.logs):
+            pytest.skip("the file system of hosts has no extended attributes")
+        assert printed(record) == ["refused"] * 6 + ["False b'1'"] * 2
     assert os.listxattr(real) == before
 
 
@@ -133,6 +136,12 @@ def test_a_report_names_only_the_differences_that_its_run_met(script, tmp_path, 
     (tmp_path / "project/sql").mkdir(parents=True)
     lines = note_lines(play({"a": script(f"import os, signal\nfrom pathlib import Path\n{call}")}))
     assert [words in line for line in lines] == ([True] if words else [])
+
+
+def test_a_port_without_reuse_is_named_only_after_a_restart(script):
+    hosts = {"a": script("import socket, time\nsocket.socket().bind(('', 80))\ntime.sleep(99)")}
+    assert not note_lines(play(hosts))
+    assert "SO_REUSEADDR" in note_lines(play(hosts, Inject(1.0, faults.Kill(target="a", duration=1.0))))[0]
 
 
 def test_pytest_prints_a_difference(tmp_path):

@@ -8,6 +8,7 @@
 #include <sys/times.h>
 
 #define ROUNDING (2 * MICROSECOND) /* the most by which the rounding of a new turn sets the wall clock back */
+#define REPORTED_TICKS (20 * MICROSECOND) /* the lead at which the clocks of the other hosts follow */
 #define YIELD (100 * MICROSECOND)
 
 static int is_wall(clockid_t clock) { return clock == CLOCK_REALTIME || clock == CLOCK_REALTIME_COARSE || clock == CLOCK_TAI; }
@@ -34,6 +35,10 @@ static int64_t read_wall(void) {
     if (behind >= 0 && behind <= ROUNDING) {
         shared->wall += behind + MICROSECOND;
         shared->ticks += behind + MICROSECOND;
+    }
+    if (shared->ticks >= REPORTED_TICKS) {
+        ask(TICKS, shared->ticks, 0);
+        shared->ticks = 0;
     }
     return shared->last_wall = shared->wall;
 }

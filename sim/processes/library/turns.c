@@ -36,15 +36,14 @@ static void dump_stacks(void) {
 /* Return when this thread may run.  The caller has blocked all signals. */
 void await_turn(int64_t deadline) {
     for (;;) {
-        struct message message = {.kind = PARKED, .first = deadline, .second = shared->ticks};
-        shared->ticks = 0;
+        struct message message = {.kind = PARKED, .first = deadline};
         exchange(&message, 0, NULL, 0);
         if (message.kind == DUMP_STACKS) {
             dump_stacks();
             continue;
         }
         shared->is_frozen = message.payload[0];
-        shared->wall = message.first + shared->ticks; /* a thread that has ended could not report its ticks */
+        shared->wall = message.first + shared->ticks;
         shared->monotonic = message.second;
         if (message.third) signal_process(self, message.third);
         thread.spins = 0;
