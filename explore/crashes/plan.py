@@ -85,7 +85,7 @@ class CrashChooser:
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
         if machine.server is not None:
-            return [Crash(point, keep, self._together) for keep in self._choose_for_real_files()], 0
+            return [Crash(point, keep, self._together) for keep in self._choose_for_real_files(point, machine)], 0
         disk = self._remains.disk(machine)
         every = [KILL] if KILL in self._wanted else []
         if POWER_LOSS in self._wanted:
@@ -93,15 +93,22 @@ class CrashChooser:
         fresh = [Crash(point, keep, self._together) for keep in self._remains.new(machine, point.event, every)]
         return fresh, len(every) - len(fresh)
 
-    def _choose_for_real_files(self) -> list[str]:
-        """Return a kill, and the power loss that keeps nothing.  The states of real files can be neither listed nor compared."""
+    def _choose_for_real_files(self, point: Point, machine: Machine) -> list[str]:
+        """Return a kill and the power losses.  None counts as a duplicate, because the disk may lack some changes.
+
+        The states of a server's files and of mapped files cannot be listed.  A server gets only the power loss that keeps nothing.
+        """
+        assert machine.server is not None
         keeps = [KILL] if KILL in self._wanted else []
-        if POWER_LOSS in self._wanted:
-            keeps.append("none")
-            self.coverage.sampled += 1
-            self.coverage.covered += 1
-            self.coverage.possible = COUNTLESS
-        return keeps
+        if POWER_LOSS not in self._wanted:
+            return keeps
+        if not machine.server.version and not machine.server.has_stores():
+            return keeps + self._choose_disk_states(point, self._remains.disk(machine))
+        losses = ["none"] if machine.server.version else ["none", "zeros:1", f"subset:{machine.disk_operations}"]
+        self.coverage.sampled += 1
+        self.coverage.covered += len(losses)
+        self.coverage.possible = COUNTLESS
+        return keeps + losses
 
     def _choose_disk_states(self, point: Point, disk: Contents) -> list[str]:
         """Return the `PowerLoss.keep` value of each disk state to try, and count the states in `coverage`."""

@@ -156,6 +156,13 @@ class Directory(Node):
         """False for a directory that was removed or is generated."""
         return bool(self.links) and not self.generated
 
+    @property
+    def is_emptied_by_reboot(self) -> bool:
+        """Whether it is a temporary folder, or lies below one and outside the project."""
+        if self.temporary or self.holds_code or self.parent is None:
+            return self.temporary
+        return self.parent.is_emptied_by_reboot
+
     def find(self, name: str) -> Node | None:
         """Return the node that system calls find under a name."""
         node = self.entries.get(name)

@@ -161,7 +161,7 @@ class Changes:
         if not journal.changes:
             return
         last = journal.changes[-1]
-        if not last.entries or last.node.permanent or not all(_is_temporary(directory) for directory, _ in last.entries):
+        if not last.entries or last.node.permanent or not all(directory.is_emptied_by_reboot for directory, _ in last.entries):
             return
         if all(last.entries.keys().isdisjoint(change.entries) for change in journal.changes[:-1]):
             journal.persist(lambda change: change is last)
@@ -221,12 +221,6 @@ class Changes:
             shadow.absorb(inode, shadow.root / name)
         except OSError:
             shadow.absorb_all()
-
-
-def _is_temporary(directory: Directory | None) -> bool:
-    while directory is not None and not directory.temporary:
-        directory = directory.parent
-    return directory is not None
 
 
 def _set_times(node: Node, payload: bytes, now: float) -> None:

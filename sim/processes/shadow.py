@@ -21,6 +21,7 @@ from ..disk import CAPACITY, DiskImage
 from ..fs.filesystem import TEMPORARY
 from ..fs.mappings import find_differences
 from ..fs.nodes import Directory, Inode, Node, Symlink, walk
+from .protocol import SKELETON_MODE
 from .real_files import accessible, list_entries, read_file, remove_tree, write_file
 
 if TYPE_CHECKING:
@@ -128,7 +129,8 @@ class Shadow:
 
     def _load_directory(self, directory: Directory, folder: Path, loaded: set[Node]) -> None:
         directory.explicit = False  # reports list only the folders that a program has made
-        directory.temporary = directory.path() in TEMPORARY
+        directory.holds_code = directory.mode == SKELETON_MODE  # a project may be checked out below /tmp
+        directory.temporary = directory.path() in TEMPORARY and not directory.holds_code
         os.utime(folder)  # folders are reused, and the library asks only about inodes that have changed in this run
         with accessible(folder):
             for name, status in list_entries(folder).items():
@@ -220,7 +222,7 @@ class Shadow:
             return
         self._has_lost_power = False
         root = self.disk.root
-        places: dict[Node, Path] = {root: self.root, **dict(self._prune(root, self.root, is_emptied=False))}
+        places: dict[Node, Path] = {root: self.root, **dict(self._prune(root, self.root))}
         for name, node in walk(root):
             path = self.root / name
             if node not in places:
@@ -237,7 +239,7 @@ class Shadow:
             if not isinstance(node, Symlink):
                 path.chmod(node.mode)
 
-    def _prune(self, directory: Directory, folder: Path, *, is_emptied: bool) -> Iterator[tuple[Node, Path]]:
+    def _prune(self, directory: Directory, folder: Path) -> Iterator[tuple[Node, Path]]:
         """Remove the real entries that the disk has lost, and yield the others.  The folders are left writable."""
         folder.chmod(stat.S_IRWXU)
         for name, status in list_entries(folder).items():
@@ -245,8 +247,8 @@ class Shadow:
             if node is not None and node is self.find(status):
                 yield node, folder / name
                 if isinstance(node, Directory):
-                    yield from self._prune(node, folder / name, is_emptied=is_emptied or node.temporary)
-            elif node is not None or has_node(status) or is_emptied:
+                    yield from self._prune(node, folder / name)
+            elif node is not None or has_node(status) or directory.is_emptied_by_reboot:
                 remove_tree(folder / name)
 
 

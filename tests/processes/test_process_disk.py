@@ -2,12 +2,14 @@
 
 import shutil
 import subprocess
+import tempfile
 import textwrap
 
 import pytest
 from process_runs import declare, play, printed
 
 from killpoint import Boundary, Inject, Session, app, faults
+from killpoint.explore.crashes.plan import POWER_LOSS, CrashChooser, Point
 from killpoint.explore.explain.crashes import explain_crashes
 from killpoint.sim.base.decisions import CodeUse
 
@@ -186,6 +188,27 @@ def test_the_report_names_the_missing_sync(create, source, check, fix):
     hosts = {"a": create(f"{source}; print('saved', flush=True)", check)}
     (suggestion,) = explain_crashes(play(hosts, cut()), declare(hosts)).suggestions
     assert fix in suggestion.fix
+
+
+def test_a_writable_folder_of_the_project_is_not_temporary(script):
+    with tempfile.TemporaryDirectory(dir="/tmp") as project:
+        source = f"""
+            import os, time
+            os.chdir("{project}/media")
+            print(os.listdir())
+            open("synced", "w").close(), os.sync(), open("unsynced", "w").close(), time.sleep(100)
+        """
+        assert printed(play({"a": script(source, files={f"{project}/media/": ""})}, cut())) == ["[]", "['synced']"]
+
+
+def test_a_crash_sweep_tries_the_states_of_the_disk(create):
+    hosts = {"a": create("write('t'), os.replace('t', 'f')")}
+    session = Session(declare(hosts))
+    session.advance_to(1.0)
+    chooser = CrashChooser(8, 0, together=False, exhaustive=False, script=False, kinds=[POWER_LOSS])
+    crashes, _ = chooser.at(Point("a", "send", 1, 1.0), session.world.machines["a"])
+    session.finish()
+    assert {"".join(printed(play(hosts, cut(crash.keep)))) for crash in crashes} == {"old", "", "\0\0\0", "new"}
 
 
 def test_the_files_of_a_static_executable_survive_and_the_run_says_so(create, tmp_path):
