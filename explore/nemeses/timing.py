@@ -21,9 +21,10 @@ def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random)
     """Return the schedule with delays at the steps of real processes.  A schedule without noise stays without."""
     if not schedule.noise or not scenario.preemption:
         return schedule
-    if not any(program.has_steps for _, program in find_process_hosts(scenario)):
+    programs = [program for _, program in find_process_hosts(scenario) if program.has_steps]
+    if not programs:
         return schedule
-    if random.random() < 0.45:
+    if any(program.is_app for program in programs) and random.random() < 0.45:
         return schedule.replace(noise=msgspec.structs.replace(schedule.noise, step_time=round(log_uniform(random, 0.6, 4.0), 1)))
     return schedule.replace(noise=msgspec.structs.replace(schedule.noise, steps=round(log_uniform(random, 0.02, 0.5), 3)))
 

@@ -113,7 +113,7 @@ def test_saved_delays_repeat_a_noisy_run(script, noise):
     program = script(CLAIM, args=["x"])
     noisy = play_noisy(program, noise, keep_noise=True)
     assert noisy.noise
-    saved = codec.decode(codec.encode(Schedule("hosts", 0, overrides=noisy.noise)))
+    saved = codec.decode(codec.encode(Schedule("hosts", 0, overrides=noisy.noise)).encode(), "saved.json").schedule
     assert run(saved, declare({"a": program}), trace=True).digest == noisy.digest
 
 
@@ -196,6 +196,21 @@ def test_a_crash_strikes_before_the_change(script, kind):
     """
     crash = Inject(0.0, kind(target="a", duration=0.1), Boundary("a", "disk:write", 3))
     assert printed(play({"a": script(source)}, crash)) == ["0", "2"]
+
+
+def test_a_kill_during_a_delay_shrinks_to_a_kill_at_the_change(script):
+    source = """
+        import os
+        assert not os.path.exists("data") or os.path.getsize("data")
+        open("data", "w").write("x")
+    """
+    scenario = declare({"a": script(source)})
+    kill = Inject(0.03, faults.Kill(target="a", duration=0.1))
+    delay = StepNoise("a", 1, 0, "write", "/srv/host/data", 0, 0.05)
+    record = run(Schedule("hosts", 0, (kill,), overrides=(delay,), budget="unlimited"), scenario)
+    schedule = shrink(scenario, record).schedule
+    assert not schedule.overrides
+    assert schedule.actions[0].boundary.event == "disk:write"
 
 
 def test_the_child_at_a_step_dies_before_it(script):
