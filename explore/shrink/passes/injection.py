@@ -10,7 +10,7 @@ from collections.abc import Iterator
 
 from ....sim.faults import Kill, PowerLoss
 from ....sim.record import Record, Strike
-from ....sim.schedule import UNSYNCED, Boundary, Inject, Schedule
+from ....sim.schedule import UNSYNCED, Boundary, Inject, Schedule, StepNoise
 from ...calibration import InjectionPoint
 from ..denoise import without_noise
 from ..ordering import SHORT, has_noise
@@ -35,10 +35,11 @@ def _propose_anchors(runner: CandidateRunner, index: int, action: Inject, strike
     schedule = runner.schedule
     since = max((earlier.at for earlier in schedule.actions[:index]), default=0.0)
     points = points_before(runner, strike)
+    has_delays = any(isinstance(override, StepNoise) for override in schedule.overrides)
     for host in dict.fromkeys((*runner.scenario.roles[:1], action.fault.target)):
         fault = retarget(action.fault, host)
         for point in points:
-            if has_noise(schedule):
+            if has_noise(schedule) or has_delays:
                 for ordinal in (1, _count_hits(runner, strike, point, since)):
                     yield without_noise(replace_action(schedule, index, Inject(since, fault, Boundary(host, point.event, ordinal))))
             else:

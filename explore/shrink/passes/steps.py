@@ -15,11 +15,10 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ....sim.processes import LONGEST_DELAY, read_steps
-from ....sim.schedule import Action, Boundary, Call, Inject, Schedule, StepNoise
+from ....sim.schedule import Action, Call, Schedule, StepNoise
 from ..denoise import without_noise
 from ..runner import CandidateRunner
-from ..simplify import move_action, replace_action, time_of
-from .injection import injected_faults
+from ..simplify import move_action, time_of
 
 _SUSPECTS, _MATCHES = 8, 2
 """The number of delays of a failing run that are tried, and the number of steps at which each is tried in a simpler run."""
@@ -49,16 +48,12 @@ class _Step(NamedTuple):
 def isolate_delay(runner: CandidateRunner, runs: int = 60) -> None:
     """Try to replace all noise with one long delay, at a step where the failing run has a delay during which others ran."""
     schedule = runner.schedule
-    undelayed = _without_delays(schedule)
+    others = tuple(override for override in schedule.overrides if not isinstance(override, StepNoise))
+    undelayed = schedule.replace(noise=replace(schedule.noise, steps=0.0, step_time=0.0), overrides=others)
     if undelayed == schedule or _has_one_delay(schedule):
         return
     if not runner.attempt(undelayed):
         runner.run_limited(_try_suspects, runs)
-
-
-def _without_delays(schedule: Schedule) -> Schedule:
-    others = tuple(override for override in schedule.overrides if not isinstance(override, StepNoise))
-    return schedule.replace(noise=replace(schedule.noise, steps=0.0, step_time=0.0), overrides=others)
 
 
 def _has_one_delay(schedule: Schedule) -> bool:
@@ -92,27 +87,6 @@ def delete_around_delay(runner: CandidateRunner) -> None:
         return base.replace(overrides=tuple(replace(match, seconds=delayed.delay.seconds) for match in matches[:1]))
 
     runner.delete(schedule.actions, keep)
-
-
-def anchor_at_delays(runner: CandidateRunner) -> None:
-    """Try to inject a fault that struck during the delay of a change at that change's injection point, without any delays."""
-    undelayed = _without_delays(runner.schedule)
-    faults = list(injected_faults(runner))
-    if undelayed == runner.schedule or not faults:
-        return
-    hits = [(delay, point.event) for event, point in runner.hits() for delay in read_steps([event])]
-    for index, action, strike in reversed(faults):
-        earlier = [(delay, event) for delay, event in hits if delay.host in strike.hosts and delay.time <= strike.time]
-        if not earlier:
-            continue
-        last, wanted = earlier[-1]
-        if last.time + last.seconds < strike.time:
-            continue
-        at = max((other.at for other in undelayed.actions if isinstance(other, Call) and other.at < last.time), default=0.0)
-        ordinal = sum(event == wanted and delay.time >= at for delay, event in earlier)
-        anchored = Inject(at, action.fault, Boundary(last.host, wanted, ordinal))
-        if runner.attempt(replace_action(undelayed, index, anchored)):
-            return
 
 
 def update_delay_times(runner: CandidateRunner) -> None:
