@@ -69,7 +69,7 @@ SAVES = {
         "os.mkdir('../d'), write('../d/f'), os.remove('f'), os.symlink('../d/f', 'f'), sync('f', '../d', '.')",
         False,
     ),
-    "a temporary folder": ("write('/tmp/f'), os.remove('f'), os.symlink('/tmp/f', 'f'), os.sync()", False),
+    "a temporary folder": ("write('/run/f'), os.remove('f'), os.symlink('/run/f', 'f'), os.sync()", False),
     "atomic replace": ("write('t'), sync('t'), os.replace('t', 'f'), sync('.')", True),
     "a hard link": ("write('t'), sync('t'), os.remove('f'), os.link('t', 'f'), sync('.'), os.remove('t')", True),
     "a copy with its times": ("shutil.copy2('seed', 'f'), sync('f')", True),
@@ -166,7 +166,7 @@ def test_sqlite_keeps_its_commits_at_every_point(create, mode):
 
 @pytest.mark.parametrize(
     ("source", "expected"),
-    [("write('f')", True), (MAP, True), ("write('f'), sync('f')", False), ("write('/tmp/t'), os.remove('/tmp/t')", False)],
+    [("write('f')", True), (MAP, True), ("write('f'), sync('f')", False), ("write('/run/t'), os.remove('/run/t')", False)],
 )
 def test_the_simulator_knows_whether_anything_is_unsynced(create, source, expected):
     session = Session(declare({"a": create(source)}))
