@@ -18,6 +18,7 @@ from typing import Any
 import pytest
 
 from ..explore.marked.body import PerRunFixture
+from ..sim.interpose import current as running
 from ..testing.marked import NotExploredError
 
 __all__ = ["copy_databases", "use_private_files"]
@@ -121,6 +122,10 @@ def _remove_migration_times(image: bytearray) -> bytearray:
 
 def _write_images(images: Mapping[str, bytearray]) -> Iterator[None]:
     """Create the databases in the host.  One in memory lasts only while a connection to it is open."""
+    machine = running.machine()
+    assert machine is not None
+    # A replay has no earlier tests, which advance the sequences.  The digest omits the bytes, as it does for a database in memory.
+    machine.world.event_log.ignore_contents(_FOLDER)
     with ExitStack() as stack:
         for name, image in images.items():
             if not name.startswith("file:"):

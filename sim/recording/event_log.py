@@ -67,6 +67,7 @@ class EventLog:
         """See `Schedule.repeatable`."""
         self.unhashed: list[int] = []
         """The indices of the log lines.  The digest names a send by its index without them, because some are logged once per process."""
+        self._unhashed_folders: tuple[str, ...] = ()
         self.conditions: dict[str, bool] = {}
         """For each name given to `host.sometimes`, whether its condition has held."""
         self.properties: list[Property] = []
@@ -219,9 +220,15 @@ class EventLog:
             self.traced(index, "observe", machine.name, None, values)
         self.record(Observe(index, self.world.now, machine.name, machine.incarnation, values))
 
+    def ignore_contents(self, folder: str) -> None:
+        """Keep the data that is written below `folder` out of the digest.  The operations themselves stay in it."""
+        self._unhashed_folders += (f"{folder.strip('/')}/",)
+
     def disk_operation(self, machine: _Host, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
         """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
         self.index = index = self.index + 1
+        if path.startswith(self._unhashed_folders):
+            checksum = 0
         self.note((Tag.DISK, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
         if self.trace is not None:
             detail: dict[str, Value] = {"operation": operation, "path": path, "size": size, "boundary": machine.disk_operations}
