@@ -93,7 +93,7 @@ class Link:
 
     @property
     def failures(self) -> int:
-        """Those of POLLERR and POLLHUP that the processes' socket should show."""
+        """The events among POLLERR and POLLHUP that the processes' socket should show."""
         return POLLERR if self.error else 0
 
     def _send_token(self) -> None:

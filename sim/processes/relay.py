@@ -182,7 +182,8 @@ class Relay:
         self._lockstep.poll()  # the process may have closed another socket on this port during its turn
         address = decode_address(message.payload, link.socket.family)
         link.socket.bind(address)
-        if isinstance(link, StreamLink) and not link.socket.options["SO_REUSEADDR"] and self._may_be_in_time_wait(address[1]):
+        is_reusable = link.socket.options["SO_REUSEADDR"] or link.socket.options["SO_REUSEPORT"]
+        if isinstance(link, StreamLink) and not is_reusable and self._may_be_in_time_wait(address[1]):
             self._machine.world.errors.counts[Handling.DIFFERS, _NO_TIME_WAIT, self._machine.name] += 1
         return 0
 

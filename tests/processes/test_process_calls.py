@@ -7,11 +7,13 @@ import sys
 import time
 
 import pytest
-from process_runs import play, printed
+from process_runs import declare, play, printed
 
-from killpoint import Inject, faults
+from killpoint import Inject, Schedule, faults
 from killpoint.explore.campaign.sampling_timer import sample_main_thread
 from killpoint.report.failures.notes import note_lines
+from killpoint.sim.schedule import StepNoise
+from killpoint.sim.session import run
 
 pytestmark = pytest.mark.slow
 
@@ -52,6 +54,22 @@ def test_a_handler_in_c_gets_the_logical_id_of_the_sender(script, tmp_path):
     """
     compile_library(source, tmp_path / "project/handler.so")
     assert printed(play({"a": script("import ctypes, os\nprint(ctypes.CDLL('./handler.so').find_sender() - os.getpid())")})) == ["0"]
+
+
+def test_a_thread_is_not_delayed_while_it_holds_the_lock_of_a_stream(script):
+    source = """
+        import ctypes, threading
+        libc = ctypes.CDLL(None)
+        libc.fopen.restype = ctypes.c_void_p
+        stream = ctypes.c_void_p(libc.fopen(b"log", b"w"))
+        def write():
+            libc.fputs(b"x", stream), libc.fflush(stream)
+        other = threading.Timer(0.01, write)
+        other.start(), write(), other.join()
+        print(open("log").read())
+    """
+    schedule = Schedule("hosts", 0, overrides=(StepNoise("a", 1, 0, "write", "/srv/host/log", 0, 0.05),))
+    assert printed(run(schedule, declare({"a": script(source)}))) == ["xx"]
 
 
 def test_grpc_resolves_the_name_of_a_host(script):
