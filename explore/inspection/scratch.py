@@ -7,18 +7,19 @@ never injected, or tests nothing.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from pathlib import PurePosixPath
 
 from ...sim.recording.trace import TraceEvent
 
 __all__ = ["drop_scratch_work"]
 
-_TEMPORARY = ("/tmp/", "/var/tmp/")  # noqa: S108
+_TEMPORARY = ("/tmp", "/var/tmp")  # noqa: S108
 
 
 def drop_scratch_work(trace: Sequence[TraceEvent], *, has_calls: bool) -> list[TraceEvent]:
     """Return the trace without the operations on short-lived temporary files.
 
-    With `has_calls`, also drop those of a host's first start, which precedes most faults.  Those of a recovery stay.
+    With `has_calls`, also drop the operations of a host's first start, which precedes most faults.  A recovery keeps its operations.
     """
     dropped = set(_find_temporary(trace))
     if has_calls:
@@ -40,7 +41,7 @@ def _find_temporary(trace: Sequence[TraceEvent]) -> Iterator[int]:
             earlier.append(event)
             if event.detail["operation"] == "remove":
                 yield from (each.index for each in latest.pop(process))
-        elif event.detail["operation"] == "create" and path.startswith(_TEMPORARY):
+        elif event.detail["operation"] == "create" and any(map(PurePosixPath(path).is_relative_to, _TEMPORARY)):
             latest[process] = [event]
         else:
             latest.pop(process, None)

@@ -245,7 +245,7 @@ class _LineBuilder:
             return _FAULT
         if event.kind in ("invoke", "complete"):
             return _OPERATION
-        if event.kind == "suspend":
+        if event.kind == "suspend" or ("step" in event.detail and event.detail.get("delay")):
             return _NOTABLE
         return _NEW if event.kind == "observe" and not _STATE_KEYS.isdisjoint(event.detail) else _REST
 

@@ -356,7 +356,7 @@ class LockstepEngine:
 
 def find_work(frame: FrameType | None) -> str:
     """Return what real processes do if the innermost frame of a stack waits for them, and otherwise ""."""
-    if frame is None or not frame.f_code.co_filename.endswith(("/protocol.py", "/stuck.py", "/fork_server.py")):
+    if frame is None or not frame.f_code.co_filename.endswith(("/lockstep.py", "/protocol.py", "/stuck.py", "/fork_server.py")):
         return ""
     while frame is not None:
         if frame.f_code is ForkServer.__init__.__code__:
