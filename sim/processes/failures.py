@@ -147,7 +147,7 @@ class Failures:
         self._machine.world.unretrieved.include(self)
 
     def mark_retrieved(self, key: str) -> None:
-        """Forget the exception of a task or job.  That of a child process is still counted, because it was printed."""
+        """Forget the exception of a task or job.  A child process's exception is still counted, because it was printed."""
         for pending in [each for each in self._pending if key in each.keys]:
             self._pending.remove(pending)
             if pending.error.origin is _Origin.MAIN:

@@ -259,6 +259,7 @@ OUTSIDE = {
 }
 ALLOWED = {
     ("explore/campaign/abandon.py", "threading"): "ends a run after Ctrl-C, and that run has no result",
+    ("sim/processes/guest/killpoint_errors.py", "threading"): "reports the exceptions of an app's threads, and starts none",
     ("sim/processes/guest/zygote.py", "random"): "seeds it from the host's entropy at each start",
     ("sim/runtime/driving.py", "threading"): "asks which thread is calling",
     **{

@@ -125,7 +125,7 @@ class _Preloader:
             kind, _, path = line.partition(" ")
             if path != _TIME_ZONE_PROBE and not self._code.covers(path, is_listed=kind == "list"):
                 self._blame_importer()
-        _library.lockstep_take_paths()  # those of the check itself
+        _library.lockstep_take_paths()  # the check has used paths too
 
     def _draw_entropy(self, size: int) -> bytes:
         """Stand in for `os.urandom`.  A harmless module stays harmless when another one calls it during an import."""
