@@ -285,6 +285,7 @@ ALLOWED = {
     ("sim/cpython/thread_state.py", "threading"): "finds the data of `threading.local` in a thread state",
     ("sim/processes/instance.py", "time"): "recognizes the real time stamps of files, which are then replaced",
     ("sim/processes/guest/zygote.py", "time"): "counts the readings of imports",
+    ("sim/processes/guest/sitecustomize.py", "time"): "runs in a host, whose clocks are virtual",
     **{
         (f"sim/{name}.py", "time"): "compares a command's start with the files that it read"
         for name in ("apps/process_app", "servers/schemas")
