@@ -33,7 +33,8 @@ _UNSTABLE = {"crash": ("message", "where", "traceback", "output")}
 _COUNTERS = {
     "send": ("boundary",),
     "deliver": ("boundary", "sent"),
-    "disk": ("boundary",),
+    "disk": ("boundary", "step"),
+    "step": ("step",),
     "killpoint": ("ordinal",),
     "invoke": ("operation", "process"),
     "complete": ("operation", "process"),

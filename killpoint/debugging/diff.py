@@ -28,7 +28,7 @@ __all__ = ["Difference"]
 
 _CONTEXT = 3
 """The number of equal events that are shown before the first difference."""
-_MINOR = frozenset({"send", "deliver", "drop", "disk", "killpoint"})
+_MINOR = frozenset({"send", "deliver", "drop", "disk", "step", "killpoint"})
 """Kinds of events that are listed after the first difference only on request."""
 
 

@@ -28,7 +28,7 @@ const makeDrawing = (run, svg) => {
     if (run.type[i] >= 0) return !view.hiddenTypes.has(run.type[i]) && !(run.routine[i] && view.hiddenKinds.has("routine"));
     return !view.hiddenKinds.has(run.kind[i]);
   };
-  const DULL = new Set(["disk", "killpoint", "start"]), INVISIBLE = new Set(["start", "observe"]);
+  const DULL = new Set(["disk", "step", "killpoint", "start"]), INVISIBLE = new Set(["start", "observe"]);
   const nearViolation = new Set();                // the last deliveries of its causal past, and their sends, are never folded
   if (run.violation >= 0) {
     const past = run.pastOf(run.violation);
@@ -106,7 +106,7 @@ const makeDrawing = (run, svg) => {
     view.Y[run.count] = view.height - 12;
   };
   const lay = () => { spread(); stack(); };
-  const OFFSETS = { disk: 9, killpoint: -9, log: -15 };
+  const OFFSETS = { disk: 9, step: 9, killpoint: -9, log: -15 };
   const spot = (i) => (run.lane[i] < 0 ? view.axis + 9 : view.x[run.lane[i]] + (OFFSETS[run.kind[i]] ?? 0));
 
   // ---- messages -------------------------------------------------------------------------------------------------------------

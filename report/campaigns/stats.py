@@ -22,7 +22,7 @@ from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
 from ...sim.record import FailoverTime, Handling, KeyUse, Record
 from ...sim.recording import list_last_output
-from ...sim.schedule import READ_BACK, UNLIMITED, Action, Inject, Trigger
+from ...sim.schedule import READ_BACK, STEP, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
 from ..handled import describe_call_errors, describe_differences, describe_refusals, label_call_error, label_error
 from .checked import describe_idle, describe_unmet
@@ -140,7 +140,7 @@ class Tally(msgspec.Struct):
         if not isinstance(action, Inject) or action.boundary is None or isinstance(action.boundary, Trigger):
             return
         event = action.boundary.event
-        if event.partition(":")[0] not in ("send", "deliver", "disk", READ_BACK) and event not in self.boundaries:
+        if event.partition(":")[0] not in ("send", "deliver", "disk", READ_BACK) and event not in (STEP, *self.boundaries):
             self.aims.setdefault(f"kill point {event}", 0)
 
     def add(self, record: Record) -> None:

@@ -27,6 +27,7 @@ from ...sim.schedule import Call
 from ..failures.race_html import race_report_html
 from ..failures.races import RaceReport
 from ..failures.statements import statement_report_html
+from ..failures.steps import step_lines
 from ..formatting import clean, event_text, format_action_time, seconds
 from ..messages import arrows, message_types
 from ..page import asset, document, escape_html, wrap_in_iframe
@@ -81,7 +82,7 @@ def spacetime_html(
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
     statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS)
-    notes = "\n".join(map(escape_html, remarks))
+    notes = "\n".join(map(escape_html, [*step_lines(record), *remarks]))
     reports = (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
     side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
     body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
@@ -228,7 +229,7 @@ _PANEL = (
 def _filters(types: Sequence[tuple[str, int]], layout: DiagramLayout, events: Sequence[TraceEvent]) -> str:
     """Return the checkboxes that filter hosts, message types and event kinds."""
     present = {event.kind for event in events}
-    extra = [("routine", "routine messages"), ("disk", "disk"), ("killpoint", "kill points"), ("log", "log lines")]
+    extra = [("routine", "routine messages"), ("disk", "disk"), ("step", "steps"), ("killpoint", "kill points"), ("log", "log lines")]
     extra += [("observe", "observations")]
     hosts = "".join(_box(f'data-host="{place}"', clean(lane.name, 20)) for place, lane in enumerate(layout.lanes))
     messages = "".join(
