@@ -36,7 +36,7 @@ from ..sim.session import Session, run
 from .inspection.cost import is_expensive, is_protocol
 from .inspection.elections import SETTLED, USUAL, await_first, await_successor, let_settle, measure_outage
 from .inspection.reloading import find_reloaded
-from .inspection.scratch import drop_scratch_work
+from .inspection.scratch import drop_scratch_work, list_first_changes
 
 __all__ = [
     "RUNS",
@@ -132,12 +132,14 @@ class RunObservation(NamedTuple):
         events: The number of traced events.
         has_threads: A host ran with several threads.
         aborted: A host hung or flooded the network.
+        first_changes: The host and the ordinal of each disk operation of a first start.
     """
 
     points: frozenset[InjectionPoint]
     events: int
     has_threads: bool
     aborted: bool
+    first_changes: tuple[tuple[str, int], ...] = ()
 
 
 @dataclass(frozen=True, eq=False)
@@ -165,6 +167,11 @@ class Calibration:
     def points(self) -> tuple[InjectionPoint, ...]:
         """The injection points that the hosts reach in the calibration runs."""
         return merge_points(self.scenario, self.observe())
+
+    @cached_property
+    def first_changes(self) -> list[tuple[str, int]]:
+        """The host and the ordinal of each disk operation that a host makes before its first message."""
+        return sorted({change for observation in self.observe() for change in observation.first_changes})
 
     @cached_property
     def failover(self) -> FailoverMeasurement | None:
@@ -341,7 +348,7 @@ def _summarize(record: Record, scenario: type[Scenario], probe: _ThreadProbe) ->
     trace = record.trace or ()
     useful = drop_scratch_work(trace, has_calls=scenario._draws_calls()) if find_process_hosts(scenario) else trace
     points = frozenset(point for _, point in injection_point_hits(useful, scenario))
-    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None)
+    return RunObservation(points, len(trace), probe.found, aborted=record.failure is not None, first_changes=list_first_changes(trace))
 
 
 def merge_points(scenario: type[Scenario], observations: Iterable[RunObservation]) -> tuple[InjectionPoint, ...]:

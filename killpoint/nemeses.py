@@ -19,6 +19,7 @@ from .explore.nemeses.director.nemesis import chains, hand_overs
 from .explore.nemeses.double_crash import crash_pairs, double_crash
 from .explore.nemeses.evidence import read_again, stop_writing
 from .explore.nemeses.fault_pairs import fault_pairs
+from .explore.nemeses.first_start import first_start
 from .explore.nemeses.held_messages import held_messages
 from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.late_messages import late_messages
@@ -44,6 +45,7 @@ __all__ = [
     "double_crash",
     "fault_pairs",
     "first_of",
+    "first_start",
     "hand_overs",
     "held_messages",
     "key_theft",

@@ -8,10 +8,11 @@ from __future__ import annotations
 
 from ...sim.scenario import Scenario
 
-__all__ = ["is_expensive", "is_protocol"]
+__all__ = ["is_expensive", "is_protocol", "list_apps"]
 
 _SERVERS = "killpoint.sim.servers."
-_PROCESS_PACKAGES = ("killpoint.sim.apps.", _SERVERS)
+_APPS = "killpoint.sim.apps."
+_PROCESS_PACKAGES = (_APPS, _SERVERS)
 """The packages whose host programs start a whole application or server.  They are named here so that asking does not import them."""
 
 
@@ -27,3 +28,8 @@ def is_protocol(scenario: type[Scenario]) -> bool:
         return False
     programs = (*scenario.hosts.values(), *scenario.outsiders.values())
     return bool(scenario.roles) or not any(type(program).__module__.startswith(_SERVERS) for program in programs)
+
+
+def list_apps(scenario: type[Scenario]) -> list[str]:
+    """Return the system hosts that run an app of either kind."""
+    return [name for name, program in scenario.hosts.items() if type(program).__module__.startswith(_APPS)]

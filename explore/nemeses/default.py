@@ -15,6 +15,7 @@ from .director.nemesis import chains, hand_overs
 from .double_crash import crash_pairs, double_crash
 from .evidence import read_again, stop_writing
 from .fault_pairs import fault_pairs
+from .first_start import first_start
 from .held_messages import held_messages
 from .late_messages import late_messages
 from .leader_churn import leader_churn, single_failover
@@ -30,7 +31,7 @@ __all__ = ["DEFAULT", "DEFAULT_MAIN", "DEFAULT_WITHOUT_REWRITES", "DIRECTED", "O
 DIRECTED = "hand-overs"
 """The key that selects the schedules for which `is_directed` holds."""
 
-ONE_IN = {"limp": 2, "straggle": 6, "relapse rounds": 16, "partial": 6, "bridge": 10, "burst": 8}
+ONE_IN = {"limp": 2, "straggle": 6, "relapse rounds": 16, "partial": 6, "bridge": 10, "burst": 8, "first start": 4}
 ONE_IN |= {DIRECTED: 1}  # of the schedules for which `is_directed` holds
 # No search of `benchmarks/ablation.py` was slower without these.  They run when they are named, or when a `Context` selects their key.
 ONE_IN |= dict.fromkeys(("sleep", "once", "rivals", "contention", "relapse", "chains", "held", "stop writing", "read again"), 0)
@@ -81,7 +82,9 @@ _BACKGROUNDS = (
 
 DEFAULT_MAIN = first_of(_if_selected(DIRECTED, hand_overs), _TIMED)
 
-DEFAULT_WITHOUT_REWRITES = with_background(_TIMED, when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)), *_BACKGROUNDS)
+DEFAULT_WITHOUT_REWRITES = with_background(
+    _TIMED, when(lambda ctx: ctx.adds_faults, _if_selected("limp", slow_disk)), *_BACKGROUNDS, _if_selected("first start", first_start)
+)
 
 # A rewrite would undo the aim of the director.
 DEFAULT = first_of(
