@@ -356,6 +356,8 @@ class LockstepEngine:
 
 def find_work(frame: FrameType | None) -> str:
     """Return what real processes do if the innermost frame of a stack waits for them, and otherwise ""."""
+    if frame is not None and frame.f_back is not None and frame.f_back.f_code is TurnWatch.await_message.__code__:
+        frame = frame.f_back  # the wait is inside the interposed `poll`
     if frame is None or not frame.f_code.co_filename.endswith(("/lockstep.py", "/protocol.py", "/stuck.py", "/fork_server.py")):
         return ""
     while frame is not None:

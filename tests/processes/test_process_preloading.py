@@ -10,6 +10,7 @@ from process_runs import play, printed
 from killpoint import Inject, ScenarioError, app, faults
 from killpoint.sim.processes import find_work, list_missing_guards
 from killpoint.sim.processes.fork_server import ForkServer
+from killpoint.sim.processes.lockstep import Lockstep
 from killpoint.sim.processes.stuck import TurnWatch
 
 pytestmark = pytest.mark.slow
@@ -125,6 +126,25 @@ def test_the_profile_can_take_a_sample_in_the_middle_of_a_launch(script, monkeyp
     monkeypatch.setattr(TurnWatch, "__init__", initialize_under_sampler)
     play({"a": script("pass")})
     assert set(found) == {"starts of processes"}
+
+
+def test_the_profile_charges_a_wait_in_an_interposed_call_to_the_processes(script, monkeypatch):
+    run_batch, found = Lockstep.run_batch, []
+
+    def sample(frame, event, _argument):
+        if event == "call" and frame.f_back.f_code is TurnWatch.await_message.__code__:
+            found.append(find_work(frame))
+
+    def run_under_sampler(*arguments):
+        sys.setprofile(sample)
+        try:
+            run_batch(*arguments)
+        finally:
+            sys.setprofile(None)
+
+    monkeypatch.setattr(Lockstep, "run_batch", run_under_sampler)
+    play({"a": script("pass")})
+    assert "starts of processes" in found
 
 
 def test_an_import_sees_the_files_of_its_host(script, install, tmp_path):
