@@ -9,6 +9,7 @@ ties.
 
 from __future__ import annotations
 
+from math import ceil
 from typing import TypeAlias
 
 import msgspec
@@ -67,6 +68,7 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
         sum(_count_details(action) for action in faults) + bool(schedule.calm_at),
         len({call.client for call in calls}),
         sum(clients.index(call.client) for call in calls if call.client in clients),
+        ceil(max([1.0, *(action.at for action in schedule.actions)])),  # a second less is worth more than a round number
         sum(_count_digits(action.at) for action in schedule.actions) + sum(map(_count_fault_digits, faults)),
         round(sum(action.at for action in schedule.actions) + sum(action.fault.duration for action in faults), DIGITS),
         sum(map(abs, numbers)),

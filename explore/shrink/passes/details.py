@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ....sim.schedule import Call
+from ....sim.faults import Kill, PowerLoss
+from ....sim.schedule import Call, Inject
 from ..runner import CandidateRunner
 from ..simplify import list_keys, move_action, rename_keys, renumber_unique, replace_action, simpler_actions, time_of
 
@@ -27,6 +28,17 @@ def simplify_actions(runner: CandidateRunner) -> None:
         _rename_client(runner, old, names[0])
     runner.attempt(renumber_unique(runner.schedule, runner.scenario))
     _simplify_keys(runner)
+
+
+def replace_harmless_power_losses(runner: CandidateRunner) -> None:
+    """Try a kill in place of each power loss that lost nothing.  This runs early, because the time may not last until `simplify_actions`."""
+    for strike in runner.record.strikes:
+        action = runner.schedule.actions[strike.action]
+        if not isinstance(action, Inject) or not isinstance(action.fault, PowerLoss):
+            continue
+        if all(loss.kept == loss.unsynced for loss in strike.losses):
+            kill = Kill(target=action.fault.target, duration=action.fault.duration)
+            runner.attempt(replace_action(runner.schedule, strike.action, replace(action, fault=kill)))
 
 
 def _simplify_keys(runner: CandidateRunner) -> None:

@@ -16,7 +16,7 @@ from ....sim.schedule import Schedule
 from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import deletion, details, gil, injection, noise, search, single_fault, steps
+from . import deletion, details, gil, idle_time, injection, noise, search, single_fault, steps
 
 
 class Shape(Flag):
@@ -78,15 +78,16 @@ _REFINE = (
     injection.anchor_faults,
     injection.unanchor_faults,
     details.simplify_actions,
+    idle_time.remove_idle_time,
     details.simplify_times,
 )
 
 ROUND = (
     Step(Shape.OVER_40, noise.remove_noise, deletion.delete_idle, deletion.delete_chunks),
-    Step(Shape.UNREADABLE & ~Shape.OVER_40, *_DELETE),
+    Step(Shape.UNREADABLE & ~Shape.OVER_40, *_DELETE, details.replace_harmless_power_losses),
     *_searches(0),
-    Step(Shape.ANY, *_REDUCE),
-    Step(Shape.NOISY_OR_LONG, noise.replace_noise),
+    Step(Shape.ANY, *_REDUCE, details.replace_harmless_power_losses),
+    Step(Shape.NOISY_OR_LONG, noise.replace_noise, idle_time.remove_idle_time),
     *_batches(Shape.NOISY_OR_LONG, search.resample, range(3)),
     Step(Shape.QUIET, *_REFINE, *_REDUCE),
     *_searches(1),
@@ -124,7 +125,7 @@ _ISOLATE_DELAY_BRIEFLY = update_wrapper(partial(steps.isolate_delay, runs=25), s
 SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
     Step(Shape.ANY, noise.remove_all_noise, _ISOLATE_DELAY_BRIEFLY, steps.delete_around_delay),
-    Step(Shape.ANY, deletion.delete_idle, deletion.delete_actions),
+    Step(Shape.ANY, deletion.delete_idle, deletion.delete_actions, details.replace_harmless_power_losses),
     Step(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
     Step(Shape.ANY, _limit_search(5, noise.align_calls), _limit_search(8, noise.keep_two_calls), _REMOVE_NOISE_BRIEFLY),
     Step(Shape.ANY, steps.isolate_delay),

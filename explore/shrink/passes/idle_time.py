@@ -1,0 +1,58 @@
+"""Cut long waits out of a schedule.  The later actions, ends of faults and noise decisions all move together."""
+
+from __future__ import annotations
+
+from itertools import pairwise
+from math import floor
+
+from msgspec.structs import replace
+
+from ....sim.schedule import Action, Call, DiskNoise, Inject, Schedule, TaskNoise
+from ..runner import CandidateRunner
+
+_LONG_WAIT = 1.0
+"""The shortest wait that is cut, in virtual seconds."""
+
+_REMAINDERS = (0.1, 0.5, 1.0, 2.0, 4.0)
+"""The lengths to which a wait is cut, in virtual seconds.  A failure may need the time for a timeout or an election."""
+
+_DECIMALS = 9
+
+
+def remove_idle_time(runner: CandidateRunner) -> None:
+    """Shorten each long wait, the last one first.  Cost: up to ten runs for each."""
+    moments = _list_moments(runner.schedule)
+    for start, end in reversed(list(pairwise(moments))):
+        if end - start >= _LONG_WAIT:
+            runner.attempt_each(_cut(runner.schedule, end, length) for length in _list_cuts(end - start))
+
+
+def _list_moments(schedule: Schedule) -> list[float]:
+    """Return the times at which the schedule does something, in order, up to its last action."""
+    moments = {0.0, *(action.at for action in schedule.actions)}
+    last = max(moments)
+    moments.update(action.at + action.fault.duration for action in schedule.actions if isinstance(action, Inject))
+    moments.update(each.time for each in schedule.overrides if not isinstance(each, DiskNoise | TaskNoise))
+    return sorted(moment for moment in moments if moment <= last)
+
+
+def _list_cuts(wait: float) -> list[float]:
+    """Return the seconds to cut from a wait, the most first.  Round lengths keep the phase of periodic timers."""
+    cuts = {floor((wait - remainder) * scale) / scale for remainder in _REMAINDERS for scale in (1, 10)}
+    return sorted((cut for cut in cuts if cut > 0), reverse=True)
+
+
+def _cut(schedule: Schedule, end: float, length: float) -> Schedule:
+    """Return the schedule without the `length` seconds before the time `end`."""
+
+    def move(time: float) -> float:
+        return round(time - length, _DECIMALS) if time >= end else time
+
+    def move_action(action: Action) -> Action:
+        if isinstance(action, Call) or not action.at < end <= action.at + action.fault.duration:
+            return replace(action, at=move(action.at))
+        duration = round(action.fault.duration - length, _DECIMALS)
+        return replace(action, fault=replace(action.fault, duration=duration))
+
+    overrides = (each if isinstance(each, DiskNoise | TaskNoise) else replace(each, time=move(each.time)) for each in schedule.overrides)
+    return schedule.replace(actions=tuple(map(move_action, schedule.actions)), overrides=tuple(overrides), calm_at=move(schedule.calm_at))
