@@ -168,6 +168,15 @@ class Periodic(Monitor, Protocol):
 
 
 @runtime_checkable
+class ReadChecker(Protocol):
+    """A property that judges a final read, and can do so even if another property has ended the run at that read."""
+
+    def check_same_read(self, events: Iterable[Event], violation: Verdict) -> Verdict | None:
+        """Return an `invalid` verdict if a read in the evidence of `violation` violates this property too, and None otherwise."""
+        ...
+
+
+@runtime_checkable
 class Property(Protocol):
     """A condition that must hold in every run.  Properties are immutable, so one instance can serve many runs at once."""
 

@@ -105,6 +105,21 @@ _SHAPES_WITH_GROUPS = {
     "halves": "partition a minority with {} from {}",
 }
 _GROUPS = {"system": "the other hosts", "outsiders": "the outsiders", "clients": "the clients"}
+_NOISE_UNITS = {
+    "latency": "+{share}",
+    "loss": "{share} of messages",
+    "duplicate": "{share} of messages",
+    "reorder": "{share} of messages",
+    "tasks": "{share} shuffled",
+    "disk": "{level} ms",
+    "tcp": "{share} of writes split or merged",
+    "timers": "{share} late",
+    "jobs": "{share} slow",
+    "threads": "preempted at level {share}",
+    "mocks": "{share} of calls suspended",
+    "steps": "{share} delayed",
+    "step_time": "{level} ms",
+}
 _KEPT = {
     "none": "loses all unsynced changes",
     "all": "keeps all unsynced changes",
@@ -121,7 +136,18 @@ _KEPT = {
 def failing_lines(record: Record) -> list[str]:
     """Return each invalid verdict with its evidence.  A property that was listed twice appears once."""
     texts = [tuple(verdict_lines(verdict, record.history)) for verdict in record.verdicts if verdict.status is Status.INVALID]
-    return [line for lines in dict.fromkeys(texts) for line in lines]
+    return [line for lines in dict.fromkeys(texts) for line in lines] + _explain_process_names(record)
+
+
+def _explain_process_names(record: Record) -> list[str]:
+    """Return a line that explains the first name such as `c1.2` in the evidence, if there is one."""
+    named = {number for verdict in record.verdicts if verdict.evidence is not None for number in verdict.evidence.operations}
+    for operation in record.history.operations:
+        client, _, suffix = operation.process.rpartition(".")
+        if operation.id in named and client and suffix.isdigit():
+            name = f"{clean(operation.process, 40)} is the client {clean(client, 40)}"
+            return indent_lines([f"({name}, which gets a new number after each call with an unknown outcome)"])
+    return []
 
 
 def verdict_summary_lines(record: Record) -> list[str]:
@@ -172,7 +198,7 @@ def conditions_text(record: Record, *, seed: bool = True) -> str:
 
 
 def unusual_conditions_text(record: Record) -> str:
-    """Return `conditions_text` as a suffix such as `; noise: tasks 0.2`, or "" for a run with the default settings and without noise."""
+    """Return `conditions_text` as a suffix such as `; noise: disk 2 ms`, or "" for a run with the default settings and without noise."""
     if record.changed or record.schedule.noise or record.schedule.persistence == EXT4:
         return f"; {conditions_text(record, seed=False)}"
     return ""
@@ -444,11 +470,12 @@ def _describe_host_overrides(overrides: Iterable[Override], servers: Collection[
 
 
 def noise_text(noise: Noise, versions: Iterable[str] = ()) -> str:
-    """Return `noise 0`, or the nonzero noise levels: `noise: latency 1.0, loss 0.05`.  `versions` are those of the real servers."""
-    remarks = {"tcp": " (split and merged writes)"}
+    """Return `noise 0`, or the levels with their units: `noise: loss 5 % of messages`.  `versions` are those of the real servers."""
+    units = dict(_NOISE_UNITS)
     if any(version.startswith("PostgreSQL") for version in versions):
-        remarks["disk"] = " (suspends statements)"
-    parts = [f"{name} {getattr(noise, name):g}{remarks.get(name, '')}" for name in noise.__struct_fields__ if getattr(noise, name)]
+        units["disk"] += " (suspends statements)"
+    levels = {name: getattr(noise, name) for name in noise.__struct_fields__ if getattr(noise, name)}
+    parts = [f"{name} " + units[name].format(level=f"{level:g}", share=f"{100 * level:g} %") for name, level in levels.items()]
     return f"noise: {', '.join(parts)}" if parts else "noise 0"
 
 

@@ -53,7 +53,7 @@ from .noise import NoiseSource
 from .processes import prepare_process_hosts
 from .record import ENDED, Record, Statistics, Strike
 from .recording.digest import Tag
-from .recording.monitoring import count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
+from .recording.monitoring import check_same_read, count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
 from .recording.payload import copy_values, encode_recorded
 from .recording.trace import TraceEvent
 from .runtime.engine import Waiter
@@ -736,13 +736,17 @@ class Session:
         # A run without properties can still have a verdict, such as for a flood of events or a host that never yields.
         verdicts = [world.event_log.verdict] if world.event_log.verdict is not None and not self.properties else []
         monitors = list(zip(self.properties, world.event_log.monitors, strict=True))
+        further = []  # these come last, so that the violation that stopped the run remains its failure
         for prop, monitor in monitors:
             if world.event_log.verdict is not None and monitor is world.event_log.violated:
                 verdicts.append(world.event_log.verdict)
+            elif (also := check_same_read(prop, world.event_log.history, world.event_log.verdict)) is not None:
+                further.append(also)
             elif cut_short:
                 verdicts.append(verdict_after_stop(prop, monitor))
             else:
                 verdicts.append(finish_monitor(prop, monitor, world.event_log.history))
+        verdicts += further
         if self.properties and self._survived and not cut_short and self._owes_liveness():
             for prop in self.scenario.liveness:
                 monitor = start_monitor(prop)

@@ -54,6 +54,8 @@ def ext4_lines(check: Ext4Check | None) -> list[str]:
     """Return the line that reports a check, or no line if there was nothing to check."""
     if check is None:
         return []
+    if check.occurs == "yes" and not check.runs:  # the run itself used ext4, as its heading says
+        return []
     if check.occurs == "yes":
         return [f"Also fails under ext4, in another way: {clean(check.detail, 300)}" if check.detail else "Also occurs under ext4."]
     if check.occurs == "no":
@@ -63,7 +65,7 @@ def ext4_lines(check: Ext4Check | None) -> list[str]:
 
 
 def check_on_ext4(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> Ext4Check | None:
-    """Check a failing run under `ext4`.  Return None if no simulated disk has lost power.
+    """Check a failing run under `ext4`.  Return None if the failure does not depend on data that a power loss has lost.
 
     `stop` is called before each run.  If it returns True, the result is unknown.  Cost: up to `RUNS` runs.
     """
@@ -95,13 +97,16 @@ class _Search:
         self._unsynced: dict[tuple[_Moment, int, int], bool] = {}
         self._gap = ""
 
-    def compare(self, record: Record, stop: Callable[[], bool]) -> Ext4Check:
-        """Run the schedule as it is, and then under `ext4` until it fails or no state is left."""
+    def compare(self, record: Record, stop: Callable[[], bool]) -> Ext4Check | None:
+        """Run the schedule as it is, and then under `ext4` until it fails or no state is left.  Return None if no loss matters."""
         assert record.failure is not None
         again = self._run(record.schedule).failure
         if again is None or again.signature != record.failure.signature or not self._losses:
             return Ext4Check("unknown", 0, "the failure did not occur in a second run")
         first = self._losses[0]
+        intact = self._run(record.schedule, keep_all=True).failure
+        if intact is not None and intact.signature == again.signature and intact.reason == again.reason:
+            return None
         while self.runs < RUNS and not stop():
             self.runs += 1
             other = self._run(record.schedule.replace(persistence=EXT4))
@@ -119,7 +124,7 @@ class _Search:
             del self._untried[-1][0]
         return Ext4Check("unknown", self.runs, f"the check stopped after {format_count(self.runs, 'disk state')} without a failure")
 
-    def _run(self, schedule: Schedule) -> Record:
+    def _run(self, schedule: Schedule, *, keep_all: bool = False) -> Record:
         session = Session.under(schedule, self._scenario)
         world, self._losses = session.world, []
         has_unsynced = world.targeting.has_unsynced
@@ -128,12 +133,14 @@ class _Search:
             if world.striking is not None and world.striking.kind() in _REPLACING:
                 return keep
             self._losses.append((machine.name, world.now, world.event_log.index))
+            if keep_all:
+                return "all"
             return self._choose(machine) if schedule.persistence == EXT4 else keep
 
         def had_unsynced(machine: Machine) -> bool:
             # ext4 has less that is unsynced.  A fault that waits for that must still strike where it did.
             key = (machine.name, world.now, world.event_log.index), machine.disk_operations, machine.sends
-            if schedule.persistence != EXT4:
+            if schedule.persistence != EXT4 and not keep_all:
                 self._unsynced[key] = has_unsynced(machine)
             return self._unsynced[key] if key in self._unsynced else has_unsynced(machine)
 

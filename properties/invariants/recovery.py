@@ -6,7 +6,7 @@ that phase.  Each takes constant time per event, plus the size of the selected i
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
 from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
@@ -56,6 +56,17 @@ class Durable:
     def start(self) -> Monitor:
         """Return a monitor for one run."""
         return _DurabilityMonitor(self)
+
+    def check_same_read(self, events: Iterable[Event], violation: Verdict) -> Verdict | None:
+        """Return an `invalid` verdict if the final read is in the evidence of another property's `violation` and lacks an item."""
+        monitor = self.start()
+        for event in events:
+            monitor.feed(event)
+        verdict = monitor.finish()
+        if verdict.evidence is None or violation.evidence is None:
+            return None
+        read = verdict.evidence.operations[-1]
+        return verdict if read in violation.evidence.operations else None
 
 
 class _DurabilityMonitor:

@@ -366,18 +366,18 @@ class Tally(msgspec.Struct):
         found = []
         # A violation ends the search.  If that happened early, low coverage is expected and needs no warning.
         cut_short = self.schedules <= SOON and self.has_failed
-        for kind in sorted(self.struck):
+        # The user did not ask for the background faults, so an idle one leaves nothing untested.
+        for kind in sorted(self.struck.keys() - self.background_kinds):
             injected = sum(self.struck[kind].values())
-            label = f"{kind} (added to the mix)" if kind in self.background_kinds else kind
             if injected and injected == self.ineffective.get(kind) and not cut_short:
-                found.append(f"{label} was injected {format_count(injected, 'time')}, but never changed anything.")
+                found.append(f"{kind} was injected {format_count(injected, 'time')}, but never changed anything.")
             if not injected:
                 idle = self.idle.get(kind, {})
                 tried = sum(idle.values()) - idle.get("run-ended", 0)
                 attempts = format_count(tried, "attempt")
                 if tried or not cut_short:
-                    found.append(f"{label} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
-            found += self._describe_budget(kind, label, injected)
+                    found.append(f"{kind} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
+            found += self._describe_budget(kind, injected)
         for function in sorted(self.operations):
             if not self.operations[function].get("ok"):
                 tried = sum(self.operations[function].values())
@@ -417,17 +417,17 @@ class Tally(msgspec.Struct):
         """The most frequent messages of the operations that never succeeded.  There are none after a failure."""
         return [] if self.has_failed else describe_call_errors(self.call_errors)
 
-    def _describe_budget(self, kind: str, label: str, injected: int) -> list[str]:
+    def _describe_budget(self, kind: str, injected: int) -> list[str]:
         """Return a warning if the budget held back every fault of a kind, or every one in the runs that check liveness."""
         refused = self.idle.get(kind, {}).get("over-budget", 0)
         if not refused or injected > self.unlimited.get(kind, 0):
             return []
         times = format_count(refused, "time")
         if not injected:
-            return [f"{label} was always over budget ({times}).  Raise `tolerates`, or use the unlimited budget."]
+            return [f"{kind} was always over budget ({times}).  Raise `tolerates`, or use the unlimited budget."]
         if not self.has_failed and any(sum(self.properties.get(name, {}).values()) < self.schedules for name in self.liveness):
             return [
-                f"{label} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it.  Raise `tolerates`."
+                f"{kind} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it.  Raise `tolerates`."
             ]
         return []
 

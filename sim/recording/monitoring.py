@@ -11,7 +11,7 @@ from collections.abc import Iterable, Sequence
 from ...properties._support.interruption import CheckScope, Interrupted
 from ...properties.history import Complete, Event, Incident, Invoke, render
 from ...properties.judged import EventCounts, Judged, collect_judged
-from ...properties.verdict import Monitor, Periodic, Property, Status, Verdict
+from ...properties.verdict import Monitor, Periodic, Property, ReadChecker, Status, Verdict
 from ..base.frames import defined_at
 from ..base.user_errors import AuthorError, describe_user_error, format_location
 
@@ -19,6 +19,7 @@ __all__ = [
     "InterruptedMonitor",
     "PropertyError",
     "check_events",
+    "check_same_read",
     "count_judged",
     "finish_monitor",
     "replay_events",
@@ -117,6 +118,16 @@ def verdict_after_stop(prop: Property, monitor: Monitor) -> Verdict:
     if verdict is not None:
         return verdict
     return Verdict(prop.name, Status.UNKNOWN, "the run was stopped at the first violation of another property")
+
+
+def check_same_read(prop: Property, events: Sequence[Event], violation: Verdict | None) -> Verdict | None:
+    """Return an `invalid` verdict if the read at which `violation` stopped the run violates `prop` too."""
+    if violation is None or not isinstance(prop, ReadChecker):
+        return None
+    try:
+        return prop.check_same_read(events, violation)
+    except Exception:  # noqa: BLE001  # a user's selector may reject the faulty result, which must not hide the violation
+        return None
 
 
 def count_judged(monitors: Iterable[tuple[Property, Monitor]], events: Sequence[Event]) -> dict[str, Judged]:

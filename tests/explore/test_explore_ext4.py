@@ -109,11 +109,11 @@ def test_a_power_loss_that_waits_for_unsynced_data_is_injected_at_the_same_point
     assert check_on_ext4(run(Schedule("x", 0, (loss,)), Creator), Creator) == Ext4Check("no", 1)
 
 
-def test_there_is_no_check_without_a_power_loss():
+def test_there_is_no_check_unless_a_power_loss_has_lost_data_that_matters():
     class Forgetful(Replacer):
         hosts = {"n1": lambda host: replacer(host) if host.incarnation == 1 else 1 / 0}  # noqa: RUF012
 
-    for fault in (faults.Kill, faults.DiskLoss):
+    for fault in (faults.Kill, faults.DiskLoss, faults.PowerLoss):
         record = run(Schedule("x", 0, (Inject(0.1, fault(target="n1", duration=0.1)),)), Forgetful)
         assert (record.failure is not None, check_on_ext4(record, Forgetful)) == (True, None)
 

@@ -305,9 +305,7 @@ def test_the_kinds_beyond_the_mix_are_named() -> None:
     tally.merge(Tally(mix=["kill", "slow-disk"]))
     assert tally.background_kinds == [Duplicate.kind(), PartialBroadcast.kind()]
     assert tally.warnings == [
-        "duplicate (added to the mix) was injected 3 times, but never changed anything.",
         "kill was never injected: it was never tried.",
-        "partial-broadcast (added to the mix) was never injected: it was never tried.",
         "slow-disk was never injected: it was never tried.",
     ]
     assert "mix: duplicate, partial-broadcast.  To turn off those of the default nemeses, use --faults" in drawn(tally, 200)

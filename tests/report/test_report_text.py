@@ -186,7 +186,9 @@ def test_a_power_loss_on_many_hosts_is_not_truncated() -> None:
 
 def test_noise_in_words() -> None:
     assert text.noise_text(Noise()) == "noise 0"
-    assert text.noise_text(Noise(latency=1.0, loss=0.05)) == "noise: latency 1, loss 0.05"
+    assert text.noise_text(Noise(latency=1.0, loss=0.05)) == "noise: latency +100 %, loss 5 % of messages"
+    for name in Noise.__struct_fields__:
+        assert any(level in text.noise_text(Noise(**{name: 0.5})) for level in ("50 %", "0.5 ms"))
 
 
 def test_operation_lines_show_outcomes() -> None:

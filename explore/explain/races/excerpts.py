@@ -11,7 +11,7 @@ from types import CodeType
 
 from ....report.failures.races import InnerPoint, Interleaving, Interruption, Place, RaceStep, SharedVariable
 from ....sim.base.frames import is_installed
-from .attribution import list_turns
+from .attribution import format_location, list_turns
 from .conflicts import Conflict, Gap, find_conflicts, find_gap, find_indivisible, find_lock_users, overlap
 from .files import shorten_path
 from .names import name_variable, quote_operand, read_source_line
@@ -323,6 +323,9 @@ def _describe(timeline: Timeline, disturbance: Disturbance, labels: dict[Actor, 
         actor, last = disturbance.submission
     elif disturbance.kind == "cancellation":  # the last step may be the body of an `async with`, and not an await
         last = next(iter(_list_cancelled_awaits(timeline, gap)), last)
+    elif disturbance.kind == "mock":  # the last steps may be those of the mock's side effect
+        lines = {format_location(timeline.steps[each].code.co_filename, timeline.steps[each].line): each for each in gap.before}
+        last = lines.get(disturbance.origin, last)
     if disturbance.place is not None:
         place = _place(*disturbance.place)
     elif last is not None:

@@ -60,13 +60,14 @@ def test_a_race_across_a_mock_is_found_unless_a_lock_prevents_it(loop, kind, loc
     assert find_failure(mark(refresh_once, loop=loop, create=MOCKS[kind], on_trio=loop == "trio", locked=locked), 15) == failure
 
 
-def test_the_failure_shrinks_to_one_suspension_which_the_report_shows():
-    scenario = mark(refresh_once, create=MOCKS["value"])
+@pytest.mark.parametrize("create", [MOCKS["value"], lambda: AsyncMock(side_effect=lambda *_: 1)])
+def test_the_failure_shrinks_to_one_suspension_which_the_report_shows_at_the_call(create):
+    scenario = mark(refresh_once, create=create)
     record = Shrinker(scenario, search(scenario, 15)[0]).shrink().record
     assert not record.schedule.noise
     [suspension] = record.schedule.overrides
     assert override_text(suspension).startswith("a call of an AsyncMock at test_suspending_mocks.py:")
-    assert "-- its call of an AsyncMock at" in "\n".join(race_report_lines(explain_races(record, scenario)))
+    assert f"{suspension.where} suspends" in "\n".join(race_report_lines(explain_races(record, scenario)))
 
 
 def test_a_schedule_without_that_noise_suspends_no_mock_and_the_class_is_restored():
