@@ -115,7 +115,7 @@ class NoiseSource:
     """
 
     __slots__ = (
-        *("_disk", "_keyed", "_links", "_messages", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
+        *("_disk", "_keyed", "_links", "_messages", "_last_hits", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
         *("amount", "calmed", "collections", "collects", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts"),
         *("quiet", "steps", "threaded_code"),
     )
@@ -160,6 +160,7 @@ class NoiseSource:
                     self._planned.append(override)
                 case TcpNoise():
                     self._writes[override.key] = override
+        self._last_hits: dict[tuple[str, Place], int] = {}
         self.forced: list[ForcedPreemption] = []
         self.forced_count = 0
         """The number of entries that were ever added to `forced`."""
@@ -324,12 +325,18 @@ class NoiseSource:
             return 0.0
         return round(_LONGEST_BRIEF_PREEMPTION * float(0.01**length), 6)
 
+    def limit_forced(self, host: str, place: Place, hits: int) -> None:
+        """Let the faults that watch a place preempt only their first `hits` hits on it."""
+        self._last_hits[host, place] = hits
+
     def find_forced(self, host: str, thread: int, place: Place) -> ForcedPreemption | None:
         """Count a hit on a place for each fault that watches it.  Return the latest fault that preempts this hit, or None."""
         found = None
         for forced in self.forced:
             if forced.place == place and forced.host == host and forced.thread in (0, thread):
                 forced.seen += 1
+                if forced.seen > self._last_hits.get((host, place), forced.seen):
+                    continue
                 if forced.hit in (0, forced.seen):
                     found = forced
         return found

@@ -44,6 +44,7 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     tally.needs_calls = serves_clients
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
+    tally.has_chosen_nemeses = bool(tally.nemeses)
     return tally
 
 

@@ -8,14 +8,16 @@ from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import cache
 from pathlib import Path
 from types import FrameType
 
 from ...sim.base.frames import is_program
 from ...sim.processes import find_work
+from .busiest_events import describe_busiest_events
 
-__all__ = ["FEWER_EVENTS", "SIMULATION", "Sampler", "why_slow"]
+__all__ = ["SIMULATION", "Sampler", "advise", "strip_events", "why_slow"]
 
 SLOW, LONG = 5.0, 5.0
 """A campaign is slow if it runs fewer than `SLOW` schedules per second and process, measured over at least `LONG` seconds."""
@@ -23,9 +25,12 @@ SLOW, LONG = 5.0, 5.0
 MOST = 0.1
 """The smallest share of the time that is reported."""
 
+_WORTH_ADVICE = 0.2
+"""The share of the time above which frequent events are named."""
+
 SIMULATION = "Killpoint's simulator"
-FEWER_EVENTS = "The simulator's cost grows with the number of messages and timers, so let the hosts poll and retry less often."
-"""The advice for a step or a campaign that spends its time in the simulator."""
+_BUSY_WITH = f"{SIMULATION}, busy with "
+"""The start of a location in the simulator that also names the most frequent events."""
 
 _HERE = Path(__file__)
 _ROOTS = tuple(top.as_posix() + "/" for top in (_HERE.parents[2], _HERE.resolve().parents[2]))
@@ -47,6 +52,10 @@ class Sampler:
     def record_sample(self, frame: FrameType | None) -> None:
         """Record one sample of the frame that is being executed."""
         place = _locate_sample(frame)
+        if place == SIMULATION:
+            with suppress(AttributeError, LookupError, ValueError):  # the signal may come while a host is half built or torn down
+                if events := describe_busiest_events():
+                    place = _BUSY_WITH + events
         self.found[place] += 1
         self._each(place)
 
@@ -59,15 +68,31 @@ def why_slow(schedules: int, seconds: float, found: Mapping[str, int]) -> str:
     samples = sum(found.values())
     if not samples or seconds < LONG or schedules >= SLOW * seconds:
         return ""
-    shares = sorted(((number / samples, place) for place, number in found.items()), reverse=True)
+    places: Counter[str] = Counter()
+    for place, number in found.items():
+        places[strip_events(place)] += number
+    shares = sorted(((number / samples, place) for place, number in places.items()), reverse=True)
     parts: list[str] = []
     for share, place in shares[:4]:
         if share >= MOST:
             link = "to" if parts else "of the time went to"
             parts.append(f"{100 * share:.0f} % {link} {place}")
     where = ", ".join(parts)
-    advice = f"  {FEWER_EVENTS}" if shares[0][1] == SIMULATION else ""
-    return f"{seconds / max(schedules, 1):.2f} seconds per schedule{f': {where}' if where else ''}.{advice}"
+    return f"{seconds / max(schedules, 1):.2f} seconds per schedule{f': {where}' if where else ''}.  {advise(found)}".rstrip()
+
+
+def strip_events(place: str) -> str:
+    """Return the location of a sample without the events that kept the simulator busy."""
+    return SIMULATION if place.startswith(_BUSY_WITH) else place
+
+
+def advise(found: Mapping[str, int]) -> str:
+    """Return a sentence that names the messages or timers behind these samples, or "" if they took little of the time."""
+    events = Counter({place.removeprefix(_BUSY_WITH): number for place, number in found.items() if place.startswith(_BUSY_WITH)})
+    if events.total() <= _WORTH_ADVICE * sum(found.values()):
+        return ""
+    names = " and ".join(name for name, _ in events.most_common(2))
+    return f"The simulator's cost grows with the number of events.  Frequent ones are {names}."
 
 
 def _locate_sample(frame: FrameType | None) -> str:
@@ -94,7 +119,7 @@ def _locate_sample(frame: FrameType | None) -> str:
 
 
 def _is_simulated_call(filename: str) -> bool:
-    return any(folder in filename for folder in ("/sim/interpose/", "/sim/kernel/"))
+    return any(folder in filename for folder in ("/sim/interpose/", "/sim/kernel/", "/sim/sqlite/", "/sim/fs/", "/sim/disk/"))
 
 
 @cache

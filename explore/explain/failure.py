@@ -81,15 +81,22 @@ class FailureReport(msgspec.Struct, frozen=True):
         return {**fields, "graph_check": None if self.graph_check is None else self.graph_check.status, "notes": note_lines(self.record)}
 
 
-def explain_failure(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> FailureReport:
+def explain_failure(
+    record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, *, trial_seconds: float = EXT4_LIMIT
+) -> FailureReport:
     """Run a failing schedule again for each explanation that applies to it.  A run that did not fail gets none.
 
     `scenario` is the class without the mutant.  `stop` is called before each run, and ends the work if it returns True.  An
-    explanation that raises an exception becomes a warning, so that the failure is still reported.
+    explanation that raises an exception becomes a warning, so that the failure is still reported.  `trial_seconds` limits the real time
+    of each search over disk states.
     """
     if record.failure is None:
         return FailureReport(record)
     warnings = []
+
+    def limit_trials() -> Callable[[], bool]:
+        due = time.monotonic() + trial_seconds
+        return lambda: stop() or time.monotonic() >= due
 
     def attempt(what: str, explain: Callable[[], _T]) -> _T | None:
         try:
@@ -99,12 +106,11 @@ def explain_failure(record: Record, scenario: type[Scenario], stop: Callable[[],
             return None
 
     shown = attempt("the details of its run", lambda: annotate_run(record, scenario)) or record
-    due = time.monotonic() + EXT4_LIMIT
     return FailureReport(
         shown,
-        ext4=attempt("the check under ext4", lambda: check_on_ext4(record, scenario, lambda: stop() or time.monotonic() >= due)),
-        crash_report=attempt("the files after the crash", lambda: explain_crashes(record, scenario, stop)),
-        race_report=attempt("the interleaving", lambda: explain_races(record, scenario)),
+        ext4=attempt("the check under ext4", lambda: check_on_ext4(record, scenario, limit_trials())),
+        crash_report=attempt("the files after the crash", lambda: explain_crashes(record, scenario, limit_trials())),
+        race_report=attempt("the interleaving", lambda: explain_races(record, scenario, stop)),
         statement_report=attempt("the statements", lambda: build_statement_report(shown)),
         graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),

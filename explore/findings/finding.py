@@ -25,7 +25,7 @@ from ...sim.scenario import Scenario
 from ..campaign.abandon import RunAbandoned
 from ..campaign.check_timeout import seconds_in
 from ..determinism.confirm import INTERRUPTED, Confirmation, confirm_meanwhile
-from ..explain.failure import FailureReport, command_lines, explain_failure
+from ..explain.failure import EXT4_LIMIT, FailureReport, command_lines, explain_failure
 from ..shrink.ordering import size
 from ..shrink.shrinker import Shrinker, Shrunk
 from ..shrink.slippage import describe_slippage
@@ -35,6 +35,9 @@ __all__ = ["Finding", "format_saved_notice", "read_shrink_limit", "shrink_and_sa
 
 LIMIT = 60.0
 """The default time limit for shrinking one failure, in seconds of real time."""
+
+BRIEF_TRIALS = 2.0
+"""Seconds of real time for each search over disk states when shrinking is off.  Runs are then long, and the user wants no wait."""
 
 SAVE_EVERY = 1.0
 """Minimum seconds of real time between two saves during shrinking.  Each save waits for the disk."""
@@ -142,7 +145,7 @@ def read_shrink_limit() -> float:
 
 def format_saved_notice(path: Path, record: Record | None = None) -> str:
     """Return the message that announces a saved failure before shrinking starts, with the reason if `record` is given."""
-    notice = f"A failure was found and is saved in {path} while it is being shrunk."
+    notice = f"A failure was found and is saved in {path} while it is being {'shrunk' if read_shrink_limit() else 'confirmed'}."
     if record is None or record.failure is None:
         return notice
     return f"{notice}\n    {clean(record.failure.signature[0], 100)}: {clean(record.failure.reason, 300)}"
@@ -155,18 +158,21 @@ def shrink_and_save(
     folder: Path,
     name: str,
     saved: Callable[[Path], None] = lambda _path: None,
+    begin: Callable[[str], None] = lambda _step: None,
     original: Path | None = None,
     notes: Mapping[str, str] = MappingProxyType({}),
 ) -> Finding:
     """Save a failure, shrink it within the time limit, save the result, and confirm it in a fresh process.
 
     `saved` is called with the path of the temporary file, which exists until the final file is written.  `original` is a file
-    that already has the failure, so that no copy is needed.  `notes` are stored in the final file.
+    that already has the failure, so that no copy is needed.  `notes` are stored in the final file.  `begin` is called with the name
+    of each step.
 
     Raises:
         OSError: The folder is not writable.
         ValueError: `KILLPOINT_SHRINKING` is invalid.  The failure is saved first.
     """
+    begin("saving the failure")
     draft = _UnshrunkFile(scenario, shrinker, folder, name)
     first = shrinker.best
     copy = None if original else save(first, scenario, folder / ORIGINALS, name)
@@ -175,7 +181,10 @@ def shrink_and_save(
     limit = read_shrink_limit()
     shrinker.late = lambda: time.monotonic() >= started + limit
     shrinker.better = draft.improve
+    if limit:
+        begin("shrinking")
     shrunk = shrinker.shrink()
+    begin("saving the failure")
     seconds = time.monotonic() - started
     if copy is not None and shrunk.schedule == first.schedule:
         copy.unlink()
@@ -185,9 +194,11 @@ def shrink_and_save(
     original = original or copy
     if not shrinker.interrupted():
         with suppress(RunAbandoned), confirm_meanwhile(path, shrunk.record, shrinker.interrupted) as wait:
-            report = explain_failure(shrunk.record, scenario, shrinker.interrupted)
+            begin("explaining the failure")
+            report = explain_failure(shrunk.record, scenario, shrinker.interrupted, trial_seconds=EXT4_LIMIT if limit else BRIEF_TRIALS)
             if original is not None and (doubt := describe_slippage(first, shrunk.record, shrunk.deleted_to, scenario)):
                 report = msgspec.structs.replace(report, warnings=(*report.warnings, *_describe_first(first, original, doubt)))
+            begin("confirming the failure in a fresh process")
             return Finding(shrunk, path, seconds, wait(), report, original, is_off=not limit)
     return Finding(shrunk, path, seconds, INTERRUPTED, original=original, is_off=not limit)
 

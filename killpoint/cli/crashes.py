@@ -296,7 +296,9 @@ class _Sweep:
             )
             shrinker.accepts = partial(self._can_replace, violation, record)
             try:
-                self._findings[violation.crashes] = shrink_and_save(self._sized, shrinker, folder=self.options.out, name=self.name)
+                self._findings[violation.crashes] = shrink_and_save(
+                    self._sized, shrinker, folder=self.options.out, name=self.name, begin=self.options.heartbeat.begin
+                )
             except OSError as error:
                 raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
 

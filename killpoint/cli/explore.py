@@ -252,7 +252,9 @@ class _Campaign:
         name = f"{self.scenario.label()}-{self.options.mutant}" if self.options.mutant else self.scenario.label()
         try:
             announce = partial(self._announce_saved, record)
-            return shrink_and_save(self.scenario, shrinker, folder=self.options.out, name=name, saved=announce)
+            return shrink_and_save(
+                self.scenario, shrinker, folder=self.options.out, name=name, saved=announce, begin=self.options.heartbeat.begin
+            )
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved in {self.options.out}: {error.strerror}") from None
         except AuthorError as error:

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import time
 from argparse import Namespace
+from collections import Counter
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from ..explore.campaign.check_timeout import BRIEF, LONGEST, CheckTimer, check_time_limit, monitor_checks
-from ..explore.campaign.profiler import FEWER_EVENTS, SIMULATION, Sampler
+from ..explore.campaign.profiler import Sampler, advise, strip_events
 from ..explore.campaign.sampling_timer import sample_main_thread
 from .arguments import UsageError
 from .console import bind_stderr, tell
@@ -33,21 +34,25 @@ class Heartbeat:
         self._clock = clock
         self.sampler = Sampler(self._report_if_due)
         self._what = ""
+        self._samples: Counter[str] = Counter()
         self._since = self._due = 0.0
 
     def begin(self, what: str) -> None:
         """Start a step with a name such as `schedule 3`.  An empty name turns the reports off."""
         self._what = what
+        self._samples.clear()
         self._since = self._clock()
         self._due = self._since + SILENCE
 
     def _report_if_due(self, place: str) -> None:
+        self._samples[place] += 1
         now = self._clock()
         if self._what and now >= self._due and not self._tells():
             passed = now - self._since
             self._due += 2 * SILENCE
-            advice = f".  {FEWER_EVENTS}" if place == SIMULATION else ""
-            self._tell(f"{self._what} for {passed:.0f} s, now in {place}{advice}")
+            advice = advise(self._samples)
+            line = f"{self._what} for {passed:.0f} s, now in {strip_events(place)}"
+            self._tell(f"{line}.  {advice}" if advice else line)
 
 
 def judging_limit(options: Namespace) -> float:

@@ -52,7 +52,9 @@ def run(options: Namespace) -> int:
         name = options.file.stem.rpartition("-")[0] or options.file.stem
         original = None if options.file.name.endswith(UNSHRUNK) else options.file  # shrinking replaces such a file
         try:
-            finding = shrink_and_save(loaded.scenario, shrinker, folder=options.file.parent, name=name, original=original)
+            finding = shrink_and_save(
+                loaded.scenario, shrinker, folder=options.file.parent, name=name, original=original, begin=heartbeat.begin
+            )
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved beside {options.file}: {error.strerror}") from None
     show(finding.lines())
@@ -79,16 +81,15 @@ def shrinker_with_progress(
         seconds = read_shrink_limit()
     except ValueError as error:
         raise UsageError(str(error)) from None
-    task = progress.add_task("seconds of shrinking", total=seconds, told="")
+    task = progress.add_task("seconds of shrinking", total=seconds, told="", visible=seconds > 0)
     started = time.monotonic()
-    heartbeat.begin("shrinking")
 
     def each() -> None:
         passed = min(time.monotonic() - started, seconds)
         told = f"{format_count(shrinker.runs, 'run')}, {left(shrinker.best.schedule)}"
         progress.update(task, completed=passed, told=told)
         pulse.tell("shrinking", round(passed), round(seconds), told, unit=" s")
-        heartbeat.begin(f"shrinking or confirming the failure, after {format_count(shrinker.runs, 'run')},")
+        heartbeat.begin(f"shrinking, after {format_count(shrinker.runs, 'run')},")
 
     shrinker = Shrinker(scenario, record, budget=shrink.BUDGET if runs is None else runs, each=each, stop=stop, first=first)
     return shrinker

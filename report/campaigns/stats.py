@@ -118,6 +118,8 @@ class Tally(msgspec.Struct):
     first_unreadable: str = ""
     mix: list[str] | None = None
     failover: FailoverTime | None = None
+    has_chosen_nemeses: bool = False
+    """Whether the user has named or written a nemesis.  Only then does an idle fault beyond the mix leave something untested."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -270,6 +272,7 @@ class Tally(msgspec.Struct):
         self.unreadable_runs += other.unreadable_runs
         self.first_unreadable = self.first_unreadable or other.first_unreadable
         self.failover = self.failover or other.failover
+        self.has_chosen_nemeses |= other.has_chosen_nemeses
         if self.mix is None:
             self.mix = other.mix
         self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
@@ -366,8 +369,8 @@ class Tally(msgspec.Struct):
         found = []
         # A violation ends the search.  If that happened early, low coverage is expected and needs no warning.
         cut_short = self.schedules <= SOON and self.has_failed
-        # The user did not ask for the background faults, so an idle one leaves nothing untested.
-        for kind in sorted(self.struck.keys() - self.background_kinds):
+        unasked = [] if self.has_chosen_nemeses else self.background_kinds
+        for kind in sorted(self.struck.keys() - unasked):
             injected = sum(self.struck[kind].values())
             if injected and injected == self.ineffective.get(kind) and not cut_short:
                 found.append(f"{kind} was injected {format_count(injected, 'time')}, but never changed anything.")

@@ -6,10 +6,13 @@ import sys
 from pathlib import Path
 
 import pytest
+import trio
 from cli_runs import Killpoint
 
+from killpoint import Scenario, Schedule
 from killpoint.cli.heartbeat import Heartbeat
-from killpoint.explore.campaign.profiler import FEWER_EVENTS, SIMULATION, why_slow
+from killpoint.explore.campaign.profiler import SIMULATION, why_slow
+from killpoint.sim.session import Session
 
 SLOW = """
 from explore_scenarios import OneServer
@@ -41,12 +44,40 @@ def test_a_long_step_is_reported_after_five_seconds_and_then_every_ten() -> None
     assert told == [f"schedule 3 for {seconds} s, {here}" for seconds in (5, 16, 26)]
 
 
-def test_a_long_step_in_the_simulator_comes_with_advice(monkeypatch: pytest.MonkeyPatch) -> None:
+def test_a_long_step_outside_a_run_gets_no_advice(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("killpoint.explore.campaign.profiler._locate_sample", lambda _frame: SIMULATION)
     heartbeat, told = beats([0.0, 6.0])
     heartbeat.begin("schedule 3")
     heartbeat.sampler.record_sample(None)
-    assert told == [f"schedule 3 for 6 s, now in Killpoint's simulator.  {FEWER_EVENTS}"]
+    assert told == ["schedule 3 for 6 s, now in Killpoint's simulator"]
+
+
+async def flood(host) -> None:
+    while True:
+        host.transmit("n1", ("gossip", 1))
+        await host.receive()
+
+
+async def poll(_host) -> None:
+    for _ in range(5000):
+        await trio.sleep(0.001)
+
+
+@pytest.mark.parametrize(("program", "named"), [(flood, '"gossip" messages from n1.'), (poll, "the timers of n1 (test_heartbeat.py:")])
+def test_advice_names_the_frequent_events(monkeypatch: pytest.MonkeyPatch, program, named: str) -> None:
+    class Busy(Scenario):
+        hosts = {"n1": program}  # noqa: RUF012
+
+    monkeypatch.setattr("killpoint.explore.campaign.profiler._locate_sample", lambda _frame: SIMULATION)
+    heartbeat, told = beats([0.0, 6.0])
+    heartbeat.begin("schedule 3")
+    session = Session.under(Schedule("Busy", 0), Busy)
+    with session.world.drive:
+        session.world.run_to(1.0)
+        heartbeat.sampler.record_sample(None)
+    session.close()
+    assert named in told[0]
+    assert named in why_slow(1, 10.0, heartbeat.sampler.found)
 
 
 def test_a_step_with_its_own_progress_is_not_reported_twice() -> None:
@@ -63,7 +94,6 @@ def test_a_slow_campaign_reports_its_bottleneck() -> None:
     assert (
         why_slow(20, 10.0, found) == "0.50 seconds per schedule: 70 % of the time went to serve (store.py), 25 % to Killpoint's simulator."
     )
-    assert why_slow(20, 10.0, found | {SIMULATION: 100}).endswith(f".  {FEWER_EVENTS}")
     assert why_slow(200, 10.0, found) == ""
     assert why_slow(2, 1.0, found) == "", "too short to say"
     assert why_slow(20, 10.0, {}) == "", "nobody looked"

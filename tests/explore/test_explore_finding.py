@@ -14,7 +14,7 @@ from explore_scenarios import Forgetful
 from killpoint.explore.campaign import search
 from killpoint.explore.determinism.confirm import Confirmation
 from killpoint.explore.findings import finding
-from killpoint.explore.findings.finding import UNSHRUNK, Finding, read_shrink_limit, shrink_and_save
+from killpoint.explore.findings.finding import UNSHRUNK, Finding, format_saved_notice, read_shrink_limit, shrink_and_save
 from killpoint.explore.shrink import Shrinker
 from killpoint.explore.shrink.shrinker import Shrunk
 from killpoint.explore.storage import schedule_files
@@ -203,3 +203,12 @@ def test_a_test_resumes_interrupted_shrinking(tmp_path: Path) -> None:
     with use(ExploreOptions(folder=tmp_path)), pytest.raises(PropertyFailedError, match=r"Shrunk from \d+ actions to [1-9] ") as caught:
         kind.TestCase("runTest").runTest()
     assert list(tmp_path.glob("*.json")) == [caught.value.path]
+
+
+def test_with_shrinking_off_no_step_is_called_shrinking(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
+    steps: list[str] = []
+    shrinker = Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1))
+    done = shrink_and_save(NeverStarts, shrinker, folder=tmp_path, name="TestIt", begin=steps.append)
+    assert [step.split()[0] for step in steps] == ["saving", "saving", "explaining", "confirming"]
+    assert format_saved_notice(done.path).endswith("while it is being confirmed.")

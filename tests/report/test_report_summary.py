@@ -309,6 +309,8 @@ def test_the_kinds_beyond_the_mix_are_named() -> None:
         "slow-disk was never injected: it was never tried.",
     ]
     assert "mix: duplicate, partial-broadcast.  To turn off those of the default nemeses, use --faults" in drawn(tally, 200)
+    tally.merge(Tally(has_chosen_nemeses=True))
+    assert "duplicate was injected 3 times, but never changed anything." in tally.warnings
 
 
 def test_a_split_counts_as_a_partition_and_the_end_of_a_fault_as_no_fault() -> None:

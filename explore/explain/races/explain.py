@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import linecache
 import sys
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Sequence
 
 from ....report.failures.races import Interruption, RaceReport
 from ....report.formatting import seconds
@@ -20,7 +20,8 @@ from .attribution import attribute_decisions, format_location
 from .excerpts import Focus, build_interleaving, examine, examine_end
 from .instructions import NoToolError, watch_instructions
 from .recorder import MAX_INSTRUCTIONS, RaceRecorder
-from .timeline import Timeline
+from .repeats import find_decisive_repeats
+from .timeline import Disturbance, Timeline
 
 __all__ = ["explain_races"]
 
@@ -38,11 +39,12 @@ _NO_TOOL = "The interleaving is not shown, because other tools use the ids of sy
 _NOT_SHRUNK = "The schedule still has random noise, so the failure may not depend on what is shown."
 
 
-def explain_races(record: Record, scenario: type[Scenario]) -> RaceReport | None:
+def explain_races(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False) -> RaceReport | None:
     """Describe the interleavings of threads and tasks that a failing run depends on.
 
     Return None unless the schedule preempts, reorders, delays or cancels a thread or task, or the scenario is a single program that has
-    several of them.  Cost: one run that records every instruction, and another if that changed the run.
+    several of them.  Cost: one run that records every instruction, and another if that changed the run.  A repeated preemption
+    takes a few plain runs more, unless `stop` returns True.
     """
     if record.failure is None or not record.digest:
         return None
@@ -68,7 +70,7 @@ def explain_races(record: Record, scenario: type[Scenario]) -> RaceReport | None
     for timeline in timelines:
         timeline.disturbances += attribute_decisions(timeline)
         timeline.disturbances.sort(key=lambda disturbance: (disturbance.position, disturbance.time))
-    foci = _choose_foci(timelines)
+    foci = _choose_foci(timelines, sys.call_tracing(find_decisive_repeats, (record, scenario, timelines, stop)))
     if record.schedule.noise and not alone:
         foci = [focus for focus in foci if focus.conflicts]
     if foci and record.schedule.noise:
@@ -132,10 +134,17 @@ def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[st
     return recorder if repeated.digest == record.digest else None
 
 
-def _choose_foci(timelines: Iterable[Timeline]) -> list[Focus]:
-    """Return the disturbances that are likeliest to matter.  Of those at the same line, the last with the best conflict stands for all."""
-    foci = [examine(timeline, each) for timeline in timelines for each in timeline.disturbances[-EXAMINED:]]
+def _choose_foci(timelines: Iterable[Timeline], decisive: Collection[Disturbance]) -> list[Focus]:
+    """Return the disturbances that are likeliest to matter.
+
+    One stands for all at the same line: the `decisive` one if other actors ran during it, or else the last with the best conflict.
+    """
+    foci = []
+    for timeline in timelines:
+        earlier = [each for each in timeline.disturbances[:-EXAMINED] if each in decisive]
+        foci += [examine(timeline, each) for each in (*earlier, *timeline.disturbances[-EXAMINED:])]
     foci.sort(key=_rank_focus)
+    foci.sort(key=lambda focus: focus.disturbance not in decisive or focus.gap.start == focus.gap.end)
     distinct: dict[object, Focus] = {}
     for focus in foci:
         assert focus.disturbance is not None

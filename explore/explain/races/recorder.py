@@ -136,6 +136,10 @@ class RaceRecorder(Observer, ThreadObserver):
             return
         disturbance.gil_switches = not decision.free_threaded
         disturbance.actor.preempted = True
+        assert self._world is not None
+        for forced in self._world.noise.forced:
+            if not forced.hit and (forced.host, forced.place) == (decision.host, decision.place):
+                disturbance.repeats, disturbance.hit = forced.place, forced.seen
         self._locate(disturbance, frame, decision.place)
 
     def on_collection(self, thread: object, frame: FrameType, decision: CollectionNoise) -> None:  # noqa: ARG002

@@ -8,6 +8,7 @@ from typing import NamedTuple
 
 from ....report.failures.races import DisturbanceKind
 from ....sim.cpython.bytecode import Instruction
+from ....sim.schedule import Place
 
 __all__ = ["LOCK", "WHOLE", "Access", "Actor", "Decision", "Disturbance", "Step", "Submission", "Timeline", "Variable"]
 
@@ -123,6 +124,7 @@ class Disturbance:
         ahead: The actors that ran first, although they became runnable later.
         origin: The line that set the timer or timeout, as `file:line`.
         submission: The origin of the job that the actor runs.
+        repeats: For a fault that preempts at every hit, its place.  `hit` is the number of this hit.
     """
 
     kind: DisturbanceKind
@@ -138,6 +140,8 @@ class Disturbance:
     ahead: tuple[Actor, ...] = ()
     origin: str = ""
     submission: Submission | None = None
+    repeats: Place | None = None
+    hit: int = 0
 
 
 @dataclass(eq=False)
