@@ -630,6 +630,7 @@ class SimDisk:
                 machine.affected["disk-full"] += 1
         if failed is not None or fits != wanted or reports is not None:
             name = errorcode[failed or reports or ENOSPC]
+        machine.world.event_log.written = data
         machine.world.event_log.disk_operation(machine, operation, path, wanted, offset, crc32(data), name)
         if failed is not None:
             if operation == "fsync" and file is not None:

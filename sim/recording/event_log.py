@@ -52,7 +52,7 @@ class EventLog:
 
     __slots__ = (
         *("__dict__", "_observers_by_names", "_watchers", "_watching", "digest", "failed", "history", "index", "monitors", "note"),
-        *("trace", "verdict", "world"),
+        *("trace", "verdict", "world", "written"),
     )
     """Attributes that every event reads are slots, for speed."""
 
@@ -63,6 +63,8 @@ class EventLog:
         self.trace: list[TraceEvent] | None = [] if trace else None
         self.history: list[Event] = []
         self.logs: list[LogLine] = []
+        self.written = b""
+        """The data of the latest operation on a simulated disk, for observers."""
         self.repeatable = True
         """See `Schedule.repeatable`."""
         self.unhashed: list[int] = []

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from types import CodeType, FrameType
 from typing import Any, Protocol
@@ -16,7 +16,7 @@ from ....sim.runtime.host_threads import HostThread
 from ....sim.threaded import RealCarrier
 from .files import is_observed
 
-__all__ = ["Listener", "NoToolError", "watch_instructions"]
+__all__ = ["Listener", "NoToolError", "trace_all_threads", "watch_instructions"]
 
 _TOOL_IDS = (2, 1, 0, 3)
 """The ids that may be used, the best first.  Tools are called from the highest id down, so the listener comes after a preemption."""
@@ -100,6 +100,13 @@ def _trace(listener: Listener) -> Iterator[None]:
         return execute
 
     vars(execute)["wants_opcodes"] = True  # the preempting trace function keeps these events from debuggers
+    with trace_all_threads(start):
+        yield
+
+
+@contextmanager
+def trace_all_threads(start: Callable[[FrameType, str, Any], Any]) -> Iterator[None]:
+    """Make `start` the trace function of this thread and of the hosts' threads inside the block."""
     outer = sys.gettrace(), RealCarrier.trace, HostThread.trace
     RealCarrier.trace = HostThread.trace = start
     sys.settrace(start)

@@ -1,0 +1,13 @@
+"""Record what the hosts' code changes and decides during one more run of a schedule.
+
+| module | job |
+| --- | --- |
+| `statements.py` | find the variables that a statement may change, from its source |
+| `snapshots.py`, `places.py` | copy and describe values, and find variables, without calling the program's code |
+| `recorder.py` | trace a run, and compare those variables around each statement |
+"""
+
+from .recorder import Change, Effect, Recording, record_changes
+from .snapshots import MISSING, describe_change, format_snapshot
+
+__all__ = ["MISSING", "Change", "Effect", "Recording", "describe_change", "format_snapshot", "record_changes"]

@@ -1,0 +1,120 @@
+"""Find the variable that a path names in a frame.  No property, `__getattr__` or other code of the program runs."""
+
+from __future__ import annotations
+
+import sys
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from contextlib import suppress
+from types import CellType, CodeType, FrameType, GetSetDescriptorType, MemberDescriptorType
+from typing import Any, NamedTuple
+
+from ....sim.cpython.operands import EMPTY, read_slot, write_back_locals
+from .statements import Path
+
+__all__ = ["Layouts", "Place", "Scope"]
+
+_MRO, _NAMESPACE, _NAME = (vars(type)[name].__get__ for name in ("__mro__", "__dict__", "__name__"))
+
+
+class _Layout(NamedTuple):
+    kind: type
+    name: str
+    module: object
+    dictionary: Any
+    slots: dict[str, Any]
+    fields: tuple[str, ...]
+
+
+class Layouts:
+    """A cache of where the instances of each class keep their attributes."""
+
+    def __init__(self) -> None:
+        self._known: dict[int, _Layout] = {}
+
+    def find(self, kind: type) -> _Layout:
+        """Return the layout of a class."""
+        if id(kind) not in self._known:
+            members = {name: member for base in reversed(_MRO(kind)) for name, member in _NAMESPACE(base).items()}
+            dictionary = members.pop("__dict__", None)
+            if not issubclass(type(dictionary), GetSetDescriptorType | MemberDescriptorType):
+                dictionary = None
+            slots = {name: member for name, member in members.items() if type(member) is MemberDescriptorType}
+            fields = members["_fields"] if type(members.get("_fields")) is tuple else ()
+            self._known[id(kind)] = _Layout(kind, _NAME(kind), members.get("__module__"), dictionary, slots, fields)
+        return self._known[id(kind)]
+
+    def read(self, owner: object, name: str) -> object:
+        """Return an attribute that is stored in the object itself, or `EMPTY`."""
+        layout = self.find(type(owner))
+        try:
+            if name in layout.slots:
+                return layout.slots[name].__get__(owner)
+        except AttributeError:
+            return EMPTY
+        return EMPTY if layout.dictionary is None else layout.dictionary.__get__(owner).get(name, EMPTY)
+
+    def read_all(self, owner: object) -> dict[str, object]:
+        """Return all such attributes."""
+        layout = self.find(type(owner))
+        found = {name: self.read(owner, name) for name in layout.slots}
+        if layout.dictionary is not None:
+            found.update(layout.dictionary.__get__(owner))
+        return found
+
+
+class Place(NamedTuple):
+    """A variable.  `owner` is an object, a cell, a frame or the globals.  Keeping a place would delay finalizers."""
+
+    kind: str
+    owner: Any
+    name: str
+    value: object
+
+    def assign(self, value: object) -> None:
+        """Change the variable.  A local can only be changed from a trace function."""
+        if self.kind == "attribute":
+            object.__setattr__(self.owner, self.name, value)
+        elif self.kind == "cell":
+            self.owner.cell_contents = value
+        elif self.kind == "global":
+            self.owner[self.name] = value
+        else:
+            self.owner.f_locals[self.name] = value
+            write_back_locals(self.owner)
+
+
+class Scope:
+    """The variables of one function."""
+
+    def __init__(self, code: CodeType, layouts: Layouts) -> None:
+        names = *dict.fromkeys((*code.co_varnames, *code.co_cellvars)), *code.co_freevars
+        self._slots = {name: slot for slot, name in enumerate(names)}
+        self._mangled = {name[name.index("__", 1) :]: name for name in code.co_names if name[0] == "_" and "__" in name[2:-2]}
+        self._locals = {(name,) for name in code.co_varnames if name not in code.co_cellvars}
+        self._layouts = layouts
+
+    def is_local(self, path: Path) -> bool:
+        """Return True for a local variable that no closure shares."""
+        return path in self._locals
+
+    def is_shared(self, frame: FrameType, name: str) -> bool:
+        """Return True if something other than the local variable refers to its value."""
+        return sys.getrefcount(read_slot(frame, self._slots[name])) > 2
+
+    def find(self, frame: FrameType, path: Path) -> Place:
+        """Return the variable of a path.  Its value is `EMPTY` if it is unset or computed."""
+        name = path[0]
+        owner: object
+        if name in self._slots:
+            kind, owner, value = "local", frame, read_slot(frame, self._slots[name])
+        else:
+            kind, owner, value = "global", frame.f_globals, frame.f_globals.get(name, EMPTY)
+        if type(value) is CellType:
+            cell = value
+            kind, owner, value = "cell", cell, EMPTY
+            with suppress(ValueError):
+                value = cell.cell_contents
+        for attribute in path[1:]:
+            name = self._mangled.get(attribute, attribute)
+            kind, owner, value = "attribute", value, self._layouts.read(value, name)
+        return Place(kind, owner, name, value)

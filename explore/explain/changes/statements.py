@@ -1,0 +1,132 @@
+"""Find the variables that each statement of a source file may change, and the conditions that it tests."""
+
+from __future__ import annotations
+
+import ast
+import warnings
+from collections.abc import Iterator
+from functools import cached_property, lru_cache
+from typing import Any
+
+__all__ = ["Path", "Statement", "index_statements"]
+
+Path = tuple[str, ...]
+"""A name and its attributes, such as `("self", "log")`."""
+
+_MUTATING_METHODS = frozenset(
+    {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
+    | {"pop", "popitem", "popleft", "remove", "reverse", "rotate", "setdefault", "sort", "subtract", "update"}
+)
+_MUTATING_FUNCTIONS = frozenset({"heappop", "heappush", "heapreplace", "insort", "insort_left", "insort_right", "setattr"})
+_SIMPLE = ast.Assign, ast.AugAssign, ast.AnnAssign, ast.Delete, ast.Expr, ast.Return
+_BLOCKS = "body", "orelse", "finalbody", "handlers", "cases"
+
+
+class _Function:
+    def __init__(self) -> None:
+        self.has_loop = False
+        self.outside_loops: list[Statement] = []
+
+    @cached_property
+    def lasting(self) -> frozenset[str]:
+        """The locals that are bound outside the loops of a function, and so may carry state from one turn to the next."""
+        if not self.has_loop:
+            return frozenset()
+        return frozenset(
+            path[0] for statement in self.outside_loops for path, rebinds in statement.targets.items() if rebinds and not path[1:]
+        )
+
+
+class Statement:
+    """A simple statement, or the condition of an `if`.  `body` has the lines that run if that condition holds."""
+
+    def __init__(self, node: ast.stmt, function: _Function) -> None:
+        self._node = node.test if isinstance(node, ast.If) else node
+        self.function = function
+        self.line = node.lineno
+        self.last_line = self._node.end_lineno or node.lineno
+        self.returns = isinstance(node, ast.Return) and node.value is not None
+        self.body = range(0)
+        if isinstance(node, ast.If) and node.body[0].lineno > self.last_line:
+            self.body = range(node.body[0].lineno, (node.body[-1].end_lineno or 0) + 1)
+
+    @cached_property
+    def text(self) -> str:
+        """The source on one line."""
+        return ast.unparse(self._node)
+
+    @cached_property
+    def targets(self) -> dict[Path, bool]:
+        """The variables that it may change.  The value is True for an assignment, and False for a change in place."""
+        found = {}
+        for node in ast.walk(self._node):
+            if isinstance(node, ast.Name | ast.Attribute | ast.Subscript) and not isinstance(node.ctx, ast.Load):
+                path, is_whole = _find_path(node)
+                found[path] = is_whole
+            elif isinstance(node, ast.Call) and (changed := _find_mutated(node)):
+                found.setdefault(_find_path(changed)[0], False)
+        found.pop((), None)
+        return found
+
+    @cached_property
+    def operands(self) -> tuple[Path, ...]:
+        """The variables that it mentions."""
+        return tuple(dict.fromkeys(_list_paths(self._node)))
+
+
+def _find_mutated(call: ast.Call) -> ast.expr | None:
+    if isinstance(call.func, ast.Attribute) and call.func.attr in _MUTATING_METHODS:
+        return call.func.value
+    path, _ = _find_path(call.func)
+    if path and path[-1] in _MUTATING_FUNCTIONS and call.args:
+        return call.args[0]
+    return None
+
+
+def _find_path(node: ast.AST) -> tuple[Path, bool]:
+    """Return the path with which an expression begins, and whether that is the whole expression."""
+    match node:
+        case ast.Name(id=name):
+            return (name,), True
+        case ast.Attribute(value=owner, attr=name):
+            path, is_whole = _find_path(owner)
+            return ((*path, name), True) if is_whole else (path, False)
+        case ast.Subscript(value=owner) | ast.Call(func=ast.Attribute(value=owner, attr="get" | "setdefault")):
+            return _find_path(owner)[0], False
+    return (), False
+
+
+def _list_paths(node: ast.AST) -> Iterator[Path]:
+    path, is_whole = _find_path(node)
+    if is_whole:
+        yield path
+        return
+    for child in ast.iter_child_nodes(node):
+        yield from _list_paths(child)
+
+
+@lru_cache(maxsize=256)
+def index_statements(source: str) -> dict[int, Statement]:
+    """Return the statement on each line.  Return nothing if the source is not valid Python."""
+    index: dict[int, Statement] = {}
+    try:
+        with warnings.catch_warnings(action="ignore"):
+            _add_statements(ast.parse(source), _Function(), index, in_loop=False)
+    except (SyntaxError, ValueError):
+        return {}
+    return index
+
+
+def _add_statements(node: Any, function: _Function, index: dict[int, Statement], *, in_loop: bool) -> None:
+    if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
+        function, in_loop = _Function(), False
+    elif isinstance(node, ast.While | ast.For | ast.AsyncFor):
+        function.has_loop = in_loop = True
+    elif isinstance(node, (*_SIMPLE, ast.If)):
+        statement = Statement(node, function)
+        index.update(dict.fromkeys(range(statement.line, statement.last_line + 1), statement))
+        if not in_loop:
+            function.outside_loops.append(statement)
+    for block in _BLOCKS:
+        for child in getattr(node, block, ()):
+            _add_statements(child, function, index, in_loop=in_loop)
