@@ -85,6 +85,9 @@ class RealServer(Protocol):
 class RealProcesses(Engine, Protocol):
     """The engine of a host with real processes.  A program asks for one by having a method `create_engine`."""
 
+    kill_sites: dict[int | None, tuple[str, ...]]
+    """The lines at which children were killed, by the index of the fault's event.  It is complete only in a traced run."""
+
     def terminate(self) -> None:
         """Ask the first process to stop."""
 

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from heapq import heappush
+from math import inf, nextafter
 
 from .record import Record
 from .recording.trace import TraceEvent
@@ -12,7 +14,7 @@ from .schedule import Schedule
 from .session import Session
 from .world import World
 
-__all__ = ["Observer", "rerun"]
+__all__ = ["Observer", "look_before", "rerun"]
 
 
 class Observer:
@@ -44,6 +46,11 @@ def _notify(world: World, callback: Callable[..., None], *arguments: object) -> 
         call_as_debugger(callback, world, *arguments)
     except BaseException as error:  # noqa: BLE001  # raised here, it would be a crash of the running host
         world.drive.abort(error)
+
+
+def look_before(world: World, time: float, callback: Callable[[World], None]) -> None:
+    """Call `callback` like a method of an observer, after all events before the future `time` and before those at it."""
+    heappush(world.heap, (nextafter(time, -inf), -1, -1, world.event_log.index, lambda _: _notify(world, callback), None))
 
 
 def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> Record:

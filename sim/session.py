@@ -655,7 +655,7 @@ class Session:
                 self._check_deadlocks()
         world.unretrieved.check(world.machines)
         if self._last_unanswered >= began or self._has_open_call():
-            self._waits = describe_waits(world.machines.values())
+            self._waits = describe_waits(world.machines.values(), fold_idle=True)
 
     def _end_faults(self) -> None:
         """Stop the noise, end all faults and restart the dead hosts."""

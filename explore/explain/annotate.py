@@ -4,22 +4,26 @@ from __future__ import annotations
 
 from collections import defaultdict
 from contextlib import suppress
+from functools import partial
 from pathlib import Path
 
 from msgspec.structs import replace
 
-from ...properties.history import Incident
+from ...properties.history import Incident, Operation
 from ...report.failures.steps import has_few_delays
 from ...sim.base.frames import is_installed
 from ...sim.base.user_errors import AuthorError
+from ...sim.execution import describe_call
+from ...sim.machine import RealProcesses
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
-from ...sim.rerun import Observer, rerun
+from ...sim.rerun import Observer, look_before, rerun
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.runtime.stacks import StackEntry, TaskStack, running_stack, task_stacks
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.world import World
+from .hung_call import add_call_stack, find_hung_call
 
 __all__ = ["annotate_run"]
 
@@ -27,7 +31,7 @@ _KILLS = ("kill", "power-loss")
 
 
 def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
-    """Return a copy of `record` with its trace, the hosts that each call contacted, and the lines at which each kill struck.
+    """Return a copy of `record` with its trace, the hosts that each call contacted, the lines of each kill and the stack of a hung call.
 
     `scenario` is the class without the mutant.  The record is returned unchanged if a report would show nothing more, or if the second
     run differs from the first.  Cost: at most one run.
@@ -35,30 +39,52 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
     schedule = record.schedule
     kind = scenario.mutant(schedule.mutant).fitted(schedule.settings)
     has_kills = any(isinstance(event, Incident) and event.kind in _KILLS for event in record.history)
+    has_kills |= any(strike.struck and strike.fault == "kill-child" for strike in record.strikes)
+    hung = find_hung_call(record)
     has_choice = len(kind.hosts) + len(kind.spares) > 1 and any(isinstance(action, Call) for action in schedule.actions)
     has_servers = any(
         hasattr(program, "wire_protocol") for group in (kind.hosts, kind.outsiders, kind.spares) for program in group.values()
     )
-    if not has_kills and (record.trace is not None or not (has_choice or has_servers or has_few_delays(schedule))):
+    if not has_kills and hung is None and (record.trace is not None or not (has_choice or has_servers or has_few_delays(schedule))):
         return record
-    observer = _KillObserver()
+    observer = _StackObserver(hung)
     with suppress(AuthorError), ignoring_breakpoints():
         again = rerun(schedule, scenario, observer)
         if again.digest == record.digest:
             strikes = tuple(replace(strike, sites=observer.sites[strike.index]) for strike in record.strikes)
+            if hung is not None:
+                record = replace(record, verdicts=tuple(add_call_stack(each, hung, observer.call_stack) for each in record.verdicts))
             return replace(record, trace=record.trace or again.trace, asked=again.asked, strikes=strikes)
     return record
 
 
-class _KillObserver(Observer):
-    """Collects the lines of each killed host, by the index of the event that caused the kill."""
+class _StackObserver(Observer):
+    """Collects the lines of each killed host, by the index of the event that caused the kill, and the stack of the call `hung`."""
 
-    def __init__(self) -> None:
+    def __init__(self, hung: Operation | None) -> None:
         self.sites: defaultdict[int | None, dict[str, tuple[str, ...]]] = defaultdict(dict)
+        self.call_stack: list[str] = []
+        self._hung = hung
+        self._engines: dict[RealProcesses, str] = {}
 
     def event(self, world: World, event: TraceEvent) -> None:
-        if event.kind not in _KILLS:
-            return
+        hung = self._hung
+        if hung is not None and event.index == hung.invoked and hung.completed_at is not None:
+            look_before(world, hung.completed_at, partial(self._keep_call_stack, str(event.host), hung.function))
+        elif event.kind == "strike":
+            self._engines |= {machine.processes: name for name, machine in world.machines.items() if machine.processes is not None}
+        elif event.kind in _KILLS:
+            self._keep_sites(world, event)
+
+    def end(self, _world: World) -> None:
+        for engine, host in self._engines.items():
+            for strike, lines in engine.kill_sites.items():
+                self.sites[strike][host] = lines
+
+    def _keep_call_stack(self, client: str, function: str, world: World) -> None:
+        self.call_stack = describe_call(world.machines[client], function)
+
+    def _keep_sites(self, world: World, event: TraceEvent) -> None:
         machine = world.machines[str(event.host)]
         if machine.processes is not None:  # their frames are in other processes, and the running stack is the simulator's
             return

@@ -9,11 +9,11 @@ from .message_noise import allows_fault, restrict_noise
 from .reloading import find_stateful_packages, has_apps
 from .schedule_validation import find_unknown_names, find_unknown_names_in
 from .shared_state import shared_state_of
-from .stuck import CycleWatch, report_busy, report_stuck
+from .stuck import CycleWatch, describe_call, report_busy, report_stuck
 from .unique_values import count_unused, find_unique, number_in_order
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
-__all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "find_returned", "find_silence", "find_stateful_packages"]
+__all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "find_returned", "find_silence", "find_stateful_packages"]
 __all__ += ["find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "has_apps", "is_pool", "is_read", "is_server"]
 __all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
 __all__ += ["report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]

@@ -18,22 +18,42 @@ from ..runtime.wait_text import WaitText
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["CycleWatch", "describe_waits", "report_busy", "report_stuck"]
+__all__ = ["CycleWatch", "describe_call", "describe_waits", "report_busy", "report_stuck"]
 
 PATIENCE = 60.0
 """The virtual seconds for which a cycle must last if a third party could end it, for example by cancelling a task."""
 
 
-def describe_waits(machines: Iterable[Machine]) -> list[str]:
-    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack."""
+def describe_waits(machines: Iterable[Machine], *, fold_idle: bool = False) -> list[str]:
+    """Return lines that say what each thread and task of the hosts' programs waits for, with its stack.
+
+    With `fold_idle`, all that sleep or wait for work at the same place share one line at the end.
+    """
     lines = []
+    idle: dict[str, list[str]] = {}
     for machine in machines:
         if machine.engine is not None and machine.processes is not None:
             lines += machine.processes.describe_stacks()
         elif machine.engine is not None:
             text = WaitText(machine.engine.list_waits())
-            lines += text.describe(text.select_relevant(), prefix=f"{machine.name}: ")
-    return lines
+            busy = []
+            for wait in text.select_relevant():
+                if fold_idle and (summary := text.summarize_idle(wait)):
+                    idle.setdefault(summary, []).append(machine.name)
+                else:
+                    busy.append(wait)
+            lines += text.describe(busy, prefix=f"{machine.name}: ")
+    return lines + [f"{', '.join(dict.fromkeys(hosts))}: {summary}" for summary, hosts in idle.items()]
+
+
+def describe_call(client: Machine, function: str) -> list[str]:
+    """Return the waits of a client with their stacks, beginning with its latest call of the operation `function`."""
+    if client.engine is None:
+        return []
+    text = WaitText(client.engine.list_waits())
+    newest_first = reversed(text.select_relevant())
+    waits = sorted(newest_first, key=lambda wait: all(frame.f_code.co_name != function for frame in wait.frames))
+    return text.describe(waits, prefix=f"{client.name}: ")
 
 
 def report_stuck(machine: Machine, *others: Machine, advice: str = "") -> None:

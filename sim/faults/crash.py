@@ -109,7 +109,8 @@ class KillChild(Fault, frozen=True):
 
     def describe(self) -> str:
         """Return the kind, the target and the choice of the child."""
-        return f"{self.kind()} {self.target} {'running' if self.running else self.child}"
+        choice = "the running child" if self.running else f"choice {self.child} among its children"
+        return f"{self.kind()} {self.target} ({choice})"
 
     def strike(self, world: World) -> FaultOutcome:
         """Kill a child of each targeted host that has one."""

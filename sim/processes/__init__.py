@@ -7,7 +7,7 @@
 | `lockstep.py` | runs one thread at a time |
 | `steps.py` | delays the calls through which processes affect each other, and injects faults there |
 | `relay.py` | joins the processes' sockets to simulated ones |
-| `output.py`, `notes.py` | read what the processes print and report |
+| `output.py`, `notes.py`, `stacks.py` | read what the processes print and report |
 | `failures.py` | judges their exceptions |
 | `folders.py`, `real_files.py`, `instance.py` | keep a machine's files across restarts |
 | `shadow.py`, `changes.py` | repeat an app's changes on its simulated disk, which has the files' times and decides power losses |

@@ -24,11 +24,12 @@ from .errors import HostKilledError, StuckError
 from .fork_server import ForkServer, HostGroup
 from .instance import Instance
 from .links import Link
-from .lockstep import Lockstep
+from .lockstep import Lockstep, Process
 from .notes import Notes
 from .output import PipeReader
 from .protocol import NEVER, Answer, Flag, Message, Report
 from .relay import Relay
+from .stacks import describe_threads, describe_wait, list_sites
 from .steps import Steps
 from .stuck import TurnWatch
 
@@ -63,6 +64,7 @@ class LockstepEngine:
         self.halted = self.poisoned = self.finished = False
         self._machine = machine
         self._program = program
+        self.kill_sites: dict[int | None, tuple[str, ...]] = {}
         self._is_launched = False
         self._group: HostGroup | None = None
         self._readers: list[PipeReader] = []
@@ -255,23 +257,42 @@ class LockstepEngine:
         if not children:
             return None
         child = children[choice % len(children)]
+        keep_sites = partial(self._keep_sites, self._machine.world.strike_index)
         if running and self.lockstep.running in children:
             child = self.lockstep.running
             child.is_killed = True
-        self._request(lambda: self.lockstep.send_signal(child, signal.SIGKILL) if child.threads else None)
+            self.notes.on_dump = keep_sites
+        self._request(partial(self._kill, child, keep_sites))
         return self._first_pid + child.number
+
+    def _kill(self, child: Process, keep_sites: Callable[[str], None]) -> None:
+        if child.threads and self._program.is_app and self._machine.world.event_log.trace is not None:
+            keep_sites(self._dump_stacks(child))
+        if child.threads:
+            self.lockstep.send_signal(child, signal.SIGKILL)
+
+    def _keep_sites(self, strike: int | None, dump: str) -> None:
+        if sites := list_sites(self.notes.read_stacks(dump)):
+            self.kill_sites[strike] = sites
+
+    def _dump_stacks(self, process: Process) -> str:
+        self.lockstep.dump_stacks(process)
+        return self._readers[-1].take_rest()
 
     def describe_stacks(self) -> list[str]:
         """Return lines with the stack of each thread of the Python processes."""
         if self._group is None or self.poisoned or not self._program.is_app or self._machine.world.running is self._machine:
             return []
-        lines: list[str] = []
+        waits = []
         with outside():
             for process in list(self.lockstep.processes.values()):
-                self.lockstep.dump_stacks(process)
-                name = f"{self._machine.name}: process {self._first_pid + process.number}"
-                lines += self.notes.format_stacks(self._readers[-1].take_rest(), name)
-        return lines
+                name = f"process {self._first_pid + process.number}"
+                stacks = self.notes.read_stacks(self._dump_stacks(process))
+                # Steps do not name their thread.
+                locked = self._steps.locking.get(process.number, "") if len(stacks) == 1 else ""
+                for number, frames in enumerate(stacks, 1):
+                    waits.append((name if number == 1 else f"thread {number} of {name}", describe_wait(frames, locked)))
+        return describe_threads(self._machine.name, waits)
 
     def _name_sender(self, _link: Link) -> None:
         log = self._machine.world.event_log

@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-import re
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable
 from contextlib import suppress
 from errno import EACCES, ENOSYS
 from pathlib import Path
@@ -12,19 +11,16 @@ from typing import TYPE_CHECKING
 import msgspec
 
 from ..base.decisions import CodeUse
-from ..base.frames import is_program
 from ..recording.outcomes import Handling
 from .failures import Failures, GuestError
 from .instance import Instance
+from .stacks import Frame, is_dump, parse_dump
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
 __all__ = ["Notes"]
 
-_THREAD = re.compile(r"(?m)^(?:Current thread|Thread|Stack) .*$")
-_FRAME = re.compile(r'File "(.*)", line (\d+) in (.*)')
-_SHOWN_FRAMES = 6
 _LINKED = "the project's folders are links in the working directory, which find, os.walk and rglob do not enter"
 _OPTIONAL = ("/__pycache__", "/dev/tty", "/var/lib/libuuid/")
 """Parts of paths that libraries try to write, and that most servers refuse too."""
@@ -36,11 +32,13 @@ class Notes:
     Attributes:
         failures: The exceptions of the processes.
         list_real_paths: Returns the real paths that a path of the host may stand for.
+        on_dump: Receives the stacks that a process writes when it is killed at a step.
     """
 
     def __init__(self, machine: Machine, instance: Instance, first_pid: int) -> None:
         self.failures = Failures(machine, first_pid, self._locate)
         self.list_real_paths: Callable[[str], Iterable[str]] = lambda _path: ()
+        self.on_dump: Callable[[str], None] = lambda _dump: None
         self._machine = machine
         self._instance = instance
 
@@ -74,7 +72,9 @@ class Notes:
                 self.failures.add(msgspec.json.decode(text, type=GuestError))
         elif kind == "retrieved":
             self.failures.mark_retrieved(text)
-        elif self._instance.notes is not None:
+        elif is_dump(note):
+            self.on_dump(note)
+        elif note and self._instance.notes is not None:
             self._instance.notes[kind, text] = None
 
     def _count_link(self, *, is_read: bool) -> None:
@@ -93,12 +93,6 @@ class Notes:
         """Return the real path of a file that was imported through the working directory."""
         return next((path for path in self.list_real_paths(file) if Path(path).exists()), file)
 
-    def format_stacks(self, dump: str, name: str) -> Iterator[str]:
-        """Yield the lines of a report for the output of `faulthandler` in the process `name`."""
-        threads = reversed(_THREAD.split(dump)[1:])
-        for number, thread in enumerate(threads):
-            frames = [(self._locate(file), line, function) for file, line, function in _FRAME.findall(thread)]
-            shown = [frame for frame in frames if is_program(frame[0])] or frames[:1]
-            if shown:
-                yield f"{name}, thread {number + 1}, waits in {frames[0][2]}" if number else f"{name} waits in {frames[0][2]}"
-                yield from (f"    at {file}:{line} in {function}" for file, line, function in shown[:_SHOWN_FRAMES])
+    def read_stacks(self, dump: str) -> list[list[Frame]]:
+        """Return the stacks in the output of `faulthandler`."""
+        return parse_dump(dump, self._locate)

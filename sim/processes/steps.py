@@ -51,6 +51,8 @@ class Steps:
         self._first_pid = first_pid
         self._visits: Counter[tuple[int, str, str]] = Counter()
         self._latest: dict[int, tuple[str, str]] = {}
+        self.locking: dict[int, str] = {}
+        """The file or semaphore of each process whose latest step asks for a lock."""
         self._delayed_until = 0.0
         # The preparations of a single thread must not use up the delays that its workers need to overlap.
         self._alone, self._together = Allowance(_ALLOWANCE), Allowance(_ALLOWANCE)
@@ -70,6 +72,7 @@ class Steps:
         self._inject(process, call, is_change=is_change)
         if process.is_killed:
             return KILL_SELF
+        self.locking[process.number] = path if call == "lock" else ""
         visit = self._visits[process.number, call, path]
         self._visits[process.number, call, path] = visit + 1
         seconds = self._decide_delay(process.number, call, path, visit)

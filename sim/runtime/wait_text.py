@@ -10,7 +10,7 @@ from typing import Any
 from ..base.frames import is_installed, is_program
 from .stacks import list_program_entries
 from .variable_names import list_variables
-from .waits import Wait
+from .waits import IDLE, Wait
 
 __all__ = ["WaitText"]
 
@@ -55,6 +55,17 @@ class WaitText:
         if len(groups) > _STACKS:
             lines.append(f"{prefix}{len(groups) - _STACKS} more stacks are not shown")
         return lines
+
+    def summarize_idle(self, wait: Wait) -> str:
+        """Return one line for a waiter that sleeps or waits for work.  Return "" for any other, and for one that holds up another."""
+        if wait.goal not in IDLE:
+            return ""
+        if any(wait.waiter in other.blockers and _list_program_frames(other) for other in self._list_searched()):
+            return ""
+        entries = list_program_entries(reversed(wait.frames))
+        own = [entry for entry in entries if not is_installed(entry.frame.f_code.co_filename)]
+        where = f" at {(own or entries)[0]}" if entries else ""
+        return f"{wait.goal.phrase}{where}"
 
     def _describe_goal(self, wait: Wait) -> str:
         template = wait.goal.phrase + wait.note

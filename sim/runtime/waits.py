@@ -19,6 +19,7 @@ if TYPE_CHECKING:
 __all__ = [
     "FUTURE",
     "FUTURES",
+    "IDLE",
     "JOIN",
     "RUNNABLE",
     "SIMPLE_QUEUE",
@@ -53,6 +54,10 @@ RUNNABLE = Goal("", "is ready to run")
 SLEEP = Goal("", "sleeps")
 SLEEP_FOREVER = Goal("", "sleeps until it is cancelled")
 JOIN = Goal("", "waits for {blockers} to end")
+_CONNECTIONS = Goal("", "waits for connections")
+_MESSAGE = Goal("", "waits for a message")
+IDLE = (SLEEP, SLEEP_FOREVER, _CONNECTIONS, _MESSAGE)
+"""The goals of waiters that usually have nothing to do."""
 
 
 @dataclass(slots=True)
@@ -145,7 +150,7 @@ _GOALS: dict[tuple[str, str], Goal] = {
     ("asyncio.queues", "Queue.join"): _tasks_done("asyncio.Queue"),
     ("asyncio.tasks", "sleep"): SLEEP,
     ("asyncio.streams", "StreamReader._wait_for_data"): Goal("asyncio.StreamReader", "waits for data from {}"),
-    ("asyncio.base_events", "Server.serve_forever"): Goal("", "waits for connections"),
+    ("asyncio.base_events", "Server.serve_forever"): _CONNECTIONS,
     ("trio", "Event.wait"): _event("trio.Event"),
     ("trio", "Condition.wait"): _condition("trio.Condition"),
     ("trio", "Semaphore.acquire"): _semaphore("trio.Semaphore"),
@@ -157,7 +162,7 @@ _GOALS: dict[tuple[str, str], Goal] = {
     ("trio", "to_thread_run_sync"): Goal("", "waits for a call in a worker thread"),
     ("killpoint", "SimThread.sleep"): SLEEP,
     ("killpoint", "HostThread.sleep"): SLEEP,
-    ("killpoint", "SimHost._receive"): Goal("", "waits for a message"),
+    ("killpoint", "SimHost._receive"): _MESSAGE,
     ("killpoint", "SimHost._request"): Goal("", "waits for a reply"),
 }
 """The functions that wait, by module and qualified name."""

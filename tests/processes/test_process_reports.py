@@ -5,7 +5,8 @@ import socket
 import pytest
 from process_runs import declare, play, printed
 
-from killpoint import Call, Schedule, Unknown, operation
+from killpoint import Boundary, Call, Inject, Schedule, Unknown, faults, operation
+from killpoint.explore.explain.annotate import annotate_run
 from killpoint.properties import Progress
 from killpoint.report.campaigns.stats import Tally
 from killpoint.report.failures.notes import logged_error_lines
@@ -57,7 +58,32 @@ def test_a_hang_shows_the_stack_of_each_process(script, tmp_path):
     source = "import os, socket, threading\nlistener = socket.create_server(('', 1))\nos.wait() if os.fork() else threading.Event().wait()"
     scenario = declare({"a": script(source)}, 0.1, ask=ask, properties=[Progress()])
     record = run(Schedule("hosts", 0, (Call(0.1, "c1", "ask"),)), scenario)
-    assert sum(line.endswith(f"{tmp_path}/project/main.py:3 in <module>") for line in record.failure.evidence.lines) == 2
+    assert sum(f"{tmp_path}/project/main.py:3 in <module>" in line for line in record.failure.evidence.lines) == 2
+
+
+@pytest.mark.parametrize(("running", "site"), [(False, "time.sleep(0.2)"), (True, "os.mkdir('done')")])
+def test_a_hang_names_the_lock_and_the_line_at_which_its_holder_was_killed(script, running, site):
+    @operation(final=True)
+    def ask(_self, _client):
+        raise Unknown("no answer")
+
+    source = """
+        import multiprocessing, os, time
+        lock = multiprocessing.Lock()
+        if os.fork() == 0:
+            with lock:
+                time.sleep(0.2)
+                os.mkdir('done')
+        time.sleep(0.05)
+        lock.acquire()
+    """
+    scenario = declare({"a": script(source)}, 0.3, ask=ask, properties=[Progress()])
+    kill = Inject(
+        0.1, faults.KillChild(target="a", running=running), Boundary(host="a", event="child:step", ordinal=1) if running else None
+    )
+    record = annotate_run(run(Schedule("hosts", 0, (kill,)), scenario), scenario)
+    assert "waits for a multiprocessing.Lock" in "".join(record.failure.evidence.lines)
+    assert site in record.strikes[0].sites["a"][0]
 
 
 def test_a_call_that_blocks_in_the_kernel_is_unknown_and_named(script):

@@ -145,6 +145,7 @@ void note(const char *kind, const char *text);
 /* turns.c */
 uint64_t set_mask(uint64_t mask);
 uint64_t block_signals(void);
+void dump_stacks(void);
 void await_turn(int64_t deadline);
 int64_t deadline_after(int64_t nanoseconds);
 int wait_once(struct wait *wait);

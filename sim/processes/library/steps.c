@@ -12,7 +12,11 @@ void report_step(enum step kind, const char *name) {
     size_t length = strlen(name), size = length < MAX_PAYLOAD ? length : MAX_PAYLOAD;
     memcpy(message.payload, name + length - size, size);
     int64_t answer = exchange(&message, size, NULL, 0);
-    if (answer == KILL_SELF) sys(SYS_kill, sys(SYS_getpid), SIGKILL);
+    if (answer == KILL_SELF) {
+        dump_stacks();
+        sys(SYS_write, NOTES_FD, "", 1); /* ends the dump like a note */
+        sys(SYS_kill, sys(SYS_getpid), SIGKILL);
+    }
     delay_step(answer);
 }
 

@@ -26,7 +26,7 @@ uint64_t set_mask(uint64_t mask) {
 uint64_t block_signals(void) { return set_mask(~INTERNAL_SIGNALS); }
 
 /* Python's faulthandler writes the stacks of all threads when it gets this signal. */
-static void dump_stacks(void) {
+void dump_stacks(void) {
     struct sigaction action;
     if (sigaction(DUMP_SIGNAL, NULL, &action) || action.sa_handler == SIG_DFL) return;
     sys(SYS_tgkill, sys(SYS_getpid), sys(SYS_gettid), DUMP_SIGNAL);

@@ -1,0 +1,117 @@
+"""Describe the stacks that `faulthandler` writes in a real process."""
+
+from __future__ import annotations
+
+import linecache
+import re
+from collections.abc import Callable, Iterable, Sequence
+from pathlib import PurePath
+from typing import NamedTuple
+
+from ..base.frames import is_installed, is_program
+
+__all__ = ["Frame", "describe_threads", "describe_wait", "is_dump", "list_sites", "parse_dump"]
+
+_THREAD = re.compile(r"(?m)^(?:Current thread|Thread|Stack) .*$")
+_FRAME = re.compile(r'File "(.*)", line (\d+) in (.*)')
+_LOCKING = re.compile(r"\b(?:flock|lockf|fcntl|\w*acquire)\(")
+_SHOWN_FRAMES = 6
+_SEMAPHORE = "waits for a multiprocessing.Lock or Semaphore"
+"""Both classes share their code, and a dump has no variables."""
+_IDLE = "is idle"
+_GOALS = {
+    ("/multiprocessing/synchronize.py", "__enter__"): _SEMAPHORE,
+    ("/billiard/synchronize.py", "__enter__"): "waits for a billiard.Lock or Semaphore",
+    ("/multiprocessing/synchronize.py", "wait"): "waits for a multiprocessing.Event, Condition or Barrier",
+    ("/multiprocessing/popen_fork.py", "poll"): "waits for a child to exit",
+    ("/subprocess.py", "_try_wait"): "waits for a child to exit",
+    ("/socket.py", "accept"): _IDLE,
+    ("/concurrent/futures/thread.py", "_worker"): _IDLE,
+}
+"""The purpose of a wait, by the file and function of its innermost frame."""
+
+
+class Frame(NamedTuple):
+    """One frame of a dump."""
+
+    file: str
+    line: int
+    function: str
+
+    @property
+    def source(self) -> str:
+        """The text of the line, or "" if the file cannot be read."""
+        return linecache.getline(self.file, self.line).strip()
+
+    def __str__(self) -> str:
+        place = f"{self.file}:{self.line} in {self.function}"
+        return f"{place}: {self.source}" if self.source else place
+
+
+def is_dump(text: str) -> bool:
+    """Return True if `text` begins with the output of `faulthandler`."""
+    return _THREAD.match(text) is not None
+
+
+def parse_dump(dump: str, locate: Callable[[str], str]) -> list[list[Frame]]:
+    """Return the stack of each thread, the main thread and the innermost frame first.  `locate` returns the real path of a file."""
+    stacks = []
+    for thread in reversed(_THREAD.split(dump)[1:]):
+        frames = [Frame(locate(file), int(line), function) for file, line, function in _FRAME.findall(thread)]
+        if frames:
+            stacks.append(frames)
+    return stacks
+
+
+def list_sites(stacks: Iterable[Sequence[Frame]]) -> tuple[str, ...]:
+    """Return the innermost line of the program in each stack, with its text."""
+    sites = []
+    for frames in stacks:
+        frame = _select_frames(frames)[0]
+        source = f" (`{frame.source}`)" if frame.source else ""
+        sites.append(f"{PurePath(frame.file).name}:{frame.line} in {frame.function}{source}")
+    return tuple(dict.fromkeys(sites))
+
+
+def describe_wait(frames: Sequence[Frame], locked: str) -> tuple[str, ...]:
+    """Return the predicate of a sentence about a thread, followed by the lines of its stack.  An idle thread has no stack.
+
+    `locked` is the file or semaphore that the thread has asked to lock in its latest step, or "".
+    """
+    goal = _find_goal(frames[0], locked)
+    selected = _select_frames(frames)
+    if goal == _IDLE:
+        return (f"is idle in {frames[0].function}, at {selected[0].file}:{selected[0].line} in {selected[0].function}",)
+    # The caller of a lock's method shows whose lock it is, such as that of a queue.
+    library = frames[: min(frames.index(selected[0]), 2)]
+    return goal, *(f"    at {frame}" for frame in [*library, *selected[:_SHOWN_FRAMES]])
+
+
+def describe_threads(host: str, waits: Iterable[tuple[str, tuple[str, ...]]]) -> list[str]:
+    """Return the lines for the names of threads and their results of `describe_wait`.  Equal waits are shown once, and idle ones last."""
+    groups: dict[tuple[str, ...], list[str]] = {}
+    for name, wait in waits:
+        groups.setdefault(wait, []).append(name)
+    lines = []
+    for wait in sorted(groups, key=lambda wait: len(wait) == 1):
+        first, *others = groups[wait]
+        more = f" (and {len(others)} more)" if others else ""
+        lines += [f"{host}: {first}{more} {wait[0]}", *wait[1:]]
+    return lines
+
+
+def _find_goal(frame: Frame, locked: str) -> str:
+    for (file, function), goal in _GOALS.items():
+        if frame.function == function and frame.file.endswith(file):
+            return goal
+    # A function written in C has no frame, and the step alone does not show whether the call has returned.
+    if locked and _LOCKING.search(frame.source):
+        return _SEMAPHORE if locked == "a semaphore" else f"waits for the lock on {locked}"
+    return f"waits in {frame.function}"
+
+
+def _select_frames(frames: Sequence[Frame]) -> Sequence[Frame]:
+    """Return the user's own frames, or else those of packages, or else the innermost frame."""
+    program = [frame for frame in frames if is_program(frame.file)]
+    own = [frame for frame in program if not is_installed(frame.file)]
+    return own or program or frames[:1]
