@@ -27,10 +27,9 @@ _EXAMINED, _BYTES = 20, 2000
 
 def describe_busiest_events() -> str:
     """Return a phrase such as `"append" messages from n1` for the run in progress, or "" if there is none or it has few events."""
-    current = running.current()
-    if current is None:
+    world = cast("World | None", running.find_world())
+    if world is None:
         return ""
-    world = cast("World", current[0])
     sleeper = max(world.machines.values(), key=lambda machine: machine.wake_ticket)
     if sleeper.wake_ticket >= max(MANY, _WAKES_PER_MESSAGE * world.network.sent) and sleeper.engine is not None:
         return clean(f"the timers of {sleeper.name} ({sleeper.engine.where().rpartition('/')[2]})", 200)

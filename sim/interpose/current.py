@@ -6,7 +6,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Protocol, cast
 
 from ..runtime import driving
-from ..runtime.driving import begin, driven, end, in_debugger, in_main_thread, in_thread, nested, outside, stopped_by_debugger
+from ..runtime.driving import begin, driven, end, find_world, in_debugger, in_main_thread, in_thread, nested, outside, stopped_by_debugger
 
 if TYPE_CHECKING:
     from ..cpython.tracing import Probe
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from ..threaded.engine import ThreadEngine
 
 __all__ = ["begin", "current", "driven", "end", "in_debugger", "in_main_thread", "in_thread", "machine", "nested", "outside"]
-__all__ += ["machine_of", "stopped_by_debugger"]
+__all__ += ["find_world", "machine_of", "stopped_by_debugger"]
 
 
 class _FindMachine(Protocol):

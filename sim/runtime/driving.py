@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from .engine import EngineHost, EngineWorld
 
 __all__ = ["begin", "current", "driven", "end", "in_debugger", "in_main_thread", "in_thread", "machine", "nested", "outside"]
-__all__ += ["stopped_by_debugger"]
+__all__ += ["find_world", "stopped_by_debugger"]
 
 _driven: list[tuple[EngineWorld | None, int, Probe]] = []
 """The open blocks of all threads.  A signal handler in the main thread can open one while a host's real thread runs."""
@@ -81,6 +81,11 @@ def current() -> tuple[EngineWorld, Probe] | None:
         if thread == here:
             return None if world is None else (world, probe)
     return None
+
+
+def find_world() -> EngineWorld | None:
+    """Return the innermost world that any thread drives.  Unlike `current`, this works in a signal handler, which runs outside it."""
+    return next((world for world, _, _ in _driven[::-1] if world is not None), None)
 
 
 def in_debugger() -> bool:

@@ -12,6 +12,7 @@ from cli_runs import Killpoint
 from killpoint import Scenario, Schedule
 from killpoint.cli.heartbeat import Heartbeat
 from killpoint.explore.campaign.profiler import SIMULATION, why_slow
+from killpoint.sim.interpose.current import outside
 from killpoint.sim.session import Session
 
 SLOW = """
@@ -74,7 +75,8 @@ def test_advice_names_the_frequent_events(monkeypatch: pytest.MonkeyPatch, progr
     session = Session.under(Schedule("Busy", 0), Busy)
     with session.world.drive:
         session.world.run_to(1.0)
-        heartbeat.sampler.record_sample(None)
+        with outside():  # as in a signal handler
+            heartbeat.sampler.record_sample(None)
     session.close()
     assert named in told[0]
     assert named in why_slow(1, 10.0, heartbeat.sampler.found)

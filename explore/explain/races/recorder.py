@@ -159,7 +159,8 @@ class RaceRecorder(Observer, ThreadObserver):
 
     def _delay(self, decision: DelayNoise) -> None:
         if decision.what == "mock":  # the only delay that a task decides itself
-            self._disturb("mock", 0.0)
+            if (disturbance := self._disturb("mock", 0.0)) is not None:
+                disturbance.origin = decision.where
             return
         timeline, kind = self._find_timeline(), _DELAYS[decision.what]
         if timeline is None:
