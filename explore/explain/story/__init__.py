@@ -1,0 +1,15 @@
+"""Choose the few moments of a failing run that show how the violation came about.
+
+| module | job |
+| --- | --- |
+| `items.py` | find the violation's keys and values, and where they occur |
+| `selection.py` | the `Candidate` rows, and the choice among them |
+| `events.py` | candidates from the trace: faults, calls, roles and messages |
+| `steps.py`, `details.py` | candidates from what the hosts' code changed, decided, wrote and sent |
+| `amnesia.py` | find a forgotten variable with which the run passes |
+| `build.py` | make the runs, and list the `SOURCES` of candidates |
+"""
+
+from .build import build_story
+
+__all__ = ["build_story"]

@@ -1,0 +1,121 @@
+"""Find a variable that a restart forgot, and with whose old value the run passes."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator
+from contextlib import suppress
+from types import CodeType
+from typing import NamedTuple
+
+from ....properties.verdict import Status
+from ....report.formatting import seconds
+from ....sim.record import Record
+from ....sim.recording.trace import TraceEvent
+from ....sim.scenario import Scenario
+from ..changes.places import Place
+from ..changes.recorder import Change, ChangeRecorder, Recording
+from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
+
+__all__ = ["Forgotten", "find_amnesia"]
+
+_RECOVERY = 0.25
+"""The longest recovery, in virtual seconds.  It ends earlier when the host first sends or receives."""
+
+
+class Forgotten(NamedTuple):
+    """The last change of a variable before a restart, and its last change during the recovery."""
+
+    written: Change
+    restart: TraceEvent
+    reset: Change
+
+    def describe(self) -> str:
+        """State the result of the trial."""
+        written, reset = self.written, self.reset
+        return (
+            f"The run passes if {written.host} keeps {written.variable} across its restart at {seconds(self.restart.time)}. "
+            f"It was {format_snapshot(written.new)}, last written at {' < '.join(map(str, written.stack[:2]))}. "
+            f"The restart left it {format_snapshot(reset.new)} at {reset.stack[0]}."
+        )
+
+
+class _Restorer(ChangeRecorder):
+    """Puts one variable back.  It traces only the two functions that write and reset the variable."""
+
+    def __init__(self, forgotten: Forgotten) -> None:
+        super().__init__()
+        self.restored = False
+        self._forgotten = forgotten
+        self._names = {change.stack[0].function for change in (forgotten.written, forgotten.reset)}
+        self._value: object = MISSING
+
+    def watches(self, code: CodeType) -> bool:
+        return code.co_name in self._names
+
+    def on_change(self, change: Change, place: Place) -> None:
+        if _identify(change) == _identify(self._forgotten.written):
+            self._value = place.value
+        elif _identify(change) == _identify(self._forgotten.reset) and self._value is not MISSING:
+            with suppress(AttributeError, TypeError):  # the attribute is read-only
+                place.assign(self._value)
+                self.restored = True
+
+
+def _identify(change: Change) -> tuple[object, ...]:
+    return change.index, change.host, change.variable, change.stack[0], change.new
+
+
+def find_amnesia(recording: Recording, scenario: type[Scenario], trials: int, stop: Callable[[], bool]) -> tuple[Forgotten | None, int]:
+    """Return the first variable that makes the run pass, or None and the number that were not tried.  Cost: at most `trials` runs."""
+    # Variables that no recovery loads come first, and among them the most recently written.
+    suspects = sorted(_list_forgotten(recording), key=lambda each: (not each.reset.initial, -each.written.index))
+    for tried, forgotten in enumerate(suspects):
+        if tried == trials or stop():
+            return None, len(suspects) - tried
+        restorer = _Restorer(forgotten)
+        trial = restorer.run(recording.record.schedule, scenario)
+        if trial is not None and restorer.restored and _passes(trial.record, recording.record):
+            return forgotten, 0
+    return None, 0
+
+
+def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
+    trace = recording.record.trace or ()
+    changes: defaultdict[tuple[object, object], list[Change]] = defaultdict(list)
+    for change in recording.changes:
+        changes[change.host, change.incarnation].append(change)
+    for place, restart in enumerate(trace):
+        if restart.kind != "restart":
+            continue
+        busy = next((event for event in trace[place:] if event.host == restart.host and event.kind in ("send", "deliver")), trace[-1])
+        after = changes[restart.host, restart.detail["incarnation"]]
+        resets = {change.variable: change for change in after if change.index < busy.index and change.time <= restart.time + _RECOVERY}
+        before = {change.variable: change for change in changes[restart.host, after[0].incarnation - 1]} if after else {}
+        for variable, reset in resets.items():
+            written = before.get(variable)
+            if written is not None and written.new != reset.new and _is_state(written):
+                yield Forgotten(written, restart, reset)
+
+
+def _is_state(change: Change) -> bool:
+    """Return False for timers, and for values that hold the locks or sockets of a dead process."""
+    return not (change.initial or isinstance(change.new, float) or any(map(is_opaque, list_leaves(change.new))))
+
+
+def _passes(trial: Record, failed: Record) -> bool:
+    """Return True if the property holds under the same faults, and not merely because the decisive call got no answer."""
+    failure = failed.failure
+    if failure is None or trial.failure is not None:
+        return False
+    if any(verdict.status is not Status.VALID for verdict in trial.verdicts if verdict.name == failure.name):
+        return False
+    if not {each.action for each in failed.strikes if each.struck} <= {each.action for each in trial.strikes if each.struck}:
+        return False
+    decisive = failure.evidence.operations[-1:] if failure.evidence else ()
+    functions = {each.function for each in failed.history.operations if each.id in decisive}
+    return _count_answers(trial, functions) >= _count_answers(failed, functions)
+
+
+def _count_answers(record: Record, functions: set[str]) -> int:
+    return sum(each.ok for each in record.history.operations if each.function in functions)

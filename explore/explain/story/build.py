@@ -1,0 +1,121 @@
+"""Make the runs that a story needs, within limits that count events and not seconds."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+
+from ....report.failures.story import Story
+from ....report.formatting import format_count, seconds
+from ....sim.base.user_errors import AuthorError
+from ....sim.record import Record
+from ....sim.rerun import Observer, rerun
+from ....sim.runtime.debugging import ignoring_breakpoints
+from ....sim.scenario import Scenario
+from ..changes.recorder import ChangeRecorder, Recording, record_changes
+from .amnesia import find_amnesia
+from .events import propose_calls, propose_events, propose_faults, propose_messages
+from .items import find_items, follow_items
+from .selection import Candidate, Context, select_rows
+from .steps import propose_steps
+
+__all__ = ["build_story"]
+
+SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
+    propose_faults,
+    propose_calls,
+    propose_events,
+    propose_messages,
+    propose_steps,
+)
+
+_EVENTS = 8_000
+"""The most events in all traced runs together."""
+_WINDOW = 4_000
+"""How many events before the violation are recorded."""
+_WORK = 600_000
+_TRIALS = 8
+
+_DIFFERED = "Only events are shown, because a second run of the schedule, which recorded its variables, differed."
+_TOO_LONG = f"Only events are shown, because the run has more than {_EVENTS:,} of them; run `killpoint shrink` first."
+_STOPPED = "Only events are shown, because the explanation was stopped early."
+_NO_TRACE = "There is no story, because a second run of the schedule differed."
+_NOT_FOLLOWED = "The violation's values are not followed, because they could not be distinguished from other small integers."
+
+
+def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: int | None = 25) -> Story:
+    """Return the story of a failing run in at most `limit` rows, or with every row for None.
+
+    `scenario` is the class without the mutant.  No variables are recorded once `stop` returns True.  Cost: one traced run, another for
+    small integers, and one for each variable that a restart forgot, with `_EVENTS` events in all.
+    """
+    if record.failure is None or not record.digest:
+        return Story()
+    notes: list[str] = []
+    named = _find_named_events(record)
+    length = len(record.trace) if record.trace else record.statistics.events
+    since = max(max(named, default=length) - _WINDOW, 0)
+    recording = None
+    if length > _EVENTS:
+        notes.append(_TOO_LONG)
+    elif stop():
+        notes.append(_STOPPED)
+    elif (recording := record_changes(record, scenario, since=since, limit=_WORK)) is None:
+        notes.append(_DIFFERED)
+    if record.trace is None:
+        record = recording.record if recording else _add_trace(record, scenario)
+    if not record.trace:
+        return Story(notes=(_NO_TRACE,))
+    end = _find_end(record, named)
+    context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
+    facts = [] if recording is None else _run_trials(context, recording, scenario, since, stop, notes)
+    rows = select_rows([candidate for source in SOURCES for candidate in source(context)], limit)
+    return Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace))
+
+
+def _find_named_events(record: Record) -> frozenset[int]:
+    evidence = record.failure.evidence if record.failure else None
+    if evidence is None:
+        return frozenset()
+    calls = [each for each in record.history.operations if each.id in evidence.operations]
+    return frozenset({*evidence.events, *(each.completed or each.invoked for each in calls)})
+
+
+def _find_end(record: Record, named: frozenset[int]) -> int:
+    """Return the last event of the story.  If the evidence ends with the start of a wait, that is the end of the run."""
+    assert record.trace
+    last = next((event for event in reversed(record.trace) if event.index in named), None)
+    if last is not None and last.kind in ("complete", "crash"):
+        return last.index
+    return record.trace[-1].index
+
+
+def _add_trace(record: Record, scenario: type[Scenario]) -> Record:
+    with suppress(AuthorError), ignoring_breakpoints():
+        again = rerun(record.schedule, scenario, Observer())
+        if again.digest == record.digest:
+            return again
+    return record
+
+
+def _run_trials(
+    context: Context, recording: Recording, scenario: type[Scenario], since: int, stop: Callable[[], bool], notes: list[str]
+) -> list[str]:
+    """Follow the items and look for amnesia.  Return the facts, and add the limits that were reached to `notes`."""
+    if not recording.effects:
+        return []
+    if since:
+        notes.append(f"Variables were not recorded before {seconds(recording.effects[0].time)}, because the run is long.")
+    if recording.stopped_at is not None:
+        notes.append(f"Variables were not recorded after {seconds(recording.stopped_at)}, because the hosts run too much code.")
+    runs = min(_EVENTS // len(context.record.trace or ()) - 1, _TRIALS)
+    can_repeat = runs > 0 and recording.stopped_at is None and not stop()
+    if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK) if can_repeat else None):
+        notes.append(_NOT_FOLLOWED)
+    forgotten, untried = find_amnesia(recording, scenario, max(runs - 1, 0), stop)
+    if untried:
+        notes.append(f"Not tried: whether the run passes with one of {format_count(untried, 'variable')} that a restart forgot.")
+    if forgotten is None:
+        return []
+    context.forgotten = forgotten.written
+    return [forgotten.describe()]

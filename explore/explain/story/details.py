@@ -1,0 +1,164 @@
+"""Weigh and describe single effects.  An effect weighs more if it is rare, destroys state, or moves one of the violation's items."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Mapping
+from typing import NamedTuple
+
+from ....report.formatting import event_text, short, value_text
+from ....report.segments import is_bare, segment_of
+from ....sim.base.frames import is_installed
+from ....sim.recording.trace import ServerSegment
+from ..changes.recorder import Change, Decision, Effect, Output, Recording
+from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
+from .events import describe_message
+from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
+
+__all__ = ["Detail", "describe_effect", "weigh_effects"]
+
+_WEIGHTS = {
+    "loss": 1.5,
+    "change": 1.0,
+    "time": 0.3,
+    "decision": 0.9,
+    "result": 0.5,
+    "message": 0.8,
+    "file": 0.6,
+    "role": 1.0,
+    "report": 0.3,
+}
+"""The weight of an effect that happens once, relative to `RARE`."""
+_READS = frozenset({"exists", "read", "list", "stat", "size", "open"})
+_INSTALLED = 0.5
+"""The factor for effects inside installed packages, which are more often transport than protocol."""
+_KEY = 0.2
+"""The weight of a key relative to a value."""
+
+
+class Detail(NamedTuple):
+    """An effect that a row may show.  Effects with the same topic are repeats of each other."""
+
+    effect: Effect
+    kind: str
+    topic: Hashable
+    weight: float
+
+
+def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
+    """Return a detail for each effect up to the violation.  Those that are never shown have no weight."""
+    last = context.trace[-1]
+    types = {context.trace[flight.start].index: flight.type for flight in context.flights}
+    roles: dict[tuple[str, int], object] = {}
+    details = []
+    for effect in recording.effects:
+        if effect.index > last.index and context.named:
+            break
+        kind = _classify(effect, roles) if effect.stack else ""
+        subject = types.get(effect.index) if kind == "message" else getattr(effect, "name", None)
+        topic = effect.key if isinstance(effect, Decision) else (kind, effect.stack[:3], subject)
+        details.append(Detail(effect, kind, topic, 0.0))
+    counts = Counter(detail.topic for detail in details)
+    moved: Counter[Hashable] = Counter()
+    for place, detail in enumerate(details):
+        effect = detail.effect
+        if isinstance(effect, Output) and effect.stack and effect.index in context.named:
+            details[place] = detail._replace(kind="event", topic="violation", weight=ESSENTIAL)
+        elif effect is context.forgotten:
+            details[place] = detail._replace(kind="change", topic="forgotten", weight=FAULT)
+        elif detail.kind:
+            count = recording.decided[effect.key] if isinstance(effect, Decision) else counts[detail.topic]
+            details[place] = _weigh(detail, count, context.items.moves.get(place, {}), moved, context)
+    return details
+
+
+def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Counter[Hashable], context: Context) -> Detail:
+    effect, kind, topic, _ = detail
+    weight = RARE * _WEIGHTS[kind] / count**0.5
+    if kind == "role" or (isinstance(effect, Output) and "failed" in effect.event.detail):
+        weight += RARE / 2
+    bonus = 0.0
+    for item, change in moves.items():
+        move = effect.host, detail.topic, item, change > 0
+        moved[move] += 1
+        share = 1.0 if item in context.items.values else _KEY
+        if isinstance(effect, Output):
+            share /= 2 * moved[move]  # a retry is no news
+        bonus = max(bonus, ITEM * share / moved[move] ** 0.5)
+        if item in context.items.values:
+            kind, topic = "item", (detail.topic, item, change > 0)
+    weight += bonus
+    if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
+        weight *= _INSTALLED
+    return Detail(effect, kind, topic, weight)
+
+
+def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
+    """Return a key of `_WEIGHTS`, or "" for an effect that is not worth showing."""
+    if isinstance(effect, Change):
+        return _classify_change(effect)
+    if isinstance(effect, Decision):
+        if isinstance(effect.outcome, bool):
+            return "decision"
+        return "" if effect.outcome is None or _is_plumbing(effect.outcome) else "result"
+    assert isinstance(effect, Output)
+    detail = effect.event.detail
+    if effect.event.kind == "send":
+        segment = segment_of(detail)
+        return "" if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)) else "message"
+    if effect.event.kind == "disk":
+        return "" if detail["operation"] in _READS and "failed" not in detail else "file"
+    process = effect.host, effect.incarnation
+    if "role" not in detail or roles.get(process) == detail["role"]:
+        return "report"
+    roles[process] = detail["role"]
+    return "role"
+
+
+def _is_plumbing(snapshot: object) -> bool:
+    """Return True for a buffer, and for a value that holds nothing but objects such as sockets and locks."""
+    leaves = list(list_leaves(snapshot, keys=False))
+    return isinstance(snapshot, bytes) or (bool(leaves) and all(map(is_opaque, leaves)))
+
+
+def _classify_change(change: Change) -> str:
+    old, new = change.old, change.new
+    if change.initial or _is_plumbing(old) or _is_plumbing(new):
+        return ""
+    if isinstance(new, float):
+        return "time"
+    if type(old) is int and type(new) is int:
+        return "loss" if new < old else "change"
+    if isinstance(old, Node) and isinstance(new, Node):
+        is_overwritten = old.kind == "list" and new.items[: len(old.items)] != old.items
+        if is_overwritten or len(new.items) < len(old.items):
+            return "loss"
+    return "change"
+
+
+def describe_effect(effect: Effect, receivers: str) -> str:
+    """Describe an effect.  `receivers` names the hosts to which a message was sent."""
+    if isinstance(effect, Change):
+        return describe_change(effect.name.removeprefix("self."), effect.old, effect.new)
+    if isinstance(effect, Decision):
+        return _describe_decision(effect)
+    assert isinstance(effect, Output)
+    event = effect.event
+    if event.kind == "send":
+        return f"sends {receivers} {describe_message(event)}"
+    if event.kind == "observe":
+        return f"reports {short(event_text(event), 100)}"
+    text = effect.data.decode(errors="surrogateescape").strip().replace("\n", " ")
+    if text and text.isprintable() and "failed" not in event.detail:
+        return f"{event.detail['operation']}s {short(text, 50)} to file {value_text(event.detail['path'])}"
+    return event_text(event)
+
+
+def _describe_decision(decision: Decision) -> str:
+    known = [(name, value) for name, value in decision.operands if value != MISSING and not is_opaque(value) and name != decision.condition]
+    operands = ", ".join(f"{name.removeprefix('self.')}={format_snapshot(value, 30)}" for name, value in known[:4])
+    if decision.condition:
+        text = f"`{short(decision.condition.replace('self.', ''), 70)}` is {'true' if decision.outcome else 'false'}"
+    else:
+        text = f"{decision.stack[0].function}() returns {format_snapshot(decision.outcome)}"
+    return f"{text} with {operands}" if operands else text

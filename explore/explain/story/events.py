@@ -1,0 +1,136 @@
+"""Propose rows for the events of a trace: faults, calls, roles, messages and disk operations."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+
+from ....report.failures.story import StoryRow
+from ....report.formatting import call_text, event_text, kept_text, result_text, seconds, short, value_text
+from ....report.segments import is_bare, label_segment, segment_of
+from ....report.text import action_text
+from ....sim.recording.trace import ServerSegment, TraceEvent
+from ..changes.recorder import Output
+from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
+
+__all__ = ["describe_message", "propose_calls", "propose_events", "propose_faults", "propose_messages"]
+
+_ENDS = {"kill": "restart", "power-loss": "restart", "pause": "resume"}
+
+
+def describe_message(event: TraceEvent) -> str:
+    """Return the content of a send, a delivery or a drop."""
+    segment = segment_of(event.detail)
+    return short(value_text(event.detail.get("body")) if segment is None else label_segment(segment).text, 80)
+
+
+def _make_row(event: TraceEvent, kind: str, text: str, *others: int) -> StoryRow:
+    return StoryRow(event.time, event.index, event.host or "", kind, text=text, events=(event.index, *others))
+
+
+def propose_faults(context: Context) -> Iterator[Candidate]:
+    """Yield a row for each fault that took effect, with its end."""
+    caused: dict[int | None, list[TraceEvent]] = {}
+    for event in context.trace:
+        caused.setdefault(event.cause, []).append(event)
+    ends = [event for event in context.trace if event.kind in ("restart", "resume", "heal")]
+    for strike in context.record.strikes:
+        if not strike.struck or strike.index > context.trace[-1].index:
+            continue
+        what, when = action_text(context.record.schedule.actions[strike.action], at_length=True)
+        effects = caused.get(strike.index, [])
+        parts = [what, *(kept_text(effect.detail) for effect in effects if effect.kind == "power-loss")]
+        if not strike.losses:
+            parts.append(short(strike.detail, 100))
+        end = _find_end(effects[0], ends) if effects else None
+        parts.append(when if end is None else f"{end.kind}s at {seconds(end.time)}")
+        events = strike.index, *(effect.index for effect in effects), *([end.index] if end else [])
+        host = strike.hosts[0] if len(strike.hosts) == 1 else ""
+        row = StoryRow(strike.time, strike.index, host, "fault", text=", ".join(filter(None, parts)), events=events)
+        yield Candidate(row, {"fault": FAULT})
+
+
+def _find_end(effect: TraceEvent, ends: list[TraceEvent]) -> TraceEvent | None:
+    for event in ends:
+        if event.cause == effect.index:
+            return event
+        if event.index > effect.index and (event.kind, event.host) == (_ENDS.get(effect.kind), effect.host):
+            return event
+    return None
+
+
+def propose_calls(context: Context) -> Iterator[Candidate]:
+    """Yield a row for each call, at its start.  The call that ends the story is shown at its end."""
+    events = {event.index: event for event in context.trace if event.kind == "invoke"}
+    ends = {event.cause: event for event in context.trace if event.kind == "complete"}
+    for operation in context.record.history.operations:
+        start, end = events.get(operation.invoked), ends.get(operation.invoked)
+        if start is None:
+            continue
+        call = short(call_text(operation.function, operation.argument), 80)
+        if operation.ok:
+            outcome = f"returns {short(result_text(operation.argument, operation.result), 80)}"
+        else:
+            outcome = "has an unknown outcome" if operation.pending else "fails"
+            outcome += f" ({short(operation.error, 60)})" if operation.error else ""
+        if end is None:
+            row = _make_row(start, "call", f"calls {call}, which has not returned")
+        elif end is context.trace[-1]:
+            row = _make_row(end, "call", f"{call}, called at {seconds(start.time)}, {outcome}", start.index)
+        else:
+            row = _make_row(start, "call", f"calls {call}, which {outcome} at {seconds(end.time)}", end.index)
+        if context.trace[-1].index in row.events:
+            yield Candidate(row, {"violation": ESSENTIAL})
+        elif not context.named.isdisjoint(row.events) or context.items.has_value(operation.argument):
+            yield Candidate(row, {"named call": FAULT})
+        else:
+            yield Candidate(row, {"call": ITEM})
+
+
+def _find_recorded(context: Context) -> set[int]:
+    """Return the events that belong to a step of the hosts' code."""
+    effects = context.recording.effects if context.recording else ()
+    return {effect.event.index for effect in effects if isinstance(effect, Output) and effect.stack}
+
+
+def propose_events(context: Context) -> Iterator[Candidate]:
+    """Yield crashes, the events of the evidence, and the changes of roles and files that no step shows."""
+    recorded = _find_recorded(context)
+    roles: dict[str | None, object] = {}
+    for event in context.trace:
+        if event.kind in ("invoke", "complete", "strike") or event.index in recorded:
+            continue
+        if event.kind == "crash":
+            yield Candidate(_make_row(event, "crash", f"crashes: {value_text(event.detail.get('error'), 160)}"), {"crash": ESSENTIAL})
+        elif event.index in context.named:
+            yield Candidate(_make_row(event, "event", f"{event.kind} {event_text(event)}".strip()), {"violation": ESSENTIAL})
+        elif event.kind == "observe" and "role" in event.detail:
+            role = value_text(event.detail["role"])
+            if role != roles.get(event.host):
+                yield Candidate(_make_row(event, "role", f"reports {event_text(event)}"), {("role", role): ITEM})
+            roles[event.host] = role
+        elif event.kind == "disk" and "step" not in event.detail:
+            weight = ITEM if "failed" in event.detail else RARE / 4
+            yield Candidate(_make_row(event, "file", event_text(event)), {("file", event.detail["operation"]): weight})
+
+
+def propose_messages(context: Context) -> Iterator[Candidate]:
+    """Yield the messages that were late, duplicated or lost, and the rare ones that no step shows."""
+    recorded = _find_recorded(context)
+    counts = Counter(flight.type for flight in context.flights)
+    for flight in context.flights:
+        if flight.end is None or (flight.routine and not flight.irregular):
+            continue
+        send, end = context.trace[flight.start], context.trace[flight.end]
+        segment = segment_of(send.detail)
+        if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
+            continue
+        if send.index in recorded and not flight.irregular:
+            continue
+        content = describe_message(send)
+        weight = RARE / counts[flight.type] ** 0.5 / 2
+        if flight.irregular or context.items.find_in(content):
+            weight += RARE
+        remark = flight.why or flight.irregular
+        text = f"{'misses' if flight.why else 'receives'} {flight.sender}'s {content}" + (f" ({remark})" if remark else "")
+        yield Candidate(_make_row(end, "message", text), {("message", flight.type, bool(remark)): weight})

@@ -1,0 +1,163 @@
+"""Find the keys and values of a violation, and the effects of a run that carry them.
+
+A small integer also occurs as a term, an offset or a count.  So a second run writes large numbers instead.  It only shows which effects
+of the first run carry a value, and none of its data is displayed.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Hashable, Iterable, Iterator
+from dataclasses import dataclass, field
+
+from msgspec.structs import replace
+
+from ....report.formatting import value_text
+from ....report.segments import segment_of
+from ....sim.record import Record
+from ....sim.scenario import Scenario
+from ....sim.schedule import Call
+from ..changes.places import Layouts
+from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
+from ..changes.snapshots import Copier, list_leaves
+
+__all__ = ["Items", "find_items", "follow_items"]
+
+_SMALL = 1000
+_OFFSET = 730_000
+_MOST = 6
+_SEARCHED = 2000
+"""How many characters of a text are searched."""
+
+
+@dataclass
+class Items:
+    """The arguments of calls that a violation concerns.
+
+    Attributes:
+        values: Those that only one call passed, or that the verdict's reason names.
+        keys: The others.
+        moves: How many occurrences of each item an effect adds or removes, by the effect's position.
+    """
+
+    values: tuple[int | str, ...] = ()
+    keys: tuple[int | str, ...] = ()
+    moves: dict[int, dict[int | str, int]] = field(default_factory=dict)
+
+    def has_value(self, argument: object) -> bool:
+        """Return True if the argument of a call contains one of the values."""
+        return any(item in self.values for item in _list_scalars(argument))
+
+    def find_in(self, text: str) -> list[int | str]:
+        """Return the items that are words of a text, except for small integers."""
+        return [item for item in (*self.values, *self.keys) if not _is_small(item) and _count_words(item, text)]
+
+
+def _is_small(item: object) -> bool:
+    return type(item) is int and abs(item) < _SMALL
+
+
+def _count_words(item: int | str, text: str) -> int:
+    if str(item) not in text:
+        return 0
+    return len(re.findall(rf"(?<![A-Za-z0-9])(?<!\d\.){re.escape(str(item))}(?![A-Za-z0-9]|\.\d)", text))
+
+
+def _list_scalars(value: object) -> list[int | str]:
+    leaves = (
+        leaf.decode(errors="replace") if isinstance(leaf, bytes) else leaf
+        for leaf in list_leaves(Copier(Layouts()).copy(value), keys=False)
+    )
+    return [leaf for leaf in leaves if isinstance(leaf, int | str) and not isinstance(leaf, bool) and leaf != ""]
+
+
+def find_items(record: Record) -> Items:
+    """Return the arguments that the failure's reason names, and those in the calls of its evidence."""
+    failure = record.failure
+    if failure is None or failure.evidence is None or not failure.evidence.operations:
+        return Items()
+    operations = {operation.id: operation for operation in record.history.operations}
+    passed = Counter(item for operation in operations.values() for item in _list_scalars(operation.argument))
+    named = [item for item in passed if _count_words(item, failure.reason)]
+    found = list(named)
+    for number in reversed(failure.evidence.operations):
+        if number in operations:
+            found += _list_scalars(operations[number].argument)
+            if not named:
+                found += [item for item in _list_scalars(operations[number].result) if item in passed]
+    found = list(dict.fromkeys(found))[:_MOST]
+    values = tuple(item for item in found if passed[item] == 1 or item in named)
+    return Items(values, tuple(item for item in found if item not in values))
+
+
+def follow_items(items: Items, recording: Recording, scenario: type[Scenario], recorder: ChangeRecorder | None) -> bool:
+    """Fill `items.moves`.  Return False if small integers could not be followed.  Cost: at most one run, with `recorder`."""
+    small = [item for item in items.values if isinstance(item, int) and _is_small(item)]
+    others = [item for item in (*items.values, *items.keys) if not _is_small(item)]
+    items.moves = {place: _count_moves(effect, others) for place, effect in enumerate(recording.effects)}
+    if not small:
+        return True
+    marked = None if recorder is None else _record_with_large_values(recording.record, scenario, small, recorder)
+    if marked is None:
+        return False
+    large = [item + _OFFSET for item in small]
+    twins = dict(zip(_identify(marked.effects), marked.effects, strict=True))
+    for place, key in enumerate(_identify(recording.effects)):
+        if key in twins:
+            items.moves[place].update({int(item) - _OFFSET: count for item, count in _count_moves(twins[key], large).items()})
+    return True
+
+
+def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
+    """Add an offset to every argument with the same name as one of these values.  Return None if the run takes another course."""
+    actions = list(record.schedule.actions)
+    calls = {place: action for place, action in enumerate(actions) if isinstance(action, Call)}
+    names = {name for call in calls.values() for name, value in call.arguments.items() if type(value) is int and value in small}
+    if not names:
+        return None
+    for place, call in calls.items():
+        large = {name: value + _OFFSET for name, value in call.arguments.items() if name in names and type(value) is int}
+        actions[place] = replace(call, arguments={**call.arguments, **large})
+    marked = recorder.run(record.schedule.replace(actions=tuple(actions)), scenario)
+    if marked is None or _outline(marked.record) != _outline(record):
+        return None
+    return marked
+
+
+def _outline(record: Record) -> list[tuple[str, str | None]]:
+    return [(event.kind, event.host) for event in record.trace or ()]
+
+
+def _identify(effects: Iterable[Effect]) -> Iterator[Hashable]:
+    """Yield a key for each effect that is the same in both runs."""
+    seen: Counter[Hashable] = Counter()
+    for effect in effects:
+        key = effect.index, effect.stack[:1], effect.name if isinstance(effect, Change) else type(effect)
+        seen[key] += 1
+        yield key, seen[key]
+
+
+def _count_moves(effect: Effect, items: list[int] | list[int | str]) -> dict[int | str, int]:
+    if not items:
+        return {}
+    if isinstance(effect, Change):
+        before, after = _join_leaves(effect.old), _join_leaves(effect.new)
+    elif isinstance(effect, Output):
+        segment = segment_of(effect.event.detail)
+        before, after = "", _join_leaves(segment.data if segment else effect.data or value_text(effect.event.detail.get("body", "")))
+    else:
+        return {}
+    return {item: count for item in items if (count := _count_words(item, after) - _count_words(item, before))}
+
+
+def _join_leaves(snapshot: object) -> str:
+    words = []
+    for leaf in list_leaves(snapshot):
+        if isinstance(leaf, bytes):
+            words.append(leaf[:_SEARCHED].decode(errors="replace"))
+        elif isinstance(leaf, str):
+            words.append(leaf[:_SEARCHED])
+        elif isinstance(leaf, int) and leaf.bit_length() < _SEARCHED:
+            words.append(str(leaf))
+    return " ".join(words)

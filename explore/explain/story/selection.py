@@ -1,0 +1,86 @@
+"""Choose rows by weight, and prefer those that show something new."""
+
+from __future__ import annotations
+
+import heapq
+from collections import Counter
+from collections.abc import Hashable, Mapping, Sequence
+from dataclasses import dataclass
+from functools import cached_property
+from typing import NamedTuple
+
+from ....report.failures.story import StoryRow
+from ....report.messages import Arrow, arrows
+from ....sim.record import Record
+from ....sim.recording.trace import TraceEvent
+from ..changes import Change, Recording
+from .items import Items
+
+__all__ = ["ESSENTIAL", "FAULT", "ITEM", "RARE", "Candidate", "Context", "select_rows"]
+
+ESSENTIAL, FAULT, ITEM, RARE = 1000.0, 60.0, 6.0, 4.0
+"""The weights of an event that the verdict names, a fault, the arrival of one of the violation's values, and a unique change."""
+_FLOOR = 0.4
+"""The weight below which a row is left out even if there is room."""
+_NEXT_TOPIC = 0.5
+"""The factor by which each further topic of a row counts less."""
+
+
+class Candidate(NamedTuple):
+    """A possible row, and the weight of each topic that it shows.  A topic weighs less with each chosen row that has it."""
+
+    row: StoryRow
+    topics: Mapping[Hashable, float]
+
+
+@dataclass
+class Context:
+    """The input of a source of candidates.  `trace` ends at the violation, and `named` has the events of its evidence."""
+
+    record: Record
+    trace: Sequence[TraceEvent]
+    named: frozenset[int]
+    items: Items
+    recording: Recording | None
+    forgotten: Change | None = None
+    """The last write of a variable whose loss in a restart causes the failure."""
+
+    @cached_property
+    def flights(self) -> list[Arrow]:
+        """The messages of the trace."""
+        return arrows(self.trace)
+
+    @cached_property
+    def clients(self) -> frozenset[str | None]:
+        """The hosts that make calls."""
+        return frozenset(event.host for event in self.trace if event.kind == "invoke")
+
+
+def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[StoryRow]:
+    """Return at most `limit` rows in the order of time, or all for None.  A row is left out if chosen rows have all of its events."""
+    uses: Counter[Hashable] = Counter()
+    shown: set[int] = set()
+    chosen: list[int] = []
+    heap = [(-_weigh(candidate, uses), -place) for place, candidate in enumerate(candidates)]
+    heapq.heapify(heap)
+    while heap and len(chosen) != limit:
+        place = -heapq.heappop(heap)[1]
+        row, topics = candidates[place]
+        if row.events and not row.stack and shown.issuperset(row.events):
+            continue
+        if limit is not None:
+            weight = _weigh(candidates[place], uses)
+            if weight < _FLOOR:
+                continue
+            if heap and weight < -heap[0][0]:
+                heapq.heappush(heap, (-weight, -place))
+                continue
+        chosen.append(place)
+        shown.update(row.events)
+        uses.update(topics.keys())
+    return sorted((candidates[place].row for place in sorted(chosen)), key=lambda row: (row.time, row.index))
+
+
+def _weigh(candidate: Candidate, uses: Counter[Hashable]) -> float:
+    weights = sorted((weight / (1 + uses[topic]) for topic, weight in candidate.topics.items()), reverse=True)
+    return sum(weight * _NEXT_TOPIC**rank for rank, weight in enumerate(weights))

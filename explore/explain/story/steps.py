@@ -1,0 +1,157 @@
+"""Propose a row for each step of a host: what its code did in reaction to one message, timer or start."""
+
+from __future__ import annotations
+
+from bisect import bisect_right
+from collections import defaultdict
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from ....report.failures.story import StoryRow
+from ....report.formatting import value_text
+from ....report.messages import Arrow
+from ....report.segments import is_bare, segment_of
+from ....sim.recording.trace import TraceEvent
+from ..changes.recorder import Decision, Effect, Output
+from .details import Detail, describe_effect, weigh_effects
+from .events import describe_message
+from .selection import ESSENTIAL, Candidate, Context
+
+__all__ = ["propose_steps"]
+
+_DETAILS, _DECISIONS = 4, 2
+"""The most effects in a row, and the most decisions among them."""
+_INSTANT = 1e-6
+_DISK_WAIT = 0.02
+"""The longest wait for the disk within one step, in virtual seconds."""
+_BACKGROUND = 0.3
+"""The factor for steps of clients, and for steps before the first fault or call."""
+_TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
+_KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "change"}
+
+
+@dataclass
+class _Step:
+    trigger: TraceEvent | None
+    details: list[Detail] = field(default_factory=list)
+
+
+def propose_steps(context: Context) -> Iterator[Candidate]:
+    """Yield a row for each step that has an effect worth showing."""
+    if context.recording is None:
+        return
+    trace = context.trace
+    flights = {trace[flight.start].index: flight for flight in context.flights}
+    flights.update({trace[flight.end].index: flight for flight in context.flights if flight.end is not None})
+    first_action = next((event.index for event in trace if event.kind in ("strike", "invoke")), 0)
+    has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
+    for step in _group_steps(context, weigh_effects(context, context.recording)):
+        shown = _choose_details(step.details)
+        if not shown:
+            continue
+        row = _make_row(step, shown, flights)
+        factor = 0.8 + 0.2 * row.index / trace[-1].index
+        if row.index < first_action or (has_servers and row.host in context.clients):
+            factor *= _BACKGROUND
+        yield Candidate(row, {detail.topic: detail.weight * factor for detail in shown})
+
+
+def _is_trigger(event: TraceEvent) -> bool:
+    if event.kind != "deliver":
+        return event.kind in _TRIGGERS
+    segment = segment_of(event.detail)
+    return segment is None or not is_bare(segment)
+
+
+def _group_steps(context: Context, details: list[Detail]) -> list[_Step]:
+    triggers = defaultdict(list)
+    for event in filter(_is_trigger, context.trace):
+        triggers[event.host].append(event)
+    steps: list[_Step] = []
+    latest: dict[tuple[str, int], _Step] = {}
+    for detail in details:
+        effect = detail.effect
+        place = bisect_right(triggers[effect.host], effect.index, key=lambda event: event.index)
+        trigger = triggers[effect.host][place - 1] if place else None
+        if trigger is not None and effect.time - trigger.time > _INSTANT:
+            trigger = None
+        step = latest.get((effect.host, effect.task))
+        if step is None or not _continues(step.details[-1].effect, effect, trigger):
+            step = latest[effect.host, effect.task] = _Step(trigger)
+            steps.append(step)
+        step.details.append(detail)
+    return steps
+
+
+def _is_output(effect: Effect, kind: str) -> bool:
+    return isinstance(effect, Output) and effect.event.kind == kind
+
+
+def _continues(previous: Effect, effect: Effect, trigger: TraceEvent | None) -> bool:
+    """Return True if a task has waited for nothing but the disk between two effects."""
+    if _is_output(effect, "disk"):
+        return effect.time - previous.time <= _DISK_WAIT
+    return effect.time - previous.time <= _INSTANT and (trigger is None or trigger.index <= previous.index)
+
+
+def _choose_details(details: list[Detail]) -> list[Detail]:
+    """Return the heaviest details with distinct topics, in their order."""
+    chosen: dict[object, int] = {}
+    decisions = 0
+    for place, detail in sorted(enumerate(details), key=lambda entry: (-entry[1].weight, -entry[0])):
+        if not detail.weight or len(chosen) == _DETAILS:
+            break
+        topic = place if detail.weight == ESSENTIAL else detail.topic
+        if topic in chosen:
+            continue
+        if isinstance(detail.effect, Decision):
+            decisions += 1
+            if decisions > _DECISIONS:
+                continue
+        chosen[topic] = place
+    return [details[place] for place in sorted(chosen.values())]
+
+
+def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
+    main = max(shown, key=lambda detail: detail.weight)
+    texts = []
+    for detail in shown:
+        text = describe_effect(detail.effect, _list_receivers(step, detail, flights))
+        line = detail.effect.stack[0]
+        is_elsewhere = line.function != main.effect.stack[0].function and not isinstance(detail.effect, Output)
+        texts.append(f"{text} ({line.function}:{line.line})" if is_elsewhere else text)
+    events = [detail.effect.index for detail in step.details if isinstance(detail.effect, Output)]
+    reaction = ""
+    if step.trigger is not None:
+        events.insert(0, step.trigger.index)
+        reaction = _describe_trigger(step.trigger, flights)
+    effect = main.effect
+    kind = _KINDS.get(main.kind, main.kind)
+    return StoryRow(effect.time, effect.index, effect.host, kind, reaction, "; ".join(texts), effect.stack, tuple(events))
+
+
+def _describe_trigger(event: TraceEvent, flights: dict[int, Arrow]) -> str:
+    if event.kind in _TRIGGERS:
+        return _TRIGGERS[event.kind]
+    text = f"on {value_text(event.detail['sender'])}'s {describe_message(event)}"
+    flight = flights.get(event.index)
+    return f"{text} ({flight.irregular})" if flight is not None and flight.irregular else text
+
+
+def _list_receivers(step: _Step, sent: Detail, flights: dict[int, Arrow]) -> str:
+    """Name the hosts to which a step sent the same message, and mark those that it did not reach."""
+    if not isinstance(sent.effect, Output) or sent.effect.event.kind != "send":
+        return ""
+    names = []
+    for effect, _, topic, _ in step.details:
+        if topic != sent.topic or not isinstance(effect, Output) or effect.index not in flights:
+            continue
+        if effect is sent.effect or _read_content(effect.event) == _read_content(sent.effect.event):
+            flight = flights[effect.index]
+            names.append(f"{flight.to} (dropped)" if flight.why else flight.to)
+    return ", ".join(dict.fromkeys(names))
+
+
+def _read_content(send: TraceEvent) -> object:
+    segment = segment_of(send.detail)
+    return send.detail.get("body") if segment is None else segment.data
