@@ -7,6 +7,7 @@ up to a given time to capture the hosts' state.
 from __future__ import annotations
 
 import re
+import sys
 from collections.abc import Callable
 from functools import cached_property
 from html import escape
@@ -22,6 +23,7 @@ from .explore.explain.annotate import annotate_run
 from .explore.explain.failure import FailureReport, explain_failure
 from .explore.explain.graph_confirm import confirm_on_graph
 from .explore.explain.races import explain_races
+from .explore.explain.story import build_story
 from .explore.storage.schedule_files import encode_run
 from .explore.storage.stale import list_server_changes, stale_warning, variant_warning
 from .properties._support.atomic_write import write_atomically
@@ -32,10 +34,12 @@ from .properties.history import History
 from .properties.linearizability.checker import Linearizable
 from .properties.verdict import Evidence, Verdict
 from .report.diagrams.spacetime import spacetime_fragment, spacetime_html
-from .report.failures.causal_past import fault_events, past_lines
 from .report.failures.notes import note_lines
 from .report.failures.races import RaceReport, race_report_lines
 from .report.failures.statements import StatementReport, statement_report_lines
+from .report.failures.story import Story, StoryRow, fact_lines, story_lines
+from .report.failures.story_graph import build_story_graph
+from .report.failures.story_html import story_html
 from .report.text import run_lines, timeline_lines, verdict_lines
 from .report.wire import build_statement_report, label_server_traffic
 from .run_tables import Trace, Verdicts, fault_table, operation_table
@@ -50,13 +54,14 @@ from .tables import Table
 from .visualize import Picture, draw
 
 if TYPE_CHECKING:
+    import networkx as nx
+
     from .debugging.diff import Difference
     from .properties.graph import HistoryGraph, Node
 
 __all__ = ["Explanation", "FileState", "HostState", "Moment", "Run", "Timeline", "UnknownHostError", "end_of", "load", "parse_time"]
 
 HALF_A_MICROSECOND = 4.9e-7
-USUAL_LINES = 40
 
 
 class Timeline:
@@ -73,7 +78,7 @@ class Timeline:
 
     def _render(self, render: Callable[..., str]) -> str:
         report = self._explain()
-        return render(report.record, until=self._until, races=report.race_report, remarks=report.list_remarks())
+        return render(report.record, until=self._until, story=report.story, races=report.race_report, remarks=report.list_remarks())
 
     def save(self, path: str | Path) -> None:
         """Write the HTML page to `path` atomically.
@@ -91,36 +96,44 @@ class Timeline:
 
 
 class Explanation:
-    """The causal past of a violation: all the events that could have influenced it.
-
-    Printing it shows the events that the verdict names, irregular deliveries, faults, and the events nearest to the violation.
+    """The story of a violation.  `print` and notebooks show its rows, and `killpoint.plots.graph` draws them.
 
     Attributes:
         verdict: The violation.
-        graph: The causal past as a networkx graph.
+        story: The rows, and the facts that further runs have established.
+        graph: The violation's causal past as a networkx graph.  An event of the story has its row number in the attribute `row`.
         races: The interleaving of threads and tasks that the failure depends on, or None.
         statements: The SQL statements and Redis commands that the servers received, or None.
     """
 
     def __init__(
-        self, record: Record, verdict: Verdict, graph: HistoryGraph, limit: int | Literal["auto"] | None, races: RaceReport | None = None
+        self,
+        record: Record,
+        verdict: Verdict,
+        graph: HistoryGraph,
+        limit: int | Literal["auto"] | None,
+        races: RaceReport | None = None,
+        story: Story | None = None,
     ) -> None:
         self.races = races
         self.verdict = verdict
         self.graph = graph
         self._record = record
-        past = {number for kind, number in graph if kind == "event"}
-        ends = [
-            index
-            for operation in record.history.operations
-            if verdict.evidence is not None and operation.id in verdict.evidence.operations
-            for index in (operation.invoked, operation.completed)
-            if index is not None
-        ]
-        own = {*ends, *(verdict.evidence.events if verdict.evidence is not None else ())}
-        lines = USUAL_LINES if limit == "auto" else limit
-        self.statements = build_statement_report(record, lines)
-        self._lines = past_lines(record, past | {*fault_events(record, past)}, own, lines, all_irregular=limit == "auto")
+        self.story = story or Story()
+        self.statements = build_statement_report(record) if limit == "auto" else build_statement_report(record, limit)
+        for number, row in enumerate(self.story.rows, 1):
+            for index in row.events:
+                if ("event", index) in graph:
+                    graph.nodes["event", index].setdefault("row", number)
+
+    @property
+    def story_graph(self) -> nx.MultiDiGraph[int]:
+        """The story as a networkx graph of row numbers.  A path leads from each row to the rows that it could have influenced.
+
+        A node has the attributes `row`, `time`, `index`, `host`, `kind`, `reaction`, `text` and `source`.  The `kind` of an edge is
+        `program` within a host and `cause` between hosts.
+        """
+        return build_story_graph(self.story, self._record.trace or ())
 
     @property
     def words(self) -> list[str]:
@@ -129,14 +142,19 @@ class Explanation:
 
     def __str__(self) -> str:
         verdict = verdict_lines(self.verdict, self._record.history)
-        tables = [*statement_report_lines(self.statements), *race_report_lines(self.races), *note_lines(self._record)]
-        return "\n".join([*verdict, *tables, "Causal past:", *self._lines])
+        return "\n".join([*verdict, *story_lines(self.story), *self._list_remarks()])
+
+    def _list_remarks(self) -> list[str]:
+        tables = statement_report_lines(self.statements) + race_report_lines(self.races)
+        return tables + fact_lines(self.story) + note_lines(self._record)
 
     def __repr__(self) -> str:
         return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
 
     def _repr_html_(self) -> str:
-        return f"<pre>{escape(str(self))}</pre>"
+        verdict = "\n".join(verdict_lines(self.verdict, self._record.history))
+        remarks = "\n".join(self._list_remarks())
+        return f"<pre>{escape(verdict)}</pre>{story_html(self.story)}<pre>{escape(remarks)}</pre>"
 
 
 class Run:
@@ -351,6 +369,12 @@ class Run:
         return explain_failure(self.record, self.scenario)
 
     @cached_property
+    def _story(self) -> Story:
+        if "_report" in vars(self) and self._report.story is not None:
+            return self._report.story
+        return build_story(annotate_run(self.record, self.scenario), self.scenario, lambda: False)
+
+    @cached_property
     def race_report(self) -> RaceReport | None:
         """The interleaving of threads and tasks that the failure depends on, or None.  The first access reruns the schedule."""
         return explain_races(self.record, self.scenario)
@@ -361,14 +385,12 @@ class Run:
         return build_statement_report(self.record)
 
     def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
-        """Compute the causal past of the events and operations in the first violation.
+        """Build the story of the first violation.  This reruns the schedule a few times.
 
-        If the evidence names neither, the causal past of the run's last event is used.  A race is also shown as an interleaving of lines,
-        and the traffic of database servers as a table of statements.
+        A race is also shown as an interleaving of lines.
 
         Args:
-            limit: The most lines of events to print, or None for all.  The default prints 40, plus every message that was late, duplicated
-                or delivered across a pause.
+            limit: The most rows, or None for all.  The default gives the rows of the failure's report, whose numbers `debug` takes.
 
         Returns:
             An `Explanation`, or None if no property failed.
@@ -379,12 +401,16 @@ class Run:
         verdict = self.failure
         if verdict is None:
             return None
+        if isinstance(limit, int) and limit < 1:
+            raise ValueError(f"a story cannot be shown in {limit} lines: give a limit of at least 1, or None for no limit")
+        record = annotate_run(self.record, self.scenario)
+        story = self._story if limit == "auto" else build_story(record, self.scenario, lambda: False, limit=limit or sys.maxsize)
         graph = self.graph
         evidence = verdict.evidence or Evidence("")
         named: list[Node] = [("event", index) for index in evidence.events]
         named += [("operation", number) for number in evidence.operations]
         ends = [node for node in named if node in graph] or [("event", self.trace[-1].index)]
-        return Explanation(annotate_run(self.record, self.scenario), verdict, causal_past(graph, *ends), limit, self.race_report)
+        return Explanation(record, verdict, causal_past(graph, *ends), limit, self.race_report, story)
 
     def at(self, time: str | float) -> Moment:
         """Capture the state of every host at a virtual time.  This reruns the schedule up to that time.
@@ -416,28 +442,37 @@ class Run:
         finally:
             session.close()
 
-    def debug(self, at: str | float | None = None, host: str | None = None) -> Run:
+    def debug(self, at: str | float | None = None, host: str | None = None, *, row: int | StoryRow | None = None) -> Run:
         """Replay the run under pdb.
 
         Args:
             at: stop at the first line of a host's program that is executed at or after this virtual time.  By default, stop at the crash
                 or the violation.
             host: the host to stop in.
+            row: stop at the source line of this row of the story: its number in the report, or an item of `explain(limit).story.rows`.
 
         Returns:
             The debugged run.  It has the digest of this run unless a command at the prompt changed a host.
 
         Raises:
-            ValueError: `at` is not a time.
+            ValueError: `at` is not a time, or both `at` and `row` are given.
             UnknownHostError: the run has no such host.
-            NoStopError: the host runs no code after `at`, or `at` is not given and the run does not fail.
+            NoStopError: the host runs no code after `at`, the story has no such row, or `at` is not given and the run does not fail.
             DebuggerQuit: the user quit the debugger.  This is a `KeyboardInterrupt`.
         """
         from .debugging import debugger  # noqa: PLC0415  # imports pdb
 
         if host is not None and host not in self.record.hosts:
             raise UnknownHostError(f"there is no host {host!r}; there are {', '.join(self.record.hosts)}")
-        if at is None:
+        if row is not None:
+            if at is not None:
+                raise ValueError("the debugger stops either at a time or at a row: leave out `at` or `row`")
+            if self.failure is None:
+                raise debugger.NoStopError("no property fails in this run, so it has no story")
+            if not isinstance(row, StoryRow):
+                row = debugger.find_row(self._story, row)
+            record = debugger.break_at_row(self.record, self.scenario, row, host)
+        elif at is None:
             with ignoring_breakpoints():
                 record = debugger.stop_at_failure(self.record, self.scenario, debugger.post_mortem, host)
         else:

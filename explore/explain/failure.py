@@ -17,6 +17,7 @@ from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport, statement_report_lines
 from ...report.failures.steps import step_lines
+from ...report.failures.story import Story, fact_lines, story_lines
 from ...report.formatting import clean
 from ...report.text import failing_lines, output_lines, run_lines
 from ...report.wire import build_statement_report
@@ -29,6 +30,7 @@ from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .races import explain_races
 from .shared_state import explain_shared_state
+from .story import build_story
 
 __all__ = ["FailureReport", "command_lines", "explain_failure"]
 
@@ -52,6 +54,7 @@ class FailureReport(msgspec.Struct, frozen=True):
     ext4: Ext4Check | None = None
     shared_cause: SharedStateCause | None = None
     warnings: tuple[str, ...] = ()
+    story: Story | None = None
 
     def lines(self, heading: str | None, *, evidence: bool = True) -> list[str]:
         """Return the evidence, the schedule, the explanations and the notes.
@@ -64,6 +67,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         lines = failing_lines(record) if evidence else []
         if heading is not None:
             lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
+        lines += story_lines(self.story)
         lines += step_lines(record)
         lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report) + graph_lines(self.graph_check)
         if record.failure is not None:
@@ -72,7 +76,7 @@ class FailureReport(msgspec.Struct, frozen=True):
 
     def list_remarks(self) -> list[str]:
         """Return the last lines of the report, which a page shows as they are."""
-        checks = crash_report_lines(self.crash_report) + ext4_lines(self.ext4)
+        checks = crash_report_lines(self.crash_report) + fact_lines(self.story) + ext4_lines(self.ext4)
         return [*checks, *note_lines(self.record), *shared_cause_lines(self.shared_cause), *self.warnings]
 
     def to_dict(self) -> dict[str, object]:
@@ -114,6 +118,7 @@ def explain_failure(
         statement_report=attempt("the statements", lambda: build_statement_report(shown)),
         graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
+        story=attempt("the story", lambda: build_story(shown, scenario, stop)),
         warnings=tuple(warnings),
     )
 

@@ -194,6 +194,7 @@ def _add_replay_options(command: argparse.ArgumentParser) -> None:
     stop = command.add_mutually_exclusive_group()
     stop.add_argument("--break-at", metavar="T", help="start pdb at the first line that a host executes at or after this virtual time")
     stop.add_argument("--pdb", action="store_true", help="start pdb at the crash or the violation")
+    command.add_argument("--row", type=int, metavar="N", help="start pdb at the source line of row N of the story (implies --pdb)")
     command.add_argument("--host", metavar="NAME", help="the host that --break-at or --pdb stops in")
     command.add_argument("--unexplained", action="store_true", help=argparse.SUPPRESS)  # a confirmation needs only the verdict
 

@@ -22,13 +22,15 @@ _CLIENT_KINDS = ("invoke", "complete")
 _FAULT_KINDS = ("strike", "kill", "power-loss", "restart", "pause", "resume", "cut", "heal", "calm")
 _HOST_KINDS = ("observe", "log", "crash", "exit")
 _DEFAULT_KINDS = (*_CLIENT_KINDS, *_FAULT_KINDS, *_HOST_KINDS)
-"""The event kinds that are listed without `--all`."""
+"""The event kinds that are listed for `--until`, and for a run without a story."""
 
 
 def run(options: Namespace) -> int:
     """Replay the schedule and return the exit code for its verdict."""
     until, break_at = _time(options.until, "--until"), _time(options.break_at, "--break-at")
-    debugs = options.pdb or break_at is not None
+    debugs = options.pdb or break_at is not None or options.row is not None
+    if options.row is not None and break_at is not None:
+        raise UsageError("--row and --break-at name two places to stop at: leave one out")
     if options.host is not None and not debugs:
         raise UsageError("--host names the host that the debugger stops in: add --break-at T or --pdb")
     if debugs and options.json:
@@ -55,7 +57,7 @@ def run(options: Namespace) -> int:
             show(["", f"The {what} is in {path}"] if path is not None else [])
     if debugs:
         options.heartbeat.begin("")
-        _debug(replayed, break_at, options.host)
+        _debug(replayed, break_at, options.host, options.row)
     return exit_code_for(replayed.record.status)
 
 
@@ -89,12 +91,14 @@ def _write(option: str, path: Path, save: Callable[[Path], None]) -> None:
         raise UsageError(f"{option}: {path} cannot be written: {error.strerror}") from None
 
 
-def _debug(replayed: Run, break_at: float | None, host: str | None) -> None:
+def _debug(replayed: Run, break_at: float | None, host: str | None, row: int | None) -> None:
     """Run the schedule again under the debugger, and report whether that was the same run."""
     show([""])
     try:
-        debugged = replayed.debug(break_at, host)
+        debugged = replayed.debug(break_at, host, row=row)
     except NoStopError as error:
+        if row is not None:
+            raise UsageError(f"--row: {error}") from None
         if break_at is not None or replayed.failure is not None:
             raise UsageError(f"{'--pdb' if break_at is None else '--break-at'}: {error}") from None
         show([f"--pdb: {error}."])
@@ -111,11 +115,15 @@ def _format_report(replayed: Run, report: FailureReport, asked: float | None, *,
     """Return the timeline, the host states at time `asked`, the schedule, the verdicts and the comparison, in that order."""
     record = report.record
     until = None if asked is None else end_of(asked)
-    lines = timeline_lines(replayed.trace, until=until, kinds=None if everything else _DEFAULT_KINDS)
+    lines = []
+    if everything or asked is not None or report.story is None:
+        lines = timeline_lines(replayed.trace, until=until, kinds=None if everything else _DEFAULT_KINDS)
     if asked is not None and until is not None:
         states = state_lines(states_at(replayed.trace, record.hosts, until))
         lines += ["", f"At {instant(asked)}:", *(f"    {line}" for line in states)]
-    lines += ["", f"Schedule ({conditions_text(record)}):"]
+    if lines:
+        lines.append("")
+    lines += [f"Schedule ({conditions_text(record)}):"]
     lines += [*run_lines(record), ""]
     lines += verdict_summary_lines(record) + report.lines(None)
     return [*lines, _describe_comparison(replayed, variant=variant), *filter(None, [replayed.stale])]

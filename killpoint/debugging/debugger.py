@@ -1,4 +1,4 @@
-"""Open pdb inside a replayed run: at a virtual time, at the failure, or at a `breakpoint()` of a host.
+"""Open pdb inside a replayed run: at a virtual time, at the failure, at a row of its story, or at a `breakpoint()` of a host.
 
 The debugger shows only the frames of the hosts' programs.  It has two extra commands, `tasks` and `task`, which reach the other tasks and
 hosts of the stopped cluster.
@@ -18,6 +18,7 @@ from typing import Any, NamedTuple, cast
 
 from ..explore.campaign.sampling_timer import is_sampling
 from ..report.diagrams.spacetime_data import evidence_items
+from ..report.failures.story import Story, StoryRow
 from ..report.formatting import clean, event_text, instant
 from ..report.segments import is_bare, segment_of
 from ..sim.base.frames import is_program
@@ -28,14 +29,24 @@ from ..sim.processes import find_process_hosts
 from ..sim.record import Record
 from ..sim.recording.trace import TraceEvent
 from ..sim.rerun import Observer, rerun
-from ..sim.runtime.debugging import call_as_debugger, instrument
+from ..sim.runtime.debugging import call_as_debugger, ignoring_breakpoints, instrument
 from ..sim.runtime.stacks import TaskStack, exception_stack, running_stack, task_stacks
 from ..sim.scenario import Scenario
 from ..sim.threaded import RealCarrier
 from ..sim.world import World
 from .moment import short_path
 
-__all__ = ["NoStopError", "Stop", "add_commands", "break_at", "host_breakpoints", "post_mortem", "stop_at_failure"]
+__all__ = [
+    "NoStopError",
+    "Stop",
+    "add_commands",
+    "break_at",
+    "break_at_row",
+    "find_row",
+    "host_breakpoints",
+    "post_mortem",
+    "stop_at_failure",
+]
 
 HELP = "`tasks` lists the tasks of all hosts, and `task HOST [N]` selects one."
 
@@ -227,16 +238,19 @@ class _TimeBreakpoint(Observer):
                     entry.frame.f_trace = self._trace
                     instrument(entry.frame)
 
+    def _should_stop(self, frame: FrameType, event: str) -> bool:
+        return event == "line"
+
     def _wait(self, frame: FrameType, event: str, argument: object) -> Any:
         machine = self._world.running
         if self.hit or machine is None or self._host not in (None, machine.name) or not _runs_host_code(self._world, frame):
             return None
-        if event != "line":
+        if not self._should_stop(frame, event):
             return self._trace
         self.hit, RealCarrier.trace = True, None
         debugger = _HostPdb(self._world)
         debugger.set_trace(frame)
-        return debugger.trace_dispatch(frame, event, argument)
+        return debugger.trace_dispatch(frame, "line", argument)
 
 
 def break_at(record: Record, scenario: type[Scenario], time: float, host: str | None = None) -> Record:
@@ -296,12 +310,23 @@ def _find_failure(record: Record) -> tuple[TraceEvent | None, str]:
     return event, f"the violation shows: {' '.join(filter(None, (event.host, event.kind, event_text(event))))}"
 
 
-class _FailureBreakpoint(Observer):
-    """Calls `interact` at the event at which a run fails."""
+class _EventBreakpoint(Observer):
+    """Calls `interact` at an event of a failing run, or at its end if `event` is None."""
 
-    def __init__(self, record: Record, host: str | None, interact: Callable[[Stop], None]) -> None:
+    def __init__(
+        self,
+        record: Record,
+        event: TraceEvent | None,
+        reason: str,
+        host: str | None,
+        interact: Callable[[Stop], None],
+        *,
+        preferred: str = "",
+    ) -> None:
         assert record.failure is not None
-        self._event, self._reason = _find_failure(record)
+        self._event = event
+        self._reason = reason
+        self._preferred = preferred
         self._blamed = record.failure.evidence.hosts if record.failure.evidence is not None else ()
         self._host = host
         self._interact = interact
@@ -318,7 +343,7 @@ class _FailureBreakpoint(Observer):
     def _stop(self, world: World, event: TraceEvent | None) -> None:
         self._hit = True
         own = event.host if event is not None else None
-        for name in [self._host] if self._host is not None else [own, *self._blamed, *world.machines]:
+        for name in [self._host] if self._host is not None else [self._preferred, own, *self._blamed, *world.machines]:
             machine = world.machines.get(name or "")
             stack = None if machine is None else _most_relevant_stack(machine, event)
             traceback = None if stack is None else stack.traceback()
@@ -327,7 +352,7 @@ class _FailureBreakpoint(Observer):
                 self._interact(Stop(world, f"{header}\n{HELP}", traceback))
                 return
         subject = f"{self._host} has no task" if self._host is not None else "no host has a task"
-        raise NoStopError(f"{subject} at the failure, at {instant(world.now)}")
+        raise NoStopError(f"{subject} at {instant(world.now)}, where {clean(self._reason)}")
 
 
 def _most_relevant_stack(machine: Machine, event: TraceEvent | None) -> TaskStack | None:
@@ -360,7 +385,7 @@ def stop_at_failure(record: Record, scenario: type[Scenario], interact: Callable
         raise NoStopError("no property fails in this run, so there is no failure to stop at")
     _refuse_server(scenario, host)
     with _restoring_trace():
-        return rerun(record.schedule, scenario, _FailureBreakpoint(record, host, interact))
+        return rerun(record.schedule, scenario, _EventBreakpoint(record, *_find_failure(record), host, interact))
 
 
 def post_mortem(stop: Stop) -> None:
@@ -369,3 +394,81 @@ def post_mortem(stop: Stop) -> None:
     debugger.message(stop.header)
     debugger.reset()
     debugger.interaction(None, stop.traceback)
+
+
+# -- stopping at a row of the story -------------------------------------------------------------------
+
+
+class _RowBreakpoint(_TimeBreakpoint):
+    """Counts the visits of a row's host to its source line, and starts pdb at visit number `target`.
+
+    A visit begins the line, or resumes it after an `await`.  After a run without a target, `best` is the visit that produced the row.
+    """
+
+    def __init__(self, row: StoryRow, target: int | None = None) -> None:
+        super().__init__(0.0, row.host)
+        self._row = row
+        self._target = target
+        self._visits = 0
+        self._index = -1
+        self._moment: tuple[int, float] | None = None
+        self._is_past = False
+        self.best: int | None = None
+
+    def event(self, world: World, event: TraceEvent) -> None:
+        self._index = event.index
+        if event.index > self._row.index:
+            self._is_past = True
+        elif event.index == self._row.index and event.index in self._row.events:
+            self._is_past = self._has_stack_of_row()  # the line itself caused the event
+
+    def _has_stack_of_row(self) -> bool:
+        stack = running_stack()
+        lines = [] if stack is None else [entry.line for entry in stack.entries]
+        return all(source.line in lines for source in self._row.stack)
+
+    def _should_stop(self, frame: FrameType, event: str) -> bool:
+        source = self._row.stack[0]
+        if self._is_past or event not in ("line", "call") or frame.f_lineno != source.line:
+            return False
+        if os.path.basename(frame.f_code.co_filename) != os.path.basename(source.file):
+            return False
+        if self._world.now > self._row.time or not self._has_stack_of_row():
+            return False
+        self._visits += 1
+        moment = self._index, self._world.now
+        if moment != self._moment:  # a loop stops in its first round
+            self._moment = moment
+            self.best = self._visits
+        return self._visits == self._target
+
+
+def find_row(story: Story, number: int) -> StoryRow:
+    """Return the row that reports show as `number`, or raise `NoStopError`."""
+    if type(number) is not int or not 1 <= number <= len(story.rows):
+        raise NoStopError(f"the story has no row {number!r}; its rows are numbered from 1 to {len(story.rows)}")
+    return story.rows[number - 1]
+
+
+def break_at_row(record: Record, scenario: type[Scenario], row: StoryRow, host: str | None = None) -> Record:
+    """Replay a failing run, start pdb before the source line of `row`, and return the record of that run.  Cost: two runs.
+
+    The prompt is post-mortem at the row's event if the row has no source line, or if `host` is not the row's host.
+
+    Raises:
+        NoStopError: the host is a real process, or has no task at that moment.
+        DebuggerQuit: the user quit the debugger.
+    """
+    _refuse_server(scenario, host or row.host)
+    if row.stack and host in (None, row.host):
+        # A line can run many times, and only later events show which visit was the last before the row.
+        survey = _RowBreakpoint(row)
+        with _restoring_trace(), ignoring_breakpoints():
+            rerun(record.schedule, scenario, survey)
+        if survey.best is not None:
+            with _restoring_trace(), host_breakpoints():
+                return rerun(record.schedule, scenario, _RowBreakpoint(row, survey.best))
+    event = next((event for event in record.trace or () if event.index >= row.index), None)
+    reason = " ".join(filter(None, ("the story says:", row.host, row.describe())))
+    with _restoring_trace(), ignoring_breakpoints():
+        return rerun(record.schedule, scenario, _EventBreakpoint(record, event, reason, host, post_mortem, preferred=row.host))

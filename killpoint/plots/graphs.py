@@ -23,6 +23,7 @@ from ..properties.graph_cycles import Counterexample
 from ..properties.history import Operation, clients_of, render
 from ..properties.verdict import Verdict
 from ..report.formatting import call_text, short
+from ..run import Explanation
 from .style import BLUE, GREY, OUTCOMES, RED, axes, label, no_data
 
 __all__ = ["graph"]
@@ -44,17 +45,18 @@ EDGES: dict[str, tuple[str, Literal["-", "--", ":"]]] = {
 
 
 def graph(
-    source: HistoryGraph | Counterexample | GraphCheck,
+    source: HistoryGraph | Counterexample | GraphCheck | Explanation,
     *,
     highlight: Verdict | Iterable[Node] = (),
     kinds: Iterable[str] | None = None,
     limit: int = MOST_NODES,
     ax: Axes | None = None,
 ) -> Axes:
-    """Draw a history graph, a part of one, or a counterexample.
+    """Draw a history graph, a part of one, a counterexample, or the story of a failure.
 
     Args:
-        source: A graph, the result of `find_cycle`, or `run.graph_check`.  A counterexample is drawn with its violation in bold.
+        source: A graph, the result of `find_cycle`, `run.graph_check` or `run.explain()`.
+            A counterexample is drawn with its violation in bold.
         highlight: Nodes to mark, or a verdict whose evidence names them.
         kinds: The kinds of edge to draw.  The default is all.
         limit: The largest number of nodes to draw.
@@ -68,8 +70,12 @@ def graph(
         if source.counterexample is None:
             raise ValueError(f"there is no counterexample to draw: {source.message}")
         source = source.counterexample
-    drawn = source.graph if isinstance(source, Counterexample) else source
-    if not isinstance(drawn, nx.DiGraph) or not all("operation" in data or "event" in data for _node, data in drawn.nodes(data=True)):
+    drawn: Any = source
+    if isinstance(source, Explanation):
+        drawn = source.story_graph
+    elif isinstance(source, Counterexample):
+        drawn = source.graph
+    if not isinstance(drawn, nx.DiGraph) or not all(data.keys() & {"operation", "event", "row"} for _node, data in drawn.nodes(data=True)):
         raise TypeError(f"this plot shows a history graph or a counterexample, not a {type(source).__name__} without operations or events")
     if len(drawn) > limit:
         choices = "graph_of(run.history) for the operations alone, graph.subgraph(nodes), or a higher limit="
@@ -120,14 +126,16 @@ def _edges(drawn: HistoryGraph, kinds: Iterable[str] | None) -> list[tuple[Node,
 
 def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]]:
     """Return the (column, row) of each node, and the names of the rows."""
-    clients = clients_of(operations_of(drawn))
+    clients = clients_of(operations_of(drawn.subgraph(nx.get_node_attributes(drawn, "operation"))))
     order = []
     for node, data in drawn.nodes(data=True):
         if "operation" in data:
             operation = data["operation"]
             order.append((operation.invoked, 1, clients.get(operation.process, operation.process), node))
-        else:
+        elif "event" in data:
             order.append((data["event"].index, 0, data["event"].host or "world", node))
+        else:
+            order.append((data["row"], 0, data["host"] or "world", node))
     rows = sorted({row for _index, _rank, row, _node in order}, key=lambda name: (name[:1], len(name), name))
     places: dict[Node, tuple[int, int]] = {}
     last: dict[str, int] = {}
@@ -145,6 +153,9 @@ def _draw_node(ax: Axes, place: tuple[int, int], data: Mapping[str, Any], *, mar
         end = render(operation.result) if answered else str(operation.outcome)
         lines = [call_text(operation.function, operation.argument), f"\u2192 {end}"]
         color = OUTCOMES[operation.outcome]
+    elif "event" not in data:
+        lines = [f"row {data['row']}", *wrap(data["text"], 18, max_lines=3, placeholder="\u2026")]
+        color = RED if data["kind"] == "fault" else GREY
     else:
         kind, _space, details = describe_event(data["event"]).partition(" ")
         lines, color = [kind, *wrap(short(details, 36), 18)[:2]], GREY

@@ -1,8 +1,7 @@
 // Draw a run to fit the window: spread the lanes over its width, zoom vertically, and fold idle periods.
 // `lay` computes positions, `paint` draws the static layer, and `show` draws the visible messages.
-const makeDrawing = (run, svg) => {
+const makeDrawing = (run, svg, storyEvents) => {
   const PAGE = 900, MOST = 72, QUIET = 42;        // pixels: a page of messages, a shortened gap, a fold
-  const NEAR = 16;                                // messages
   const layer = (name) => svg.querySelector("g." + name);
   const grid = layer("grid"), shapes = layer("shapes"), chunks = layer("chunks"), words = layer("words");
   const order = Array.from({ length: run.count }, (_, i) => i).sort((a, b) => run.y[a] - run.y[b] || a - b);
@@ -29,15 +28,10 @@ const makeDrawing = (run, svg) => {
     return !view.hiddenKinds.has(run.kind[i]);
   };
   const DULL = new Set(["disk", "step", "killpoint", "start"]), INVISIBLE = new Set(["start", "observe"]);
-  const nearViolation = new Set();                // the last deliveries of its causal past, and their sends, are never folded
-  if (run.violation >= 0) {
-    const past = run.pastOf(run.violation);
-    for (let i = run.violation; i >= 0 && nearViolation.size < 2 * NEAR; i--) {
-      if (past[i] === 1 && run.flightOf.has(i)) nearViolation.add(i).add(run.cause[i]);
-    }
-  }
+  // The events of the story, and the sends of its deliveries, are never folded.
+  const inStory = new Set(storyEvents.flatMap((i) => (run.flightOf.has(i) ? [i, run.cause[i]] : [i])));
   const notable = (i) => {
-    if (run.evidenceOf.has(i) || i === run.violation || (nearViolation.has(i) && shown(i))) return true;
+    if (run.evidenceOf.has(i) || i === run.violation || (inStory.has(i) && shown(i))) return true;
     if (!shown(i) || (run.type[i] >= 0 && run.routine[i]) || DULL.has(run.kind[i])) return false;
     return run.kind[i] !== "observe" || turning.has(i);
   };

@@ -5,7 +5,16 @@
   const stage = one(".stage"), scroll = one(".scroll"), svg = one("svg.diagram"), over = one("g.over"), card = one(".card");
   const heads = one(".heads"), map = one(".map"), frame = one(".map div"), help = one(".help"), tip = one(".tip");
   const box = one(".bar input"), found = one(".bar output"), filters = all(".filters input");
-  const drawing = makeDrawing(run, svg), { view, visible, spot } = drawing;
+  const eventOfRow = ({ dataset }) => {           // a change of a variable is not an event, so prefer one of its host at that time
+    const [at = 0, ...own] = dataset.events.split(" ").map((index) => run.place.get(+index));
+    if (own.includes(at)) return at;
+    const now = (i) => Math.abs(run.time[i] - dataset.time * 1e6) <= 1;
+    for (let i = at; now(i); i--) if (run.host(i) === dataset.lane) return i;
+    for (let i = at + 1; now(i); i++) if (run.host(i) === dataset.lane) return i;
+    return at;
+  };
+  const storyRows = all("[data-row]"), storyEvents = storyRows.map(eventOfRow);
+  const drawing = makeDrawing(run, svg, storyEvents), { view, visible, spot } = drawing;
   const details = makeDetails(run, one(".panel"), tip, (i) => { select(i); go(i); });
   const HEAD = heads.offsetHeight, clamp = (value, low, high) => Math.min(Math.max(value, low), high);
   let selected = -1, hovered = -1, hits = [], touched = false, normal = 1;
@@ -218,6 +227,15 @@
     if (!step(forward, (i) => among.has(i))) visit(forward ? hits[0] : hits.at(-1));
     found.textContent = `${hits.indexOf(selected) + 1} / ${hits.length}`;
   };
+  let currentRow = -1;
+  const visitRow = (number) => {
+    if (!storyRows[number]) return;
+    storyRows[currentRow]?.removeAttribute("aria-current");
+    currentRow = number;
+    storyRows[number].setAttribute("aria-current", "true");
+    storyRows[number].scrollIntoView({ block: "nearest" });
+    visit(storyEvents[number]);
+  };
   const here = (i) => visible(i) && lane[i] === lane[selected];
   const toggle = (what, key) => {
     view[what] = !view[what];
@@ -226,6 +244,8 @@
     draw(selected >= 0 ? selected : undefined);
   };
   const actions = {
+    r: () => visitRow(currentRow + 1),
+    R: () => visitRow((currentRow < 0 ? storyRows.length : currentRow) - 1),
     j: () => step(true, visible),
     k: () => step(false, visible),
     J: () => selected >= 0 && step(true, here),
@@ -270,6 +290,10 @@
   });
   for (const button of all("button[data-key]")) button.onclick = () => { actions[button.dataset.key](); scroll.focus(); };
   for (const row of all("[data-event]")) row.onclick = () => visit(run.place.get(+row.dataset.event) ?? -1);
+  storyRows.forEach((row, number) => {
+    row.onclick = () => visitRow(number);
+    row.onkeydown = (event) => { if (event.key === "Enter") visitRow(number); };
+  });
   for (const input of filters) {
     input.onchange = refilter;
     input.parentNode.ondblclick = (event) => { event.preventDefault(); isolate(input); };
@@ -281,14 +305,6 @@
   for (const each of all(".scripted")) each.hidden = false;
   const touch = () => { touched = true; };
   for (const event of ["wheel", "pointerdown", "keydown"]) addEventListener(event, touch, { capture: true, passive: true });
-  let fault = -1;                                 // the page opens at the last fault that can have caused the violation
-  if (card) {                                     // list the faults in the violation's causal past
-    const seen = run.pastOf(run.violation), list = card.querySelector(".bearing");
-    const bearing = run.strikes.filter((strike) => seen[strike[0]]);
-    for (const [place, what] of bearing) list.append(details.link(place, `${(run.time[place] / 1e6).toFixed(3)} s  ${what}`));
-    list.hidden = !bearing.length;
-    fault = (bearing.at(-1) ?? run.strikes.findLast((strike) => strike[3] && strike[0] < run.violation))?.[0] ?? -1;
-  }
   const first = run.place.get(+location.hash.slice(1) || -1) ?? run.violation;
   focus(first);
   // A notebook may size the frame after the script has run, so redo the initial view on resize until the user moves it.
@@ -299,7 +315,6 @@
     normal = view.scale = clamp(whole(), 1, 1.7); // a short run may fill the window
     draw(first >= 0 ? first : undefined);
     if (first >= 0) scroll.scrollTop = view.Y[first] + (first === run.violation ? view.room : 0) - scroll.clientHeight + HEAD + 30;
-    if (first === run.violation && fault >= 0) scroll.scrollTop = Math.min(scroll.scrollTop, view.Y[fault] - scroll.clientHeight / 3);
     const row = all("[data-mark=fault]").at(-1) ?? one("[data-mark=related]"), rows = row?.closest(".rows");
     if (row) rows.scrollTop = row.offsetTop - rows.clientHeight / 2;
     look();

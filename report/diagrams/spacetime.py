@@ -28,6 +28,8 @@ from ..failures.race_html import race_report_html
 from ..failures.races import RaceReport
 from ..failures.statements import statement_report_html
 from ..failures.steps import step_lines
+from ..failures.story import Story
+from ..failures.story_html import story_html
 from ..formatting import clean, event_text, format_action_time, seconds
 from ..messages import arrows, message_types
 from ..page import asset, document, escape_html, wrap_in_iframe
@@ -60,9 +62,15 @@ class MissingTraceError(ValueError):
 
 
 def spacetime_html(
-    record: Record, *, title: str | None = None, until: float | None = None, races: RaceReport | None = None, remarks: Sequence[str] = ()
+    record: Record,
+    *,
+    title: str | None = None,
+    until: float | None = None,
+    races: RaceReport | None = None,
+    remarks: Sequence[str] = (),
+    story: Story | None = None,
 ) -> str:
-    """Return the diagram as a complete HTML page, with the lines of `remarks` and `races` above it.
+    """Return the diagram as a complete HTML page, with `story`, the lines of `remarks` and `races` above it.
 
     Events after `until` (virtual seconds) are left out.
 
@@ -83,7 +91,8 @@ def spacetime_html(
     items, decisive = evidence_items(record, events)
     statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS)
     notes = "\n".join(map(escape_html, [*step_lines(record), *remarks]))
-    reports = (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
+    reports = story_html(story, ended)
+    reports += (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
     side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"
     body = f'<aside class="side">{side}</aside>{_main_html(record, layout, items, decisive, reports)}'
     return document(heading, "spacetime.css", body, data, _SCRIPTS)
@@ -294,7 +303,4 @@ def _card(record: Record, items: Sequence[Item], decisive: Item | None) -> str:
     """Return the card that shows the verdict next to the violation."""
     if record.failure is None or decisive is None:
         return ""
-    return (
-        f'<section class="card scripted" hidden>{_verdict(record.failure, record, items, decisive)}'
-        '<p class="bearing" hidden>Faults in its past: </p></section>'
-    )
+    return f'<section class="card scripted" hidden>{_verdict(record.failure, record, items, decisive)}</section>'

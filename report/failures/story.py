@@ -6,6 +6,15 @@ from pathlib import PurePath
 
 from msgspec import Struct
 
+from ..formatting import clean, format_count, seconds
+
+__all__ = ["SourceLine", "Story", "StoryRow", "fact_lines", "story_heading", "story_lines"]
+
+_FRAMES = 3
+"""The most frames that a row shows."""
+_WIDTH = 140
+"""A longer row has its source on a second line."""
+
 
 class SourceLine(Struct, frozen=True):
     """One frame of a stack in the user's code."""
@@ -37,6 +46,18 @@ class StoryRow(Struct, frozen=True):
     events: tuple[int, ...] = ()
     """The trace events that the row stands for."""
 
+    def describe(self) -> str:
+        """Return the reaction and the change as one phrase."""
+        return ": ".join(filter(None, (self.reaction, self.text)))
+
+    def locate(self) -> str:
+        """Return the source line and its callers, as in `log.py:74 append < 198 on_put`.  A file is named when it changes."""
+        parts, file = [], None
+        for line in self.stack[:_FRAMES]:
+            parts.append(f"{line.line} {line.function}" if line.file == file else str(line))
+            file = line.file
+        return " < ".join(parts)
+
 
 class Story(Struct, frozen=True):
     """The rows that explain a failure. Every report numbers them from 1."""
@@ -50,11 +71,31 @@ class Story(Struct, frozen=True):
     """The number of events in the whole trace."""
 
 
-def story_lines(story: Story) -> list[str]:
+def story_heading(story: Story) -> str:
+    """Return the title of the rows."""
+    return f"Story, from {format_count(story.events, 'event')}"
+
+
+def story_lines(story: Story | None) -> list[str]:
     """Format the rows and the notes for a terminal."""
-    lines = []
+    if story is None:
+        return []
+    lines = [f"{story_heading(story)}:"] if story.rows else []
+    times = max((len(seconds(row.time)) for row in story.rows), default=0)
+    hosts = max((len(clean(row.host, 40)) for row in story.rows), default=0)
     for number, row in enumerate(story.rows, 1):
-        text = ": ".join(filter(None, (row.reaction, row.text)))
-        where = " < ".join(map(str, row.stack[:2]))
-        lines.append(f"{number:>3} {row.time:9.4f}s {row.host} {text}  {where}".rstrip())
-    return [*lines, *story.notes]
+        start = f"{number:>4}  {seconds(row.time):>{times}}  {clean(row.host, 40):{hosts}}  "
+        line = start + clean(row.describe(), 600)
+        source = f"  [{clean(row.locate())}]"
+        if not row.stack:
+            lines.append(line)
+        elif len(line + source) <= _WIDTH:
+            lines.append(line + source)
+        else:
+            lines += [line, " " * len(start) + source]
+    return lines + [clean(note, 600) for note in story.notes]
+
+
+def fact_lines(story: Story | None) -> list[str]:
+    """Format the findings about the cause for a terminal."""
+    return [] if story is None else [clean(fact, 600) for fact in story.facts]
