@@ -13,6 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from inspect import CO_COROUTINE
+from pathlib import PurePath
 from types import FrameType, TracebackType
 from typing import Any, NamedTuple, cast
 
@@ -238,7 +239,7 @@ class _TimeBreakpoint(Observer):
                     entry.frame.f_trace = self._trace
                     instrument(entry.frame)
 
-    def _should_stop(self, frame: FrameType, event: str) -> bool:
+    def _should_stop(self, _frame: FrameType, event: str, /) -> bool:
         return event == "line"
 
     def _wait(self, frame: FrameType, event: str, argument: object) -> Any:
@@ -415,7 +416,7 @@ class _RowBreakpoint(_TimeBreakpoint):
         self._is_past = False
         self.best: int | None = None
 
-    def event(self, world: World, event: TraceEvent) -> None:
+    def event(self, world: World, event: TraceEvent) -> None:  # noqa: ARG002
         self._index = event.index
         if event.index > self._row.index:
             self._is_past = True
@@ -427,11 +428,11 @@ class _RowBreakpoint(_TimeBreakpoint):
         lines = [] if stack is None else [entry.line for entry in stack.entries]
         return all(source.line in lines for source in self._row.stack)
 
-    def _should_stop(self, frame: FrameType, event: str) -> bool:
+    def _should_stop(self, frame: FrameType, event: str, /) -> bool:
         source = self._row.stack[0]
         if self._is_past or event not in ("line", "call") or frame.f_lineno != source.line:
             return False
-        if os.path.basename(frame.f_code.co_filename) != os.path.basename(source.file):
+        if PurePath(frame.f_code.co_filename).name != PurePath(source.file).name:
             return False
         if self._world.now > self._row.time or not self._has_stack_of_row():
             return False

@@ -126,7 +126,7 @@ def _edges(drawn: HistoryGraph, kinds: Iterable[str] | None) -> list[tuple[Node,
 
 def _layout(drawn: HistoryGraph) -> tuple[dict[Node, tuple[int, int]], list[str]]:
     """Return the (column, row) of each node, and the names of the rows."""
-    clients = clients_of(operations_of(drawn.subgraph(nx.get_node_attributes(drawn, "operation"))))
+    clients = clients_of(operations_of(drawn))
     order = []
     for node, data in drawn.nodes(data=True):
         if "operation" in data:
