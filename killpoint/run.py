@@ -7,7 +7,6 @@ up to a given time to capture the hosts' state.
 from __future__ import annotations
 
 import re
-import sys
 from collections.abc import Callable
 from functools import cached_property
 from html import escape
@@ -372,7 +371,7 @@ class Run:
     def _story(self) -> Story:
         if "_report" in vars(self) and self._report.story is not None:
             return self._report.story
-        return build_story(annotate_run(self.record, self.scenario), self.scenario, lambda: False)
+        return build_story(annotate_run(self.record, self.scenario), self.scenario)
 
     @cached_property
     def race_report(self) -> RaceReport | None:
@@ -404,7 +403,7 @@ class Run:
         if isinstance(limit, int) and limit < 1:
             raise ValueError(f"a story cannot be shown in {limit} lines: give a limit of at least 1, or None for no limit")
         record = annotate_run(self.record, self.scenario)
-        story = self._story if limit == "auto" else build_story(record, self.scenario, lambda: False, limit=limit or sys.maxsize)
+        story = self._story if limit == "auto" else build_story(record, self.scenario, limit=limit)
         graph = self.graph
         evidence = verdict.evidence or Evidence("")
         named: list[Node] = [("event", index) for index in evidence.events]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from pathlib import PurePath
 
 from msgspec import Struct
@@ -13,7 +14,7 @@ __all__ = ["SourceLine", "Story", "StoryRow", "fact_lines", "story_heading", "st
 _FRAMES = 3
 """The most frames that a row shows."""
 _WIDTH = 140
-"""A longer row has its source on a second line."""
+"""A longer row continues on further lines, which begin at a clause or at the source."""
 
 
 class SourceLine(Struct, frozen=True):
@@ -85,14 +86,15 @@ def story_lines(story: Story | None) -> list[str]:
     hosts = max((len(clean(row.host, 40)) for row in story.rows), default=0)
     for number, row in enumerate(story.rows, 1):
         start = f"{number:>4}  {seconds(row.time):>{times}}  {clean(row.host, 40):{hosts}}  "
-        line = start + clean(row.describe(), 600)
-        source = f"  [{clean(row.locate())}]"
-        if not row.stack:
-            lines.append(line)
-        elif len(line + source) <= _WIDTH:
-            lines.append(line + source)
-        else:
-            lines += [line, " " * len(start) + source]
+        first, *others = re.split("(?<=;) ", clean(row.describe(), 600))
+        if row.stack:
+            others.append(f"[{clean(row.locate())}]")
+        lines.append(start + first)
+        for part in others:
+            if len(lines[-1]) + len(part) < _WIDTH:
+                lines[-1] += f" {part}"
+            else:
+                lines.append(f"{' ' * len(start)}  {part}")
     return lines + [clean(note, 600) for note in story.notes]
 
 
