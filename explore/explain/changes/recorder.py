@@ -5,6 +5,7 @@ from __future__ import annotations
 import dis
 import inspect
 import linecache
+import math
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
@@ -15,6 +16,7 @@ from typing import Any
 from msgspec import Struct
 
 from ....report.failures.story import SourceLine
+from ....sim.base.frames import is_installed
 from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
@@ -26,7 +28,7 @@ from ....sim.world import World
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from .places import Layouts, Place, Scope
-from .snapshots import MISSING, Copier
+from .snapshots import MISSING, Copier, is_container
 from .statements import Path, Statement, index_statements
 
 __all__ = ["MAX_WORK", "Change", "ChangeRecorder", "Decision", "Effect", "Output", "Recording", "record_changes"]
@@ -34,6 +36,8 @@ __all__ = ["MAX_WORK", "Change", "ChangeRecorder", "Decision", "Effect", "Output
 MAX_WORK = 1_000_000
 """The default limit of a recording.  Copying one value is one unit, and takes about a microsecond."""
 _LINE_WORK, _VARIABLE_WORK, _FRAME_WORK, _PARSING_WORK = 2, 5, 2, 8
+_PACKAGES_SHARE = 0.7
+"""The share of the limit after which new calls of installed packages are not traced, so that the user's own code still is."""
 _REPEATS = 3
 """How often a host's decision is recorded between two of the `_MILESTONES`."""
 _MILESTONES = frozenset({"strike", "restart", "heal", "resume", "invoke"})
@@ -76,7 +80,7 @@ class Decision(Effect, frozen=True):
     condition: str
     outcome: object
     operands: tuple[tuple[str, object], ...]
-    key: tuple[object, ...]
+    key: tuple[Statement, bool | None]
 
 
 class Output(Effect, frozen=True):
@@ -94,6 +98,7 @@ class Recording:
         decided: How often each decision was made.  Only some of the repeats are among the effects.
         work: The cost, in the units of `MAX_WORK`.
         stopped_at: The virtual time at which the limit was reached, or None.
+        packages_until: The virtual time until which installed packages were recorded.
     """
 
     record: Record
@@ -101,6 +106,7 @@ class Recording:
     decided: Counter[tuple[object, ...]] = field(default_factory=Counter)
     work: int = 0
     stopped_at: float | None = None
+    packages_until: float = math.inf
 
     @property
     def changes(self) -> list[Change]:
@@ -130,7 +136,8 @@ class _Call:
 class ChangeRecorder(Observer):
     """Records one run from the event `since` on, until it has done `limit` units of work."""
 
-    def __init__(self, since: int = 0, limit: int = MAX_WORK) -> None:
+    def __init__(self, since: int = 0, limit: int = MAX_WORK, *, decisions: bool = True) -> None:
+        self._decisions = decisions
         self._since = since
         self._limit = limit
         self._world: Any = None
@@ -146,6 +153,7 @@ class ChangeRecorder(Observer):
         self._latest: dict[tuple[int, str], object] = {}
         self._call_count = 0
         self._stopped_at: float | None = None
+        self._packages_until = math.inf
         self._error: Exception | None = None
 
     def run(self, schedule: Schedule, scenario: type[Scenario]) -> Recording | None:
@@ -161,7 +169,7 @@ class ChangeRecorder(Observer):
             return None
         if self._error is not None:
             raise self._error
-        return Recording(record, self._effects, self._decided, self._copier.work, self._stopped_at)
+        return Recording(record, self._effects, self._decided, self._copier.work, self._stopped_at, self._packages_until)
 
     def begin(self, world: World) -> None:
         """Start recording."""
@@ -183,7 +191,7 @@ class ChangeRecorder(Observer):
         """Return True to trace a function of the program.  Comprehensions and lambdas belong to the statement around them."""
         if code.co_flags & inspect.CO_OPTIMIZED:
             return not code.co_name.startswith("<")
-        return code.co_name == "<module>"
+        return code.co_name == "<module>" and not is_installed(code.co_filename)
 
     def on_change(self, change: Change, _place: Place) -> None:
         """Record a change."""
@@ -206,6 +214,9 @@ class ChangeRecorder(Observer):
         if not is_observed(code.co_filename):
             if file == code.co_filename:
                 self._skipped.add(file)
+            return None
+        if self._copier.work > _PACKAGES_SHARE * self._limit and is_installed(code.co_filename):
+            self._packages_until = min(self._packages_until, self._world.now)
             return None
         return self._trace if self.watches(code) else None
 
@@ -273,6 +284,8 @@ class ChangeRecorder(Observer):
             if is_temporary and (rebinds or not scope.is_shared(frame, path[0])):
                 continue
             place = scope.find(frame, path)
+            if not rebinds and not is_container(place.value):  # the object's own method records the change
+                continue
             self._copier.work += _VARIABLE_WORK
             self._latest[id(place.owner), place.name] = self._copier.copy(place.value)
             call.watched += ((path, id(place.owner)),)
@@ -308,6 +321,8 @@ class ChangeRecorder(Observer):
         self.on_change(Change(*self._locate(frame, statement.line), ".".join(path), variable, old, new, initial), place)
 
     def _decide(self, frame: FrameType, call: _Call, statement: Statement, outcome: object) -> None:
+        if not self._decisions:
+            return
         key = statement, outcome if type(outcome) is bool else None
         self._decided[key] += 1
         recent = key, self._world.running.name

@@ -13,7 +13,7 @@ from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from .places import Layouts
 
-__all__ = ["MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
+__all__ = ["MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_container", "is_opaque", "list_leaves"]
 
 MAX_ITEMS = 300
 """The most items of a container that are copied.  Of a longer one, only the length is kept."""
@@ -86,6 +86,11 @@ def _is_runtime(module: object) -> bool:
     if type(module) is not str:
         return True
     return module.partition(".")[0] in _RUNTIME and not module.startswith("killpoint.model.")
+
+
+def is_container(value: object) -> bool:
+    """Return True for an instance of a built-in container."""
+    return issubclass(type(value), _CONTAINERS)
 
 
 def is_opaque(snapshot: object) -> bool:

@@ -17,7 +17,7 @@ _MUTATING_METHODS = frozenset(
     {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
     | {"pop", "popitem", "popleft", "remove", "reverse", "rotate", "setdefault", "sort", "subtract", "update"}
 )
-_MUTATING_FUNCTIONS = frozenset({"heappop", "heappush", "heapreplace", "insort", "insort_left", "insort_right", "setattr"})
+_MUTATING_FUNCTIONS = frozenset({"heappop", "heappush", "heapreplace", "insort", "insort_left", "insort_right"})
 _SIMPLE = ast.Assign, ast.AugAssign, ast.AnnAssign, ast.Delete, ast.Expr, ast.Return
 _BLOCKS = "body", "orelse", "finalbody", "handlers", "cases"
 
@@ -67,6 +67,12 @@ class Statement:
                 found.setdefault(_find_path(changed)[0], False)
         found.pop((), None)
         return found
+
+    @cached_property
+    def compares(self) -> bool:
+        """Whether it compares two computed values.  A test against a constant usually only dispatches."""
+        comparisons = [node for node in ast.walk(self._node) if isinstance(node, ast.Compare)]
+        return any(not isinstance(node.comparators[0], ast.Constant) for node in comparisons)
 
     @cached_property
     def operands(self) -> tuple[Path, ...]:

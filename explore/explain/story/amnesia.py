@@ -44,7 +44,7 @@ class _Restorer(ChangeRecorder):
     """Puts one variable back.  It traces only the two functions that write and reset the variable."""
 
     def __init__(self, forgotten: Forgotten) -> None:
-        super().__init__()
+        super().__init__(decisions=False)
         self.restored = False
         self._forgotten = forgotten
         self._names = {change.stack[0].function for change in (forgotten.written, forgotten.reset)}

@@ -108,9 +108,11 @@ def _run_trials(
         notes.append(f"Variables were not recorded before {seconds(recording.effects[0].time)}, because the run is long.")
     if recording.stopped_at is not None:
         notes.append(f"Variables were not recorded after {seconds(recording.stopped_at)}, because the hosts run too much code.")
+    elif recording.packages_until < context.trace[-1].time:
+        notes.append(f"Installed packages were not recorded after {seconds(recording.packages_until)}, because they run too much code.")
     runs = min(_EVENTS // len(context.record.trace or ()) - 1, _TRIALS)
     can_repeat = runs > 0 and recording.stopped_at is None and not stop()
-    if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK) if can_repeat else None):
+    if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None):
         notes.append(_NOT_FOLLOWED)
     forgotten, untried = find_amnesia(recording, scenario, max(runs - 1, 0), stop)
     if untried:

@@ -30,6 +30,8 @@ _WEIGHTS = {
 }
 """The weight of an effect that happens once, relative to `RARE`."""
 _READS = frozenset({"exists", "read", "list", "stat", "size", "open"})
+_MINOR_ROLES = "follower", "candidate", "backup", "replica", "standby"
+_LONGEST_OPERAND = 24
 _INSTALLED = 0.5
 """The factor for effects inside installed packages, which are more often transport than protocol."""
 _KEY = 0.2
@@ -75,8 +77,13 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
 def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Counter[Hashable], context: Context) -> Detail:
     effect, kind, topic, _ = detail
     weight = RARE * _WEIGHTS[kind] / count**0.5
-    if kind == "role" or (isinstance(effect, Output) and "failed" in effect.event.detail):
-        weight += RARE / 2
+    if isinstance(effect, Decision):
+        weight *= _rate_decision(effect)
+    elif isinstance(effect, Output) and "failed" in effect.event.detail:
+        weight += ITEM
+    elif isinstance(effect, Output) and kind == "role" and effect.event.detail["role"] not in _MINOR_ROLES:
+        weight += ITEM
+        topic = kind, effect.host
     bonus = 0.0
     for item, change in moves.items():
         move = effect.host, detail.topic, item, change > 0
@@ -91,6 +98,16 @@ def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Co
     if is_installed(effect.stack[0].file) and not isinstance(effect, Output):
         weight *= _INSTALLED
     return Detail(effect, kind, topic, weight)
+
+
+def _rate_decision(decision: Decision) -> float:
+    """Return a factor that favours comparisons, and above all the functions that exist to make one."""
+    statement, outcome = decision.key
+    if outcome is None:
+        return 1.0
+    if statement.returns:
+        return 1.6
+    return 1.0 if statement.compares else 0.35
 
 
 def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
@@ -151,14 +168,26 @@ def describe_effect(effect: Effect, receivers: str) -> str:
     text = effect.data.decode(errors="surrogateescape").strip().replace("\n", " ")
     if text and text.isprintable() and "failed" not in event.detail:
         return f"{event.detail['operation']}s {short(text, 50)} to file {value_text(event.detail['path'])}"
-    return event_text(event)
+    return event_text(event).strip()
 
 
 def _describe_decision(decision: Decision) -> str:
-    known = [(name, value) for name, value in decision.operands if value != MISSING and not is_opaque(value) and name != decision.condition]
-    operands = ", ".join(f"{name.removeprefix('self.')}={format_snapshot(value, 30)}" for name, value in known[:4])
+    known = [_describe_operand(name, value) for name, value in decision.operands if name != decision.condition]
+    operands = ", ".join([*filter(None, known)][:4])
     if decision.condition:
-        text = f"`{short(decision.condition.replace('self.', ''), 70)}` is {'true' if decision.outcome else 'false'}"
+        text = f"`{short(decision.condition, 70)}` is {'true' if decision.outcome else 'false'}"
     else:
         text = f"{decision.stack[0].function}() returns {format_snapshot(decision.outcome)}"
     return f"{text} with {operands}" if operands else text
+
+
+def _describe_operand(name: str, value: object) -> str:
+    """Return `name=value`, only the length of a long sequence, or "" if the value does not fit."""
+    if value == MISSING or _is_plumbing(value):
+        return ""
+    text = format_snapshot(value)
+    if len(text) <= _LONGEST_OPERAND:
+        return f"{name}={text}"
+    if isinstance(value, Node) and value.kind in ("list", "set", "deque"):
+        return f"len({name})={len(value.items)}"
+    return ""

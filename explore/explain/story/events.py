@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from ....properties.history import render
 from ....report.failures.story import StoryRow
-from ....report.formatting import call_text, event_text, kept_text, result_text, seconds, short, value_text
+from ....report.formatting import call_text, event_text, kept_text, seconds, short, value_text
 from ....report.segments import is_bare, label_segment, segment_of
 from ....report.text import action_text
 from ....sim.recording.trace import ServerSegment, TraceEvent
@@ -69,7 +70,7 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
             continue
         call = short(call_text(operation.function, operation.argument), 80)
         if operation.ok:
-            outcome = f"returns {short(result_text(operation.argument, operation.result), 80)}"
+            outcome = f"returns {short(render(operation.result), 80)}"
         else:
             outcome = "has an unknown outcome" if operation.pending else "fails"
             outcome += f" ({short(operation.error, 60)})" if operation.error else ""

@@ -15,7 +15,7 @@ from ....sim.recording.trace import TraceEvent
 from ..changes.recorder import Decision, Effect, Output
 from .details import Detail, describe_effect, weigh_effects
 from .events import describe_message
-from .selection import ESSENTIAL, Candidate, Context
+from .selection import ESSENTIAL, ITEM, Candidate, Context
 
 __all__ = ["propose_steps"]
 
@@ -98,11 +98,12 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
     """Return the heaviest details with distinct topics, in their order."""
     chosen: dict[object, int] = {}
     decisions = 0
+    heaviest = min(max(detail.weight for detail in details), ITEM)
     for place, detail in sorted(enumerate(details), key=lambda entry: (-entry[1].weight, -entry[0])):
         if not detail.weight or len(chosen) == _DETAILS:
             break
         topic = place if detail.weight == ESSENTIAL else detail.topic
-        if topic in chosen:
+        if topic in chosen or _is_filler(detail, heaviest):
             continue
         if isinstance(detail.effect, Decision):
             decisions += 1
@@ -110,6 +111,11 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
                 continue
         chosen[topic] = place
     return [details[place] for place in sorted(chosen.values())]
+
+
+def _is_filler(detail: Detail, heaviest: float) -> bool:
+    """Return True for a detail that would only lengthen its row.  A reply is never one, because it is the result of the step."""
+    return detail.kind != "message" and detail.weight < heaviest / 4
 
 
 def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
