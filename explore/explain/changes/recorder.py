@@ -28,7 +28,7 @@ from ....sim.world import World
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from .places import Layouts, Place, Scope
-from .snapshots import MISSING, Copier, is_container
+from .snapshots import MISSING, Copier, Node, is_container
 from .statements import Path, Statement, index_statements
 
 __all__ = ["MAX_WORK", "Change", "ChangeRecorder", "Decision", "Effect", "Output", "Recording", "record_changes"]
@@ -81,6 +81,8 @@ class Decision(Effect, frozen=True):
     outcome: object
     operands: tuple[tuple[str, object], ...]
     key: tuple[Statement, bool | None]
+    unchanged: str = ""
+    """If set, `condition` is a statement that left this container as it was, and `outcome` is the container."""
 
 
 class Output(Effect, frozen=True):
@@ -159,8 +161,14 @@ class ChangeRecorder(Observer):
     def run(self, schedule: Schedule, scenario: type[Scenario]) -> Recording | None:
         """Run a schedule.  Return None if the scenario's own code fails."""
 
+        skipped = self._skipped
+
+        def enter(frame: FrameType, _event: str, _argument: object) -> Any:
+            # This runs for every call in the simulator.  Reading a frame's code would be slower, because that calls the audit hook.
+            return None if frame.f_globals.get("__file__") in skipped else self._enter(frame)
+
         def replay() -> Record:
-            with ignoring_breakpoints(), trace_all_threads(self._enter):
+            with ignoring_breakpoints(), trace_all_threads(enter):
                 return rerun(schedule, scenario, self)
 
         try:
@@ -204,16 +212,14 @@ class ChangeRecorder(Observer):
         machine = world.running
         return machine is not None and machine.alive and machine.processes is None
 
-    def _enter(self, frame: FrameType, _event: str, _argument: object) -> Any:
-        if self._world is None:
-            return None
-        file = frame.f_globals.get("__file__")  # reading a frame's code is slower, because it calls the audit hook
-        if file in self._skipped:
-            return None
+    def _enter(self, frame: FrameType) -> Any:
         code = frame.f_code
         if not is_observed(code.co_filename):
-            if file == code.co_filename:
+            file = frame.f_globals.get("__file__")
+            if type(file) is str and not is_observed(file):
                 self._skipped.add(file)
+            return None
+        if self._world is None:
             return None
         if self._copier.work > _PACKAGES_SHARE * self._limit and is_installed(code.co_filename):
             self._packages_until = min(self._packages_until, self._world.now)
@@ -308,6 +314,8 @@ class ChangeRecorder(Observer):
         key = id(place.owner), place.name
         old, new = self._latest[key], self._copier.copy(place.value)
         if old == new:
+            if place.kind != "local" and isinstance(new, Node) and new.items and not call.raised:
+                self._decide(frame, call, statement, place.value, unchanged=".".join(path))
             return
         self._latest[key] = new
         code = call.function.code
@@ -320,7 +328,7 @@ class ChangeRecorder(Observer):
             initial = old == MISSING or (is_own and call.began == self._world.now)
         self.on_change(Change(*self._locate(frame, statement.line), ".".join(path), variable, old, new, initial), place)
 
-    def _decide(self, frame: FrameType, call: _Call, statement: Statement, outcome: object) -> None:
+    def _decide(self, frame: FrameType, call: _Call, statement: Statement, outcome: object, unchanged: str = "") -> None:
         if not self._decisions:
             return
         key = statement, outcome if type(outcome) is bool else None
@@ -329,10 +337,12 @@ class ChangeRecorder(Observer):
         self._recent[recent] += 1
         if self._recent[recent] > _REPEATS:
             return
-        paths = statement.operands if type(outcome) is bool else ()
+        paths = statement.operands if unchanged or type(outcome) is bool else ()
         operands = tuple((".".join(path), self._copier.copy(call.function.scope.find(frame, path).value, 1)) for path in paths)
-        condition = statement.text if statement.body else ""
-        self._effects.append(Decision(*self._locate(frame, statement.line), condition, self._copier.copy(outcome), operands, key))
+        condition = statement.text if statement.body or unchanged else ""
+        self._effects.append(
+            Decision(*self._locate(frame, statement.line), condition, self._copier.copy(outcome), operands, key, unchanged)
+        )
 
     def _locate(self, frame: FrameType | None, line: int = 0) -> tuple[float, int, str, int, int, tuple[SourceLine, ...]]:
         """Return the fields of an `Effect`.  `line` replaces the line of the innermost frame."""

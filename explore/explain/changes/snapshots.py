@@ -128,6 +128,8 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
         parts = [f"{name}={format_snapshot(value, limit)}" for name, value in items if not is_opaque(value)]
     else:
         parts = [format_snapshot(item, limit) for item in items]
+    if snapshot.kind == "tuple" and len(parts) == 1:
+        parts[0] += ","
     brackets = _BRACKETS.get(snapshot.kind, "{}")
     return short(f"{snapshot.name}{brackets[0]}{', '.join(parts)}{brackets[1]}", limit)
 

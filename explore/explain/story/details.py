@@ -24,7 +24,8 @@ _WEIGHTS = {
     "decision": 0.9,
     "result": 0.5,
     "message": 0.8,
-    "file": 0.6,
+    "file": 0.8,
+    "metadata": 0.3,
     "role": 1.0,
     "report": 0.3,
 }
@@ -54,7 +55,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     roles: dict[tuple[str, int], object] = {}
     details = []
     for effect in recording.effects:
-        if effect.index > last.index and context.named:
+        if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""
         subject = types.get(effect.index) if kind == "message" else getattr(effect, "name", None)
@@ -101,12 +102,13 @@ def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Co
 
 
 def _rate_decision(decision: Decision) -> float:
-    """Return a factor that favours comparisons, and above all the functions that exist to make one."""
+    """Return a factor that favours comparisons, predicates and computed collections."""
     statement, outcome = decision.key
     if outcome is None:
-        return 1.0
+        is_collection = isinstance(decision.outcome, Node) and decision.outcome.kind in ("dict", "list", "set")
+        return 2.2 if is_collection else 1.0
     if statement.returns:
-        return 1.6
+        return 1.6 if statement.operands else 0.35
     return 1.0 if statement.compares else 0.35
 
 
@@ -124,9 +126,11 @@ def _classify(effect: Effect, roles: dict[tuple[str, int], object]) -> str:
         segment = segment_of(detail)
         return "" if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)) else "message"
     if effect.event.kind == "disk":
-        return "" if detail["operation"] in _READS and "failed" not in detail else "file"
+        if "failed" in detail or effect.data:
+            return "file"
+        return "" if detail["operation"] in _READS else "metadata"
     process = effect.host, effect.incarnation
-    if "role" not in detail or roles.get(process) == detail["role"]:
+    if "role" not in detail or roles.setdefault(process, detail["role"]) == detail["role"]:
         return "report"
     roles[process] = detail["role"]
     return "role"
@@ -172,9 +176,11 @@ def describe_effect(effect: Effect, receivers: str) -> str:
 
 
 def _describe_decision(decision: Decision) -> str:
-    known = [_describe_operand(name, value) for name, value in decision.operands if name != decision.condition]
+    known = [_describe_operand(name, value) for name, value in decision.operands if name not in (decision.condition, decision.unchanged)]
     operands = ", ".join([*filter(None, known)][:4])
-    if decision.condition:
+    if decision.unchanged:
+        text = f"`{short(decision.condition, 70)}` keeps {format_snapshot(decision.outcome, 40)}"
+    elif decision.condition:
         text = f"`{short(decision.condition, 70)}` is {'true' if decision.outcome else 'false'}"
     else:
         text = f"{decision.stack[0].function}() returns {format_snapshot(decision.outcome)}"

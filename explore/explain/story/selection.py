@@ -75,10 +75,16 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             if heap and weight < -heap[0][0]:
                 heapq.heappush(heap, (-weight, -place))
                 continue
+        if row.stack and limit is not None:  # the step names the message to which it reacted
+            chosen = [other for other in chosen if not _is_bare_message(candidates[other].row, row.events)]
         chosen.append(place)
         shown.update(row.events)
         uses.update(topics.keys())
     return sorted((candidates[place].row for place in sorted(chosen)), key=lambda row: (row.time, row.index))
+
+
+def _is_bare_message(row: StoryRow, events: tuple[int, ...]) -> bool:
+    return row.kind == "message" and not row.stack and row.index in events
 
 
 def _weigh(candidate: Candidate, uses: Counter[Hashable]) -> float:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 
 from ....report.failures.story import StoryRow
@@ -12,7 +12,7 @@ from ....report.formatting import value_text
 from ....report.messages import Arrow
 from ....report.segments import is_bare, segment_of
 from ....sim.recording.trace import TraceEvent
-from ..changes.recorder import Decision, Effect, Output
+from ..changes.recorder import Change, Decision, Effect, Output
 from .details import Detail, describe_effect, weigh_effects
 from .events import describe_message
 from .selection import ESSENTIAL, ITEM, Candidate, Context
@@ -27,13 +27,15 @@ _DISK_WAIT = 0.02
 _BACKGROUND = 0.3
 """The factor for steps of clients, and for steps before the first fault or call."""
 _TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
-_KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "change"}
+_KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "change", "metadata": "file"}
 
 
 @dataclass
 class _Step:
     trigger: TraceEvent | None
     details: list[Detail] = field(default_factory=list)
+    is_alone: bool = True
+    """False if another message arrived meanwhile, which the task may also have handled."""
 
 
 def propose_steps(context: Context) -> Iterator[Candidate]:
@@ -44,6 +46,7 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
     flights = {trace[flight.start].index: flight for flight in context.flights}
     flights.update({trace[flight.end].index: flight for flight in context.flights if flight.end is not None})
     first_action = next((event.index for event in trace if event.kind in ("strike", "invoke")), 0)
+    answer = _find_answer(trace)
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
     for step in _group_steps(context, weigh_effects(context, context.recording)):
         shown = _choose_details(step.details)
@@ -53,7 +56,19 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
         factor = 0.8 + 0.2 * row.index / trace[-1].index
         if row.index < first_action or (has_servers and row.host in context.clients):
             factor *= _BACKGROUND
-        yield Candidate(row, {detail.topic: detail.weight * factor for detail in shown})
+        topics = {detail.topic: detail.weight * factor for detail in shown}
+        if answer in row.events:
+            topics["answer"] = 2 * ITEM
+        if step.trigger is not None and step.trigger.kind == "restart":
+            topics["recovery"] = ITEM
+        if step.trigger is not None and step.trigger.index in flights and flights[step.trigger.index].irregular:
+            topics["irregular"] = ITEM
+        yield Candidate(row, topics)
+
+
+def _find_answer(trace: Sequence[TraceEvent]) -> int | None:
+    """Return the send of the last message that reached the host of the violation."""
+    return next((event.cause for event in reversed(trace) if event.host == trace[-1].host and _is_trigger(event)), None)
 
 
 def _is_trigger(event: TraceEvent) -> bool:
@@ -72,7 +87,7 @@ def _group_steps(context: Context, details: list[Detail]) -> list[_Step]:
     for detail in details:
         effect = detail.effect
         place = bisect_right(triggers[effect.host], effect.index, key=lambda event: event.index)
-        trigger = triggers[effect.host][place - 1] if place else None
+        trigger = newest = triggers[effect.host][place - 1] if place else None
         if trigger is not None and effect.time - trigger.time > _INSTANT:
             trigger = None
         step = latest.get((effect.host, effect.task))
@@ -80,6 +95,7 @@ def _group_steps(context: Context, details: list[Detail]) -> list[_Step]:
             step = latest[effect.host, effect.task] = _Step(trigger)
             steps.append(step)
         step.details.append(detail)
+        step.is_alone = newest is step.trigger
     return steps
 
 
@@ -98,11 +114,14 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
     """Return the heaviest details with distinct topics, in their order."""
     chosen: dict[object, int] = {}
     decisions = 0
+    roles = [effect.event.detail["role"] for effect, kind, _, _ in details if kind == "role" and isinstance(effect, Output)]
     heaviest = min(max(detail.weight for detail in details), ITEM)
     for place, detail in sorted(enumerate(details), key=lambda entry: (-entry[1].weight, -entry[0])):
         if not detail.weight or len(chosen) == _DETAILS:
             break
         topic = place if detail.weight == ESSENTIAL else detail.topic
+        if isinstance(detail.effect, Change) and detail.effect.new in roles:
+            continue
         if topic in chosen or _is_filler(detail, heaviest):
             continue
         if isinstance(detail.effect, Decision):
@@ -123,6 +142,8 @@ def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> St
     texts = []
     for detail in shown:
         text = describe_effect(detail.effect, _list_receivers(step, detail, flights))
+        if _is_synced(step, detail.effect):
+            text += " and syncs it"
         line = detail.effect.stack[0]
         is_elsewhere = line.function != main.effect.stack[0].function and not isinstance(detail.effect, Output)
         texts.append(f"{text} ({line.function}:{line.line})" if is_elsewhere else text)
@@ -130,16 +151,25 @@ def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> St
     reaction = ""
     if step.trigger is not None:
         events.insert(0, step.trigger.index)
-        reaction = _describe_trigger(step.trigger, flights)
+        reaction = _describe_trigger(step.trigger, flights, is_alone=step.is_alone)
     effect = main.effect
     kind = _KINDS.get(main.kind, main.kind)
     return StoryRow(effect.time, effect.index, effect.host, kind, reaction, "; ".join(texts), effect.stack, tuple(events))
 
 
-def _describe_trigger(event: TraceEvent, flights: dict[int, Arrow]) -> str:
+def _is_synced(step: _Step, write: Effect) -> bool:
+    """Return True if an effect writes to a file that the same step then syncs."""
+    if not isinstance(write, Output) or not write.data:
+        return False
+    later = [effect.event.detail for effect, _, _, _ in step.details if isinstance(effect, Output) and effect.index > write.index]
+    syncs = [each["path"] for each in later if each.get("operation") == "fsync" and "path" in each and "failed" not in each]
+    return write.event.detail["path"] in syncs
+
+
+def _describe_trigger(event: TraceEvent, flights: dict[int, Arrow], *, is_alone: bool) -> str:
     if event.kind in _TRIGGERS:
         return _TRIGGERS[event.kind]
-    text = f"on {value_text(event.detail['sender'])}'s {describe_message(event)}"
+    text = f"{'on' if is_alone else 'after'} {value_text(event.detail['sender'])}'s {describe_message(event)}"
     flight = flights.get(event.index)
     return f"{text} ({flight.irregular})" if flight is not None and flight.irregular else text
 

@@ -1,0 +1,200 @@
+"""A story shows the changes and decisions that lead to a violation, with their lines."""
+
+import linecache
+import sys
+import threading
+
+import pytest
+
+from killpoint import Call, Inject, Scenario, Schedule, faults, operation, unique
+from killpoint.explore.explain.changes import record_changes
+from killpoint.explore.explain.story import build_story
+from killpoint.properties import Durable
+from killpoint.sim.session import run
+
+stored = ()
+
+
+async def keep_in_local(host):
+    values = ()
+    while True:
+        message = await host.receive()
+        if message.body is not None:
+            values += (message.body,)  # stores
+        message.reply(values)
+
+
+async def serve(host, add, read):
+    while True:
+        message = await host.receive()
+        if message.body is not None:
+            add(message.body)
+        message.reply(tuple(read()))
+
+
+async def keep_in_closure(host):
+    values = []
+
+    def add(value):
+        values.append(value)  # stores
+
+    await serve(host, add, lambda: values)
+
+
+async def keep_in_global(host):
+    global stored  # noqa: PLW0603
+    stored = ()
+
+    def add(value):
+        global stored
+        stored += (value,)  # stores
+
+    await serve(host, add, lambda: stored)
+
+
+class Store:
+    __slots__ = ("__values", "count")
+
+    def __init__(self):
+        self.__values = []
+        self.count = 0
+
+    def add(self, value):
+        self.__values.append(value)  # stores
+
+    def read(self):
+        self.count += 1
+        return self.__values
+
+
+async def keep_in_object(host):
+    store = Store()
+    await serve(host, store.add, store.read)
+
+
+def fail(program, value=1):
+    """Return the record and the scenario of a run that adds a value, restarts the host, and reads."""
+
+    class Values(Scenario):
+        hosts = {"n1": program}
+        properties = (Durable("add", "read"),)
+
+        @operation(value=unique)
+        async def add(self, client, value):
+            await client.request("n1", value, timeout=1)
+
+        @operation()
+        async def read(self, client):
+            return await client.request("n1", None, timeout=1)
+
+    actions = Call(0.1, "c1", "add", {"value": value}), Inject(0.2, faults.Kill(target="n1", duration=0.1)), Call(0.5, "c1", "read", {})
+    record = run(Schedule("values", seed=0, actions=actions, budget="unlimited"), Values)
+    assert record.failure
+    return record, Values
+
+
+def read_line(row):
+    return linecache.getline(row.stack[0].file, row.stack[0].line) if row.stack else ""
+
+
+@pytest.mark.parametrize("value", [1, "some text"])
+@pytest.mark.parametrize("program", [keep_in_local, keep_in_closure, keep_in_global, keep_in_object])
+def test_the_forgotten_variable_is_named_with_its_last_write(program, value):
+    story = build_story(*fail(program, value))
+    (row,) = (row for row in story.rows if "# stores" in read_line(row))
+    assert row.reaction == f"on c1's {value}"
+    assert repr(value) in row.text
+    (fact,) = story.facts
+    assert f"last written at {row.stack[0]}" in fact
+    assert not story.notes
+
+
+async def write_and_count(host):
+    store = Store()
+    while True:
+        message = await host.receive()
+        store.read()
+        if message.body is not None:
+            await host.disk.write("values", b"[%d]" % message.body)
+        message.reply(())
+
+
+def test_a_small_value_is_found_in_a_file_and_not_in_an_equal_counter():
+    story = build_story(*fail(write_and_count))
+    assert sum("count 0 -> 1" in row.text for row in story.rows) == 2
+    (row,) = (row for row in story.rows if row.kind == "item" and row.host == "n1")
+    assert "writes [1] to file values" in row.text
+    assert "disk.write" in read_line(row)
+
+
+def test_a_forgotten_variable_that_does_not_matter_is_not_a_fact():
+    assert not build_story(*fail(write_and_count)).facts
+
+
+def test_a_wrong_decision_is_shown_with_its_operands():
+    async def refuse(host):
+        highest = 7
+        while True:
+            message = await host.receive()
+            if message.body and message.body > highest:
+                highest = message.body
+            message.reply(())
+
+    assert any("> highest` is false with message.body=1, highest=7" in row.text for row in build_story(*fail(refuse)).rows)
+
+
+def test_observing_calls_no_method_of_the_program():
+    calls = []
+
+    class Watched(list):
+        def note(self, *_):
+            calls.append(self)
+
+        __repr__ = __eq__ = __iter__ = __len__ = __hash__ = __getattr__ = note
+        size = __dict__ = property(note)
+
+    async def program(host):
+        store = Store()
+        store.count = Watched([1])
+        if store is None and store.count.size:
+            return
+        await keep_in_local(host)
+
+    assert build_story(*fail(program)).facts
+    assert not calls
+
+
+def test_a_run_that_observing_changes_is_shown_by_its_events():
+    async def program(host):
+        host.observe(observed="ChangeRecorder" in repr(sys.gettrace()))
+        await keep_in_local(host)
+
+    story = build_story(*fail(program))
+    assert "differed" in story.notes[0]
+    assert {"call", "fault", "message"} <= {row.kind for row in story.rows}
+    assert not any(row.stack for row in story.rows)
+
+
+def test_a_recording_reports_its_limit():
+    assert record_changes(*fail(keep_in_local), limit=10).stopped_at == 0
+
+
+def test_the_violation_is_the_last_row_to_be_dropped():
+    (row,) = build_story(*fail(keep_in_local), limit=1).rows
+    assert row.text.startswith("read()")
+
+
+def test_the_change_of_another_thread_is_shown_before_a_crash():
+    def program(_host):
+        store = Store()
+        thread = threading.Thread(target=store.add, args=("job",))
+        thread.start()
+        thread.join()
+        raise ValueError("unexpected job")
+
+    class Threads(Scenario):
+        hosts = {"n1": program}
+
+    rows = build_story(run(Schedule("threads", seed=0), Threads), Threads).rows
+    assert any("gains ['job']" in row.text and "# stores" in read_line(row) for row in rows)
+    assert rows[-1].kind == "crash"
