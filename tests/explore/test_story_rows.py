@@ -46,7 +46,7 @@ async def keep_in_global(host):
     stored = ()
 
     def add(value):
-        global stored
+        global stored  # noqa: PLW0603
         stored += (value,)  # stores
 
     await serve(host, add, lambda: stored)
@@ -76,18 +76,18 @@ def fail(program, value=1):
     """Return the record and the scenario of a run that adds a value, restarts the host, and reads."""
 
     class Values(Scenario):
-        hosts = {"n1": program}
+        hosts = {"n1": program}  # noqa: RUF012
         properties = (Durable("add", "read"),)
 
         @operation(value=unique)
         async def add(self, client, value):
             await client.request("n1", value, timeout=1)
 
-        @operation()
+        @operation(final=True)
         async def read(self, client):
             return await client.request("n1", None, timeout=1)
 
-    actions = Call(0.1, "c1", "add", {"value": value}), Inject(0.2, faults.Kill(target="n1", duration=0.1)), Call(0.5, "c1", "read", {})
+    actions = Call(0.1, "c1", "add", {"value": value}), Inject(0.2, faults.Kill(target="n1", duration=0.1))
     record = run(Schedule("values", seed=0, actions=actions, budget="unlimited"), Values)
     assert record.failure
     return record, Values
@@ -193,7 +193,7 @@ def test_the_change_of_another_thread_is_shown_before_a_crash():
         raise ValueError("unexpected job")
 
     class Threads(Scenario):
-        hosts = {"n1": program}
+        hosts = {"n1": program}  # noqa: RUF012
 
     rows = build_story(run(Schedule("threads", seed=0), Threads), Threads).rows
     assert any("gains ['job']" in row.text and "# stores" in read_line(row) for row in rows)

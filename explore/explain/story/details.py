@@ -106,6 +106,8 @@ def _rate_decision(decision: Decision) -> float:
     statement, outcome = decision.key
     if outcome is None:
         is_collection = isinstance(decision.outcome, Node) and decision.outcome.kind in ("dict", "list", "set")
+        if decision.unchanged:
+            return 1.5
         return 2.2 if is_collection else 1.0
     if statement.returns:
         return 1.6 if statement.operands else 0.35

@@ -20,7 +20,7 @@ from .selection import ESSENTIAL, ITEM, Candidate, Context
 __all__ = ["propose_steps"]
 
 _DETAILS, _DECISIONS = 4, 2
-"""The most effects in a row, and the most decisions among them."""
+"""The most effects in a row, and the most decisions among them.  A full row still gets its first decision."""
 _INSTANT = 1e-6
 _DISK_WAIT = 0.02
 """The longest wait for the disk within one step, in virtual seconds."""
@@ -117,8 +117,11 @@ def _choose_details(details: list[Detail]) -> list[Detail]:
     roles = [effect.event.detail["role"] for effect, kind, _, _ in details if kind == "role" and isinstance(effect, Output)]
     heaviest = min(max(detail.weight for detail in details), ITEM)
     for place, detail in sorted(enumerate(details), key=lambda entry: (-entry[1].weight, -entry[0])):
-        if not detail.weight or len(chosen) == _DETAILS:
+        if not detail.weight:
             break
+        is_first_decision = not decisions and isinstance(detail.effect, Decision)
+        if len(chosen) >= _DETAILS and not is_first_decision:
+            continue
         topic = place if detail.weight == ESSENTIAL else detail.topic
         if isinstance(detail.effect, Change) and detail.effect.new in roles:
             continue
