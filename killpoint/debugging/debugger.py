@@ -51,6 +51,9 @@ __all__ = [
 
 HELP = "`tasks` lists the tasks of all hosts, and `task HOST [N]` selects one."
 
+_LEAD = 0.1
+"""Virtual seconds before a row in which its line is looked for first.  Tracing is slow, and only a line that blocks begins earlier."""
+
 
 class NoStopError(ValueError):
     """The debugger cannot stop at the requested time or host.  The message gives the reason."""
@@ -406,8 +409,8 @@ class _RowBreakpoint(_TimeBreakpoint):
     A visit begins the line, or resumes it after an `await`.  After a run without a target, `best` is the visit that produced the row.
     """
 
-    def __init__(self, row: StoryRow, target: int | None = None) -> None:
-        super().__init__(0.0, row.host)
+    def __init__(self, row: StoryRow, since: float, target: int | None = None) -> None:
+        super().__init__(since, row.host)
         self._row = row
         self._target = target
         self._visits = 0
@@ -430,7 +433,10 @@ class _RowBreakpoint(_TimeBreakpoint):
 
     def _should_stop(self, frame: FrameType, event: str, /) -> bool:
         source = self._row.stack[0]
-        if self._is_past or event not in ("line", "call") or frame.f_lineno != source.line:
+        if self._is_past:
+            sys.settrace(None)
+            return False
+        if event not in ("line", "call") or frame.f_lineno != source.line:
             return False
         if PurePath(frame.f_code.co_filename).name != PurePath(source.file).name:
             return False
@@ -452,7 +458,7 @@ def find_row(story: Story, number: int) -> StoryRow:
 
 
 def break_at_row(record: Record, scenario: type[Scenario], row: StoryRow, host: str | None = None) -> Record:
-    """Replay a failing run, start pdb before the source line of `row`, and return the record of that run.  Cost: two runs.
+    """Replay a failing run, start pdb before the source line of `row`, and return the record of that run.  Cost: two or three runs.
 
     The prompt is post-mortem at the row's event if the row has no source line, or if `host` is not the row's host.
 
@@ -463,12 +469,13 @@ def break_at_row(record: Record, scenario: type[Scenario], row: StoryRow, host: 
     _refuse_server(scenario, host or row.host)
     if row.stack and host in (None, row.host):
         # A line can run many times, and only later events show which visit was the last before the row.
-        survey = _RowBreakpoint(row)
-        with _restoring_trace(), ignoring_breakpoints():
-            rerun(record.schedule, scenario, survey)
-        if survey.best is not None:
-            with _restoring_trace(), host_breakpoints():
-                return rerun(record.schedule, scenario, _RowBreakpoint(row, survey.best))
+        for since in (row.time - _LEAD, 0.0):
+            survey = _RowBreakpoint(row, since)
+            with _restoring_trace(), ignoring_breakpoints():
+                rerun(record.schedule, scenario, survey)
+            if survey.best is not None:
+                with _restoring_trace(), host_breakpoints():
+                    return rerun(record.schedule, scenario, _RowBreakpoint(row, since, survey.best))
     event = next((event for event in record.trace or () if event.index >= row.index), None)
     reason = " ".join(filter(None, ("the story says:", row.host, row.describe())))
     with _restoring_trace(), ignoring_breakpoints():

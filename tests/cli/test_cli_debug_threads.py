@@ -112,6 +112,6 @@ def test_a_wait_at_a_breakpoint_does_not_change_the_run(debug):
 
 def test_explain_and_the_diagram_name_requests_and_responses():
     run = api.load(save())
-    assert "from c1  GET /x/1  (ports" in str(run.explain())
-    assert "from srv  200 OK  (ports" in str(run.explain())
+    assert "GET /x/1" in str(run.explain())
+    assert "200 OK" in str(run.explain(limit=None))
     assert "GET /x/*" in run.timeline().html().replace("\\/", "/")

@@ -34,14 +34,13 @@ def found(killpoint: Killpoint) -> Path:
     return path
 
 
-def test_a_replay_prints_events_schedule_verdict_and_comparison(killpoint: Killpoint) -> None:
+def test_a_replay_prints_story_schedule_verdict_and_comparison(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST)
     ended = killpoint("replay", "lost.json")
     assert ended.code == 1
     lines = ended.out.splitlines()
-    kinds = [line.split()[4] for line in lines[: lines.index("")] if line.split()[3] == "n1"]
-    assert kinds == ["kill", "restart"]
-    assert "Schedule (noise 0; seed 1):" in lines
+    assert lines[0] == "Schedule (noise 0; seed 1):"
+    assert "kill n1, restarts at 0.300 s" in ended.out.partition("Story, from")[2]
     assert any(re.fullmatch(r" +0\.200 s  kill n1 +for 0\.1 s +injected on n1, at \w+\.py:\d+ in \w+", line) for line in lines)
     assert "Undecided, because the run ends with the violation: NoCrash." in lines
     assert any(line.startswith("Linearizable(Register) fails: a read returned None") for line in lines)
@@ -76,10 +75,16 @@ def test_a_schedule_that_passes_now_says_so_and_returns_0(killpoint: Killpoint) 
 def test_until_cuts_the_listing_and_shows_host_states(killpoint: Killpoint) -> None:
     codec.write(Path("lost.json"), LOST)
     ended = killpoint("replay", "lost.json", "--until", "250ms")
-    assert "restart" not in ended.out
+    assert "restart" not in ended.out.partition("Schedule (")[0]
     assert "At 0.250000 s:" in ended.out
     assert re.search(r"^    n1 +down", ended.out, re.MULTILINE)
     assert re.search(r"^    c1 +up", ended.out, re.MULTILINE)
+
+
+@pytest.mark.parametrize(("options", "said"), [(["99"], "--row: the story has no row 99"), (["1", "--break-at", "0"], "two places")])
+def test_a_row_that_cannot_be_stopped_at_is_a_usage_error(killpoint: Killpoint, options: list[str], said: str) -> None:
+    codec.write(Path("lost.json"), LOST)
+    assert said in killpoint("replay", "lost.json", "--row", *options).err
 
 
 def test_all_lists_messages_too(killpoint: Killpoint) -> None:

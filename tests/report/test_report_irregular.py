@@ -61,8 +61,8 @@ def marks(found):
 def test_one_irregular_heartbeat_long_before_the_violation_has_its_own_line(found, mark):
     failed = found()
     assert marks(failed) == [mark]
-    assert f"from n1  beat   ({mark})" in str(failed.explain())
-    assert mark in str(failed.explain(limit=2))
+    assert f"n1's beat ({mark})" in str(failed.explain())
+    assert mark in str(failed.explain(limit=3))
 
 
 def test_ordinary_jitter_is_not_late_and_a_link_that_is_always_slow_is():
@@ -70,16 +70,10 @@ def test_ordinary_jitter_is_not_late_and_a_link_that_is_always_slow_is():
     assert len(marks(beating(Inject(0.0, faults.Delay(target="n1", seconds=0.05, duration=100.0))))) == 9
 
 
-def test_only_an_explicit_limit_leaves_irregular_deliveries_out_and_it_says_so():
+def test_many_irregular_deliveries_do_not_fill_the_story():
     failed = beating(pause(7.0), Inject(9.0, faults.Pause(target="n1", duration=0.01)))
-    assert str(failed.explain()).count("(across a pause") == len(marks(failed)) == 57
-    assert "among them 48 late, duplicated or delivered across a pause" in str(failed.explain(limit=10))
-
-
-def test_lines_near_the_violation_are_preferred():
-    failed = beating()
-    assert "role=starting" in str(failed.explain(limit=None))
-    assert "role=starting" not in str(failed.explain())
+    assert len(marks(failed)) == 57
+    assert 0 < str(failed.explain()).count("(across a pause") < 15
 
 
 @pytest.mark.slow

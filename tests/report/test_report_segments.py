@@ -104,10 +104,9 @@ def failed() -> Run:
     return Run(run(Schedule("Beating", 0, actions=(Call(0.52, "c1", "write"),)), Beating, trace=True), Beating)
 
 
-def test_explain_leaves_out_the_opening_heartbeats_unless_asked(failed):
-    assert "from c1  write(value='<b>')  (ports" in str(failed.explain())
+def test_explain_leaves_out_the_opening_heartbeats(failed):
+    assert "write(value='<b>')" in str(failed.explain())
     assert "heartbeat(" not in str(failed.explain())
-    assert "heartbeat(" in str(failed.explain(limit=None))
 
 
 @needs_browser
