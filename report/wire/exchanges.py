@@ -42,6 +42,7 @@ class Exchange:
         name: The first word, such as `UPDATE`.
         brief: A shorter form of `text` for tables, or "".
         keys: The keys or tables that it names.
+        content: The values that `text` and `result` shorten, in full.  It is never shown.
         result: The reply, or None if the server did not send one.
         setup: Whether it is part of a driver's connection set-up or housekeeping.
         internal: Whether it is a notable message between servers, which diagrams show and tables do not.
@@ -67,6 +68,7 @@ class Exchange:
     kind: Literal["request", "push", "close"] = "request"
     brief: str = ""
     keys: tuple[str, ...] = ()
+    content: str = field(default="", repr=False)
     result: str | None = None
     setup: bool = False
     internal: bool = False

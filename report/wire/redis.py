@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from .exchanges import Decoder, Exchange
 from .redis_peers import ReplicationReader
 from .resp import RespValue, format_reply, format_word, parse_value, split_inline
-from .text import BRIEF_WIDTH, HIDDEN, abbreviate
+from .text import BRIEF_WIDTH, HIDDEN, abbreviate, extract_content
 
 __all__ = ["RedisDecoder"]
 
@@ -217,6 +217,7 @@ def _describe_command(words: Sequence[bytes]) -> Exchange:
         shown.append(f"\u2026 {len(words) - _SHOWN_WORDS - 1:,} more")
     exchange = Exchange(name.decode() if _NAME.fullmatch(name) else "command", abbreviate(" ".join([format_word(name), *shown])))
     exchange.brief = abbreviate(" ".join(abbreviate(word, _BRIEF_WORD) for word in [format_word(name), *shown]), BRIEF_WIDTH)
+    exchange.content = extract_content(words)
     exchange.keys = _find_keys(name, shown)
     exchange.setup = name in _SETUP or command in _OPTIONAL_SETUP
     exchange.sleeps = name in _BLOCKING or command == b"DEBUG SLEEP"
@@ -226,6 +227,7 @@ def _describe_command(words: Sequence[bytes]) -> Exchange:
 def _record_reply(pending: _Pending, value: RespValue) -> None:
     exchange = pending.exchange
     exchange.result = abbreviate(format_reply(value))
+    exchange.content += f" {extract_content(item.data for item in (value, *value.items))}"
     if value.type in "-!":
         exchange.error = format_word(value.data.partition(b" ")[0])
         # A driver loads the script and tries again.

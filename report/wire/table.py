@@ -115,7 +115,8 @@ def _merge_transactions(exchanges: Sequence[Exchange]) -> list[Exchange]:
         brief = "; ".join(each.brief for each in commands)
         if len(brief) <= BRIEF_WIDTH and all(_is_sent_with(each, exchange) for each in commands):
             keys = tuple(key for each in commands for key in each.keys)
-            merged[start:] = [replace(exchange, text="; ".join(each.text for each in commands), brief=brief, keys=keys)]
+            content = " ".join(each.content for each in commands)
+            merged[start:] = [replace(exchange, text="; ".join(each.text for each in commands), brief=brief, keys=keys, content=content)]
     return merged
 
 

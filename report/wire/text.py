@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import re
+from base64 import b64decode
+from collections.abc import Iterable
 
-__all__ = ["BRIEF_WIDTH", "HIDDEN", "NAME_WIDTH", "TEXT_WIDTH", "abbreviate", "format_bytes", "hide_passwords"]
+__all__ = ["BRIEF_WIDTH", "HIDDEN", "NAME_WIDTH", "TEXT_WIDTH", "abbreviate", "extract_content", "format_bytes", "hide_passwords"]
 
 HIDDEN = "***"
 """The text that replaces a password."""
@@ -29,6 +31,32 @@ _PASSWORD = re.compile(
     re.IGNORECASE | re.DOTALL | re.VERBOSE,
 )
 _URL_PASSWORD = re.compile(r"(://[^\s:/@']{0,64}:)[^\s@']{1,256}@")
+_BASE64_JSON = re.compile(r"(?<![\w+/])(?:ey|W[1-3wyz])[A-Za-z0-9+/]{2,}+={0,2}(?![\w.])")
+"""Base64 that begins with a brace or bracket.  A dot follows the parts of a JSON web token, which stays encoded."""
+_NAMED_NUMBER = re.compile(r'": ?-?\d+')
+_LONGEST_CONTENT = 1 << 16
+
+
+def _decode_json(match: re.Match[str]) -> str:
+    try:
+        text = b64decode(match[0], validate=True).decode()
+    except ValueError:
+        return match[0]
+    return f"base64:{text}" if text.endswith(("]", "}")) else match[0]
+
+
+def extract_content(values: Iterable[bytes]) -> str:
+    """Return the whole text of the values that `format_bytes` shortens.  It is for searches only, because it may hold passwords."""
+    parts = []
+    for value in values:
+        if len(value) <= _LONGEST_VALUE:
+            continue
+        text = value[:_LONGEST_CONTENT].decode(errors="replace")
+        if _BASE64_JSON.sub(_decode_json, text) != text:
+            # The numbers of an envelope, such as a priority, are not the data in it.
+            text = _BASE64_JSON.sub(_decode_json, _NAMED_NUMBER.sub('":', text))
+        parts.append(text)
+    return " ".join(parts)
 
 
 def hide_passwords(text: str) -> str:
@@ -45,9 +73,9 @@ def abbreviate(text: str, limit: int = _LONGEST_TEXT) -> str:
 
 
 def format_bytes(data: bytes) -> str:
-    """Return a value as short text without passwords, or in hexadecimal if it is not UTF-8."""
+    """Return a value as short text without passwords, or in hexadecimal if it is not UTF-8.  JSON in base64 is decoded."""
     try:
-        return abbreviate(hide_passwords(data.decode()), _LONGEST_VALUE)
+        return abbreviate(hide_passwords(_BASE64_JSON.sub(_decode_json, data.decode())), _LONGEST_VALUE)
     except UnicodeDecodeError:
         more = f"\u2026 ({len(data):,} bytes)" if len(data) > _SHOWN_BYTES else ""
         return f"\\x{data[:_SHOWN_BYTES].hex()}{more}"
