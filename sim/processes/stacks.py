@@ -82,6 +82,10 @@ def describe_wait(frames: Sequence[Frame], locked: str) -> tuple[str, ...]:
     selected = _select_frames(frames)
     if goal == _IDLE:
         return (f"is idle in {frames[0].function}, at {selected[0].file}:{selected[0].line} in {selected[0].function}",)
+    if not goal:
+        goal = f"waits in {frames[0].function}"
+        if is_installed(selected[0].file):  # a framework that runs none of the user's code is usually idle
+            return (f"{goal}, at {selected[0].file}:{selected[0].line}",)
     # The caller of a lock's method shows whose lock it is, such as that of a queue.
     library = frames[: min(frames.index(selected[0]), 2)]
     return goal, *(f"    at {frame}" for frame in [*library, *selected[:_SHOWN_FRAMES]])
@@ -107,7 +111,7 @@ def _find_goal(frame: Frame, locked: str) -> str:
     # A function written in C has no frame, and the step alone does not show whether the call has returned.
     if locked and _LOCKING.search(frame.source):
         return _SEMAPHORE if locked == "a semaphore" else f"waits for the lock on {locked}"
-    return f"waits in {frame.function}"
+    return ""
 
 
 def _select_frames(frames: Sequence[Frame]) -> Sequence[Frame]:
