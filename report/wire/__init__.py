@@ -1,4 +1,4 @@
-"""Decode a trace's traffic with PostgreSQL and Redis hosts, for display only.
+"""Decode a trace's traffic with PostgreSQL, Redis and HTTP servers, for display only.
 
 | module | job |
 | --- | --- |
@@ -11,10 +11,16 @@
 | `waits.py`, `suspensions.py` | infer lock waits from those times, and find the statements that overlapped |
 | `labels.py` | label the segments of a trace |
 | `table.py`, `incidents.py` | build the table of statements, faults and changes of role |
-| `relevance.py`, `excerpt.py` | rate the rows for the violation, and choose those to show |
+| `routine.py`, `following.py` | find idle polls, and the statements that carry a value |
+| `excerpt.py` | reduce a long table to the rows of the story |
+| `http.py` | pair HTTP requests with their responses |
 """
 
+from .excerpt import Entry
+from .following import follow_value
+from .http import HttpRequest, read_http_requests
 from .labels import label_server_traffic
-from .table import build_statement_report
+from .routine import mark_routine
+from .table import build_statement_report, list_entries
 
-__all__ = ["build_statement_report", "label_server_traffic"]
+__all__ = ["Entry", "HttpRequest", "build_statement_report", "follow_value", "label_server_traffic", "list_entries", "mark_routine", "read_http_requests"]

@@ -1,8 +1,9 @@
-"""Find the HTTP/1 requests of a trace with their responses, and those that a client sent again during one call."""
+"""Find the HTTP/1 requests of a trace with their responses, and those that were sent again."""
 
 from __future__ import annotations
 
 import re
+from math import inf
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from urllib.parse import unquote
@@ -16,6 +17,8 @@ _REQUEST = re.compile(rb"([A-Z]{3,7} (?:/|\*|http://)\S*)(?: HTTP/1\.|\Z)")
 _RESPONSE = re.compile(rb"HTTP/1\.[01] (\d{3}[^\r\n]*)")
 _INTERIM = re.compile(rb"\AHTTP/1\.1 100 .*?\r\n\r\n", re.DOTALL)
 _WIDTH = 80
+_SHORTEST_TIMEOUT = 0.05
+"""The seconds within which equal requests on open connections count as concurrent."""
 
 
 @dataclass(eq=False)
@@ -47,7 +50,10 @@ class HttpRequest:
         sent: The send of its first segment.
         call: The index of the event that invoked the client's open call, or None if the sender is not a client.
         events: The indices of the sends and deliveries of its data.
-        attempt: Its number among the equal requests of that call, from 1.
+        answered: The index of the first delivery of its response.
+        closed: The index of the event at which either side closed the connection.
+        attempt: Its number among equal requests, from 1.  All before it had failed or were unanswered.
+        is_resent: Whether another attempt follows.
     """
 
     sent: TraceEvent
@@ -56,7 +62,9 @@ class HttpRequest:
     request: _Message = field(default_factory=_Message)
     response: _Message = field(default_factory=_Message)
     has_arrived: bool = False
-    is_answered: bool = False
+    answered: int | None = None
+    closed: float = inf
+    is_resent: bool = False
     attempt: int = 1
 
     @property
@@ -71,13 +79,13 @@ class HttpRequest:
 
     def describe(self) -> str:
         """Return a phrase about the sender: `sends web POST /pay -> 200 OK`."""
-        again = f" again (attempt {self.attempt} of one call)" if self.attempt > 1 else ""
+        again = f" again (attempt {self.attempt})" if self.attempt > 1 else ""
         text = f"sends {self.sent.detail['to']} {abbreviate(self.text, _WIDTH)}{again}"
         if not self.has_arrived:
             return f"{text}, which does not arrive"
         if not self.result:
             return f"{text}, and gets no response"
-        lost = "" if self.is_answered else " (the response does not arrive)"
+        lost = "" if self.answered is not None else " (the response does not arrive)"
         return f"{text} -> {abbreviate(self.result, _WIDTH)}{lost}"
 
 
@@ -86,13 +94,25 @@ def read_http_requests(events: Sequence[TraceEvent]) -> list[HttpRequest]:
     reader = _Reader()
     for event in events:
         reader.feed(event)
-    attempts: dict[tuple[int, str], int] = {}
+    latest: dict[tuple[object, ...], HttpRequest] = {}
     for request in reader.requests:
-        # Two requests that were cut may differ in the rest.
-        if request.call is not None and not request.request.is_cut:
-            key = request.call, request.text
-            request.attempt = attempts[key] = attempts.get(key, 0) + 1
+        if request.call is None and request.request.is_cut:  # the rest may differ
+            continue
+        # Outside a call, the same request to another host is a broadcast.
+        key = request.sent.host, request.call or request.sent.detail["to"], request.text
+        previous = latest.get(key)
+        if previous is not None and _has_failed(previous, request.sent):
+            previous.is_resent = True
+            request.attempt = previous.attempt + 1
+        latest[key] = request
     return reader.requests
+
+
+def _has_failed(request: HttpRequest, now: TraceEvent) -> bool:
+    """Return True if the sender has had an error or no response by the event `now`."""
+    if request.answered is not None and request.answered < now.index:
+        return request.result.startswith(("5", "408", "429"))
+    return request.closed < now.index or now.time - request.sent.time >= _SHORTEST_TIMEOUT
 
 
 class _Reader:
@@ -111,7 +131,8 @@ class _Reader:
             request, is_response = self._sends[event.cause]
             request.events.append(event.index)
             request.has_arrived = True
-            request.is_answered |= is_response
+            if is_response and request.answered is None:
+                request.answered = event.index
         elif event.kind == "send" and isinstance(segment, TracedSegment) and not isinstance(segment, ServerSegment):
             self._send(event, segment)
 
@@ -120,6 +141,8 @@ class _Reader:
         if segment.kind == "syn":
             self._ends[route] = self._ends[route[::-1]] = 0
             self._latest.pop(route, None)
+        if segment.kind in ("fin", "rst") and (last := self._latest.get(route) or self._latest.get(route[::-1])):
+            last.closed = min(last.closed, event.index)
         if segment.kind != "data":
             return
         is_new = segment.sequence >= self._ends.get(route, 0)  # otherwise TCP retransmits it

@@ -79,4 +79,4 @@ def list_role_changes(events: Sequence[TraceEvent], connections: Collection[Conn
 def _make_entry(event: TraceEvent, text: str, mark: Mark) -> Entry:
     host = event.host or ""
     row = StatementRow("event", event.time, short(host, NAME_WIDTH), "", short(text, TEXT_WIDTH), mark=mark)
-    return Entry(event.index, host, row, is_landmark=True)
+    return Entry(event.index, host, row)

@@ -11,16 +11,17 @@ from ...sim.recording.trace import TraceEvent
 from ..failures.statements import RowKind, StatementReport, StatementRow
 from ..formatting import clean, seconds, short
 from .connections import Connection, read_connections
-from .excerpt import TROUBLE, Entry, choose_rows
+from .excerpt import Entry, choose_rows
 from .exchanges import Exchange
 from .incidents import list_faults, list_role_changes
 from .peers import changes_role
-from .relevance import rate_entries
+from .routine import mark_routine
+from ..failures.story import Story
 from .suspensions import describe_suspension, measure_suspensions
 from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH
 from .waits import describe_wait, infer_waits
 
-__all__ = ["USUAL_ROWS", "build_statement_report"]
+__all__ = ["USUAL_ROWS", "build_statement_report", "list_entries"]
 
 USUAL_ROWS = 30
 """The default limit on the rows of a table."""
@@ -32,12 +33,14 @@ _LONG_SUSPENSION = 0.05
 """The seconds from which a suspension is shown even if no other statement ran meanwhile."""
 
 
-def build_statement_report(record: Record, limit: int | None = USUAL_ROWS) -> StatementReport | None:
-    """Return the statements in the trace of `record`, or None if no host sent one.  `limit` is the most rows, or None for all."""
+def build_statement_report(record: Record, limit: int | None = USUAL_ROWS, story: Story | None = None) -> StatementReport | None:
+    """Return the statements in the trace of `record`, or None if no host sent one.
+
+    A table of more than `limit` rows is reduced to those of `story`.  None shows all.
+    """
     events = record.trace or ()
     connections = read_connections(events)
-    infer_waits(connections, events)
-    entries = [entry for connection in connections for entry in _list_statements(connection, connections, events[-1].time)]
+    entries = _list_all(connections, events)
     notes = tuple(_list_undecoded(connections))[:_NOTES] + tuple(_list_shared(connections))[:_NOTES]
     if record.trace is None and record.statistics.servers:
         notes = (_DIFFERED,)
@@ -46,8 +49,19 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS) -> St
     entries += [*list_faults(record, connections), *list_role_changes(events, connections)]
     entries.sort(key=lambda entry: entry.position)
     servers = tuple(dict.fromkeys(entry.row.server for entry in entries if entry.row.server))
-    rate_entries(record, entries)
-    return StatementReport(servers, tuple(choose_rows(entries, limit)), notes)
+    mark_routine(entries, {})
+    return StatementReport(servers, tuple(choose_rows(entries, limit, story)), notes)
+
+
+def list_entries(events: Sequence[TraceEvent]) -> list[Entry]:
+    """Return the statements of a trace in order."""
+    return _list_all(read_connections(events), events)
+
+
+def _list_all(connections: Sequence[Connection], events: Sequence[TraceEvent]) -> list[Entry]:
+    infer_waits(connections, events)
+    entries = [entry for connection in connections for entry in _list_statements(connection, connections, events[-1].time)]
+    return sorted(entries, key=lambda entry: entry.position)
 
 
 def _list_undecoded(connections: Sequence[Connection]) -> Iterator[str]:
@@ -132,9 +146,10 @@ def _make_entry(
     result = short(result, 2 * _RESULT_WIDTH if kind == "wait" else _RESULT_WIDTH)
     row = StatementRow(kind, event.time, client, server, short(text, TEXT_WIDTH), result, process=exchange.process, overlaps=overlaps)
     waits_for_lock = exchange.wait is not None and exchange.wait.reason == "lock"
-    entry = Entry(event.index, connection.host, row, exchange, is_landmark=changes_role(exchange))
-    if waits_for_lock or overlaps or exchange.error or exchange.reply_lost or exchange.result is None:
-        entry.weight = TROUBLE
+    entry = Entry(event.index, connection.host, row, exchange, changes_role=changes_role(exchange))
+    is_unanswered = exchange.result is None or exchange.reply_lost
+    is_empty_wait = exchange.sleeps and exchange.result in (None, "nil")
+    entry.has_trouble = bool(waits_for_lock or overlaps or exchange.error or (is_unanswered and not is_empty_wait))
     return entry
 
 

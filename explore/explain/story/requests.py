@@ -1,0 +1,29 @@
+"""Propose rows for HTTP requests."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Hashable, Iterator
+
+from ....report.failures.story import StoryRow
+from .selection import ITEM, RARE, Candidate, Context
+
+__all__ = ["propose_requests"]
+
+
+def propose_requests(context: Context) -> Iterator[Candidate]:
+    """Yield a row for each request with its response.  Those that were sent more than once weigh most."""
+    calls = {call.invoked: call for call in context.record.history.operations}
+    counts = Counter(request.text for request in context.requests)
+    for request in context.requests:
+        sent = request.sent
+        call = None if request.call is None else calls.get(request.call)
+        is_related = bool(context.items.find_in(f"{request.text} {request.result}"))
+        if call is not None:
+            is_related |= call.completed in context.named or context.items.has_value(call.argument)
+        topics: dict[Hashable, float] = {("request", is_related): RARE if is_related else RARE / 2 / counts[request.text] ** 0.5}
+        if request.attempt > 1 or request.is_resent:
+            # Hosts that poll a dead peer also repeat their requests.
+            topics["resent", is_related, request.has_arrived] = ITEM * 4 if is_related else ITEM * 2 / request.attempt
+        stack = context.find_stack(sent.index)
+        yield Candidate(StoryRow(sent.time, sent.index, str(sent.host), "request", "", request.describe(), stack, (*request.events,)), topics)
