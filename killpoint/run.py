@@ -119,7 +119,7 @@ class Explanation:
         self.graph = graph
         self._record = record
         self.story = story or Story()
-        self.statements = build_statement_report(record) if limit == "auto" else build_statement_report(record, limit)
+        self.statements = build_statement_report(record, story=story) if limit == "auto" else build_statement_report(record, limit, story)
         for number, row in enumerate(self.story.rows, 1):
             for index in row.events:
                 if ("event", index) in graph:
@@ -381,7 +381,7 @@ class Run:
     @cached_property
     def statement_report(self) -> StatementReport | None:
         """The SQL statements and Redis commands that the servers received, or None.  A long run is reduced to an excerpt."""
-        return build_statement_report(self.record)
+        return build_statement_report(self.record, story=self._story)
 
     def explain(self, limit: int | Literal["auto"] | None = "auto") -> Explanation | None:
         """Build the story of the first violation.  This reruns the schedule a few times.

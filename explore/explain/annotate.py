@@ -10,7 +10,6 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from ...properties.history import Incident, Operation
-from ...report.failures.steps import has_few_delays
 from ...sim.base.frames import is_installed
 from ...sim.base.user_errors import AuthorError
 from ...sim.execution import describe_call
@@ -45,7 +44,7 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
     has_servers = any(
         hasattr(program, "wire_protocol") for group in (kind.hosts, kind.outsiders, kind.spares) for program in group.values()
     )
-    if not has_kills and hung is None and (record.trace is not None or not (has_choice or has_servers or has_few_delays(schedule))):
+    if not has_kills and hung is None and (record.trace is not None or not (has_choice or has_servers)):
         return record
     observer = _StackObserver(hung)
     with suppress(AuthorError), ignoring_breakpoints():

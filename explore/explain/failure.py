@@ -16,7 +16,6 @@ from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport, statement_report_lines
-from ...report.failures.steps import step_lines
 from ...report.failures.story import Story, fact_lines, story_lines
 from ...report.formatting import clean
 from ...report.text import failing_lines, output_lines, run_lines
@@ -68,7 +67,6 @@ class FailureReport(msgspec.Struct, frozen=True):
         if heading is not None:
             lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
         lines += story_lines(self.story)
-        lines += step_lines(record)
         lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report) + graph_lines(self.graph_check)
         if record.failure is not None:
             lines += output_lines(record)
@@ -110,15 +108,16 @@ def explain_failure(
             return None
 
     shown = attempt("the details of its run", lambda: annotate_run(record, scenario)) or record
+    story = attempt("the story", lambda: build_story(shown, scenario, stop))
     return FailureReport(
         shown,
         ext4=attempt("the check under ext4", lambda: check_on_ext4(record, scenario, limit_trials())),
         crash_report=attempt("the files after the crash", lambda: explain_crashes(record, scenario, limit_trials())),
         race_report=attempt("the interleaving", lambda: explain_races(record, scenario, stop)),
-        statement_report=attempt("the statements", lambda: build_statement_report(shown)),
+        statement_report=attempt("the statements", lambda: build_statement_report(shown, story=story)),
         graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
-        story=attempt("the story", lambda: build_story(shown, scenario, stop)),
+        story=story,
         warnings=tuple(warnings),
     )
 

@@ -27,7 +27,6 @@ from ...sim.schedule import Call
 from ..failures.race_html import race_report_html
 from ..failures.races import RaceReport
 from ..failures.statements import statement_report_html
-from ..failures.steps import step_lines
 from ..failures.story import Story
 from ..failures.story_html import story_html
 from ..formatting import clean, event_text, format_action_time, seconds
@@ -89,8 +88,8 @@ def spacetime_html(
     heading = clean(title or _title(record), 200)
     data = table(msgspec.structs.replace(record, ended=ended), events, layout, flights)
     items, decisive = evidence_items(record, events)
-    statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS)
-    notes = "\n".join(map(escape_html, [*step_lines(record), *remarks]))
+    statements = build_statement_report(msgspec.structs.replace(record, trace=tuple(events)), _STATEMENT_ROWS, story)
+    notes = "\n".join(map(escape_html, remarks))
     reports = story_html(story, ended)
     reports += (f"<pre>{notes}</pre>" if notes else "") + statement_report_html(statements) + race_report_html(races)
     side = f"{_summary_html(record, heading, items, decisive)}{_PANEL}{_filters(message_types(flights), layout, events)}"

@@ -23,4 +23,13 @@ from .labels import label_server_traffic
 from .routine import mark_routine
 from .table import build_statement_report, list_entries
 
-__all__ = ["Entry", "HttpRequest", "build_statement_report", "follow_value", "label_server_traffic", "list_entries", "mark_routine", "read_http_requests"]
+__all__ = [
+    "Entry",
+    "HttpRequest",
+    "build_statement_report",
+    "follow_value",
+    "label_server_traffic",
+    "list_entries",
+    "mark_routine",
+    "read_http_requests",
+]

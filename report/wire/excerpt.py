@@ -62,7 +62,7 @@ class Entry:
 def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None) -> list[StatementRow]:
     """Return all rows if there are at most `limit`.  Otherwise return those of `story`, and a row that counts each stretch of others.
 
-    Without a story, the last rows that are not routine are shown.  `entries` must be in order.
+    Without a story, the last faults and busy statements are shown.  `entries` must be in order.
     """
     told = _find_told(entries, story or Story())
     if limit is None or len(entries) <= limit:
@@ -72,7 +72,9 @@ def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None
         exchanges = {entry.exchange for entry in told} - {None}
         chosen = {entry for entry in entries if entry in told or entry.exchange in exchanges}
     else:
-        chosen = set([entry for entry in reversed(entries) if not entry.routine][:limit])
+        busy = [entry for entry in reversed(entries) if not entry.routine]
+        faults = [entry for entry in busy if entry.exchange is None or entry.changes_role][: limit // 3]
+        chosen = set([*dict.fromkeys(faults + busy)][:limit])
     rows: list[StatementRow] = []
     for shown, group in groupby(entries, key=chosen.__contains__):
         stretch = list(group)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 import re
-from math import inf
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from math import inf
 from urllib.parse import unquote
 
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent

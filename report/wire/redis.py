@@ -216,12 +216,20 @@ def _describe_command(words: Sequence[bytes]) -> Exchange:
     if len(words) > _SHOWN_WORDS + 1:
         shown.append(f"\u2026 {len(words) - _SHOWN_WORDS - 1:,} more")
     exchange = Exchange(name.decode() if _NAME.fullmatch(name) else "command", abbreviate(" ".join([format_word(name), *shown])))
-    exchange.brief = abbreviate(" ".join(abbreviate(word, _BRIEF_WORD) for word in [format_word(name), *shown]), BRIEF_WIDTH)
+    exchange.brief = abbreviate(" ".join(_shorten_word(word) for word in [format_word(name), *shown]), BRIEF_WIDTH)
     exchange.content = extract_content(words)
     exchange.keys = _find_keys(name, shown)
     exchange.setup = name in _SETUP or command in _OPTIONAL_SETUP
     exchange.sleeps = name in _BLOCKING or command == b"DEBUG SLEEP"
     return exchange
+
+
+def _shorten_word(word: str) -> str:
+    """Shorten an argument for a table.  Of a message in an envelope, the start of its body is kept."""
+    _, marker, body = word.partition("base64:")
+    if marker and len(word) > _BRIEF_WORD:
+        return f"'\u2026 {marker}{body[: _BRIEF_WORD // 2]} \u2026'"
+    return abbreviate(word, _BRIEF_WORD)
 
 
 def _record_reply(pending: _Pending, value: RespValue) -> None:

@@ -9,6 +9,7 @@ from ...properties.workloads.findings import join_with_and
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ..failures.statements import RowKind, StatementReport, StatementRow
+from ..failures.story import Story
 from ..formatting import clean, seconds, short
 from .connections import Connection, read_connections
 from .excerpt import Entry, choose_rows
@@ -16,7 +17,6 @@ from .exchanges import Exchange
 from .incidents import list_faults, list_role_changes
 from .peers import changes_role
 from .routine import mark_routine
-from ..failures.story import Story
 from .suspensions import describe_suspension, measure_suspensions
 from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH
 from .waits import describe_wait, infer_waits

@@ -209,17 +209,17 @@ def test_damaged_streams_give_bounded_printable_text():
             assert all(0 < len(label) < 2100 for label in wire.labels())
 
 
-def test_a_long_table_keeps_the_rows_around_a_fault_and_drops_polling():
+def test_a_long_table_without_a_story_keeps_its_faults_and_its_end_and_drops_polling():
     wire = Wire("redis")
     for number in range(100):
         wire.ask("a", command("INCR", "n"), b":%d\r\n" % number)
         if number == 20:
             wire.emit("pause", "a")
+        if number == 95:
             for _ in range(50):
                 wire.ask("b", command("GET", "flag"), b"_\r\n")
     rows = wire.rows(12)
-    assert ("a", "INCR n", "20") in rows
-    assert ("a", "INCR n", "21") in rows
+    assert ("a", "is paused", "") in rows
     assert ("", "... 49 idle rows not shown", "") in rows
     assert rows[-1] == ("a", "INCR n", "99")
     assert sum(bool(client) for client, _, _ in rows) == 12
@@ -242,8 +242,9 @@ def test_an_empty_read_of_the_violations_key_is_not_taken_for_a_poll():
     wire = Wire("redis")
     for seat in [*range(10, 50), 17, *range(50, 90)]:
         wire.ask("web", command("GET", f"seat:{seat}"), b"_\r\n")
+    wire.values = (17,)
     wire.fail("seat 17 is sold twice", "c1", None, len(wire.events))
-    assert [text for _, text, _ in wire.rows(10) if text.startswith("GET")] == ["GET seat:10", "GET seat:17", "GET seat:17"]
+    assert [text for _, text, _ in wire.rows(10) if text.startswith("GET")] == ["GET seat:17", "GET seat:17"]
 
 
 def test_idle_transactions_and_heartbeats_make_room_for_the_statements_on_the_table_that_was_read():
@@ -259,7 +260,8 @@ def test_idle_transactions_and_heartbeats_make_room_for_the_statements_on_the_ta
     wire.ask("c1", "SELECT * FROM mails", done("SELECT 0", b"I"))
     wire.fail("an acknowledged item is lost", "c1", (), since)
     verbs = [text.split()[0] for client, text, _ in wire.rows(30) if client]
-    assert verbs == ["BEGIN", "SELECT", "COMMIT", "UPDATE", "DELETE", "UPDATE", "SELECT"]
+    assert verbs[-2:] == ["DELETE", "SELECT"]
+    assert len(verbs) <= 4
 
 
 def test_writes_whose_result_is_zero_are_not_polls():

@@ -3,7 +3,11 @@
 import struct
 from types import SimpleNamespace
 
+from killpoint.explore.explain.story.items import Items
+from killpoint.explore.explain.story.selection import Context, select_rows
+from killpoint.explore.explain.story.statements import propose_statements
 from killpoint.properties.verdict import Evidence, Status, Verdict
+from killpoint.report.failures.story import Story
 from killpoint.report.wire import build_statement_report, label_server_traffic
 from killpoint.sim.recording.trace import ServerSegment, TraceEvent
 
@@ -40,7 +44,7 @@ class Wire:
         self.kinds, self.process = kinds, None
         self.protocol, self.piece, self.now = protocol, piece, 0.0
         self.events, self.offsets = [], {}
-        self.failure = self.history = None
+        self.failure, self.history, self.values = None, SimpleNamespace(operations=[]), ()
 
     def emit(self, kind, host, cause=None, **detail):
         self.events.append(TraceEvent(len(self.events), self.now, kind, host, cause, detail))
@@ -85,7 +89,12 @@ class Wire:
         self.history = SimpleNamespace(operations=[operation])
 
     def report(self, limit=None):
-        return build_statement_report(SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=()), limit)
+        record = SimpleNamespace(trace=self.events, failure=self.failure, history=self.history, strikes=())
+        if self.failure is None:
+            return build_statement_report(record, limit)
+        named = frozenset(call.completed for call in self.history.operations)
+        context = Context(record, self.events, named, Items(self.values), None)
+        return build_statement_report(record, limit, Story(tuple(select_rows(list(propose_statements(context)), limit))))
 
     def rows(self, limit=None):
         return [(row.client, row.text, row.result) for row in self.report(limit).rows]

@@ -16,7 +16,10 @@ from ..changes.recorder import ChangeRecorder, Recording, record_changes
 from .amnesia import find_amnesia
 from .events import propose_calls, propose_events, propose_faults, propose_messages
 from .items import find_items, follow_items
+from .processes import propose_process_steps
+from .requests import propose_requests
 from .selection import Candidate, Context, select_rows
+from .statements import propose_statements
 from .steps import propose_steps
 
 __all__ = ["build_story"]
@@ -27,6 +30,9 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
     propose_events,
     propose_messages,
     propose_steps,
+    propose_statements,
+    propose_requests,
+    propose_process_steps,
 )
 
 _EVENTS = 8_000

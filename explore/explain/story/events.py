@@ -117,7 +117,7 @@ def propose_events(context: Context) -> Iterator[Candidate]:
 
 def propose_messages(context: Context) -> Iterator[Candidate]:
     """Yield the messages that were late, duplicated or lost, and the rare ones that no step shows."""
-    recorded = _find_recorded(context)
+    recorded = _find_recorded(context) | {index for request in context.requests for index in request.events}
     counts = Counter(flight.type for flight in context.flights)
     for flight in context.flights:
         if flight.end is None or (flight.routine and not flight.irregular):

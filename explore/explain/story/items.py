@@ -79,7 +79,8 @@ def find_items(record: Record) -> Items:
         return Items()
     operations = {operation.id: operation for operation in record.history.operations}
     passed = Counter(item for operation in operations.values() for item in _list_scalars(operation.argument))
-    named = [item for item in passed if _count_words(item, failure.reason)]
+    reason = re.sub(r"\b\d+ of \d+\b", "", failure.reason)  # counts are not items
+    named = [item for item in passed if _count_words(item, reason)]
     found = list(named)
     for number in reversed(failure.evidence.operations):
         if number in operations:

@@ -35,7 +35,9 @@ def propose_process_steps(context: Context) -> Iterator[Candidate]:
     all_series = list(_group(context, steps, delays))
     counts = Counter(map(_find_shape, all_series))
     interrupted = _find_interrupted(context, all_series)
-    calls = [call for call in context.record.history.operations if call.completed in context.named or context.items.has_value(call.argument)]
+    calls = [
+        call for call in context.record.history.operations if call.completed in context.named or context.items.has_value(call.argument)
+    ]
     for series in all_series:
         first = series[0]
         effect = max(map(_rate_effect, series))
@@ -73,7 +75,7 @@ def _find_shape(series: _Series) -> Hashable:
 def _rate_effect(step: TraceEvent) -> float:
     """Return a factor for how much a step can affect other processes."""
     call, path = step.detail["operation"], str(step.detail["path"])
-    if path.startswith(("/tmp/", "/dev/", "/proc/")):  # noqa: S108
+    if path.startswith(("/tmp/", "/var/tmp/", "/dev/", "/proc/")):  # noqa: S108
         return 0.2 if step.kind == "disk" else 0.05
     if step.kind == "disk" or call in ("signal", "exit"):
         return 1.0
@@ -116,4 +118,5 @@ def _describe(series: _Series) -> str:
             count = len(list(repeats))
             verbs.append(step_text(call, "") + (f" {count} times" if count > 1 and call in _LIFE else ""))
         parts.append(f"{short(join_with_and(verbs), 100)} {path}".rstrip())
-    return f"{process_name(number)} {'; '.join(parts)}"
+    pid = f" (pid {series[0].detail['process']})" if number else ""
+    return f"{process_name(number)}{pid} {'; '.join(parts)}"

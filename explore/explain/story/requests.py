@@ -26,4 +26,6 @@ def propose_requests(context: Context) -> Iterator[Candidate]:
             # Hosts that poll a dead peer also repeat their requests.
             topics["resent", is_related, request.has_arrived] = ITEM * 4 if is_related else ITEM * 2 / request.attempt
         stack = context.find_stack(sent.index)
-        yield Candidate(StoryRow(sent.time, sent.index, str(sent.host), "request", "", request.describe(), stack, (*request.events,)), topics)
+        yield Candidate(
+            StoryRow(sent.time, sent.index, str(sent.host), "request", "", request.describe(), stack, (*request.events,)), topics
+        )

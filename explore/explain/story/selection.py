@@ -9,11 +9,14 @@ from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
 
-from ....report.failures.story import StoryRow
+from ....report.failures.story import SourceLine, StoryRow
 from ....report.messages import Arrow, arrows
+from ....report.wire import HttpRequest, read_http_requests
+from ....sim.base.frames import is_installed
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
 from ..changes import Change, Recording
+from ..changes.recorder import Output
 from .items import Items
 
 __all__ = ["ESSENTIAL", "FAULT", "ITEM", "RARE", "Candidate", "Context", "select_rows"]
@@ -54,6 +57,25 @@ class Context:
     def clients(self) -> frozenset[str | None]:
         """The hosts that make calls."""
         return frozenset(event.host for event in self.trace if event.kind == "invoke")
+
+    @cached_property
+    def requests(self) -> list[HttpRequest]:
+        """The HTTP requests of the trace."""
+        return read_http_requests(self.trace)
+
+    @cached_property
+    def first_action(self) -> int:
+        """The index of the first fault or call, or 0."""
+        return next((event.index for event in self.trace if event.kind in ("strike", "invoke")), 0)
+
+    @cached_property
+    def _stacks(self) -> dict[int, tuple[SourceLine, ...]]:
+        effects = self.recording.effects if self.recording else ()
+        return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output)}
+
+    def find_stack(self, index: int) -> tuple[SourceLine, ...]:
+        """Return the user's own frames that caused an event, if they were recorded."""
+        return tuple(line for line in self._stacks.get(index, ()) if not is_installed(line.file))
 
 
 def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[StoryRow]:
