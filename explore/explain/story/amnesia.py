@@ -13,6 +13,7 @@ from ....report.formatting import seconds
 from ....sim.record import Record
 from ....sim.recording.trace import TraceEvent
 from ....sim.scenario import Scenario
+from ....sim.world import World
 from ..changes.places import Place
 from ..changes.recorder import Change, ChangeRecorder, Recording
 from ..changes.snapshots import MISSING, format_snapshot, is_opaque, list_leaves
@@ -29,6 +30,8 @@ class Forgotten(NamedTuple):
     written: Change
     restart: TraceEvent
     reset: Change
+    recovered: int
+    """The event at which the recovery is over."""
 
     def describe(self) -> str:
         """State the result of the trial."""
@@ -49,6 +52,14 @@ class _Restorer(ChangeRecorder):
         self._forgotten = forgotten
         self._names = {change.stack[0].function for change in (forgotten.written, forgotten.reset)}
         self._value: object = MISSING
+        self._place: Place | None = None
+
+    def event(self, _world: World, event: TraceEvent) -> None:
+        # The rest of the recovery may assign the same wrong value again, which was not a change in the failing run.
+        if event.index > self._forgotten.recovered or event.time > self._forgotten.restart.time + _RECOVERY:
+            self._place = None
+        if self._place is not None:
+            self._place.assign(self._value)
 
     def watches(self, code: CodeType) -> bool:
         return code.co_name in self._names
@@ -60,6 +71,7 @@ class _Restorer(ChangeRecorder):
             with suppress(AttributeError, TypeError):  # the attribute is read-only
                 place.assign(self._value)
                 self.restored = True
+                self._place = place if place.kind in ("attribute", "cell") else None
 
 
 def _identify(change: Change) -> tuple[object, ...]:
@@ -95,7 +107,7 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
         for variable, reset in resets.items():
             written = before.get(variable)
             if written is not None and written.new != reset.new and _is_state(written):
-                yield Forgotten(written, restart, reset)
+                yield Forgotten(written, restart, reset, busy.index)
 
 
 def _is_state(change: Change) -> bool:
