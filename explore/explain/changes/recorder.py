@@ -36,7 +36,8 @@ __all__ = ["MAX_WORK", "Change", "ChangeRecorder", "Decision", "Effect", "Output
 MAX_WORK = 1_000_000
 """The default limit of a recording.  Copying one value is one unit, and takes about a microsecond."""
 _LINE_WORK, _VARIABLE_WORK, _FRAME_WORK, _PARSING_WORK = 2, 5, 2, 8
-_PACKAGES_SHARE = 0.7
+_OPENING_SHARE, _SHORTEST_ENDING = 0.4, 100
+_PACKAGES_SHARE = 0.9
 """The share of the limit after which new calls of installed packages are not traced, so that the user's own code still is."""
 _REPEATS = 3
 """How often a host's decision is recorded between two of the `_MILESTONES`."""
@@ -101,6 +102,7 @@ class Recording:
         work: The cost, in the units of `MAX_WORK`.
         stopped_at: The virtual time at which the limit was reached, or None.
         packages_until: The virtual time until which installed packages were recorded.
+        gap: The events in the middle of the run that were skipped.
     """
 
     record: Record
@@ -109,6 +111,7 @@ class Recording:
     work: int = 0
     stopped_at: float | None = None
     packages_until: float = math.inf
+    gap: range = range(0)
 
     @property
     def changes(self) -> list[Change]:
@@ -136,9 +139,14 @@ class _Call:
 
 
 class ChangeRecorder(Observer):
-    """Records one run from the event `since` on, until it has done `limit` units of work."""
+    """Records one run from the event `since` on, until it has done `limit` units of work.
 
-    def __init__(self, since: int = 0, limit: int = MAX_WORK, *, decisions: bool = True) -> None:
+    If the limit would not last until the event `reach`, events in the middle of the run are skipped.
+    """
+
+    def __init__(self, since: int = 0, limit: int = MAX_WORK, *, decisions: bool = True, reach: int = 0) -> None:
+        self._reach = reach
+        self._gap = range(0)
         self._decisions = decisions
         self._since = since
         self._limit = limit
@@ -177,7 +185,7 @@ class ChangeRecorder(Observer):
             return None
         if self._error is not None:
             raise self._error
-        return Recording(record, self._effects, self._decided, self._copier.work, self._stopped_at, self._packages_until)
+        return Recording(record, self._effects, self._decided, self._copier.work, self._stopped_at, self._packages_until, self._gap)
 
     def begin(self, world: World) -> None:
         """Start recording."""
@@ -189,11 +197,21 @@ class ChangeRecorder(Observer):
 
     def event(self, world: World, event: TraceEvent) -> None:
         """Record the stack of a send, a disk operation or an observation."""
+        if self._reach and self._copier.work > _OPENING_SHARE * self._limit:
+            self._skip_ahead(event.index)
         if event.kind in _MILESTONES:
             self._recent.clear()
         elif event.kind in _OUTPUTS and self._is_recording() and self._world.running.name == event.host:
             data = world.event_log.written if event.kind == "disk" else b""
             self._effects.append(Output(*self._locate(sys._getframe(1)), event, bytes(data[:TRACED_BYTES])))
+
+    def _skip_ahead(self, index: int) -> None:
+        """Continue at the event from which the rest of the limit should last, at the rate so far."""
+        affordable = max(index - self._since, _SHORTEST_ENDING)
+        start, self._reach = self._reach - affordable, 0
+        if start > index:
+            self._gap, self._since = range(index, start), start
+            self._calls.clear()
 
     def watches(self, code: CodeType) -> bool:
         """Return True to trace a function of the program.  Comprehensions and lambdas belong to the statement around them."""
@@ -358,12 +376,12 @@ class ChangeRecorder(Observer):
         return world.now, world.event_log.index, world.running.name, world.running.incarnation, task, tuple(stack)
 
 
-def record_changes(record: Record, scenario: type[Scenario], *, since: int = 0, limit: int = MAX_WORK) -> Recording | None:
+def record_changes(record: Record, scenario: type[Scenario], *, since: int = 0, limit: int = MAX_WORK, reach: int = 0) -> Recording | None:
     """Repeat a run and record it from the event `since` on.  Return None if that was not the identical run.
 
     Cost: one traced run, and at most `limit` units of work.
     """
-    recording = ChangeRecorder(since, limit).run(record.schedule, scenario)
+    recording = ChangeRecorder(since, limit, reach=reach).run(record.schedule, scenario)
     if recording is None or recording.record.digest != record.digest:
         return None
     return recording

@@ -106,7 +106,9 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
         before = {change.variable: change for change in changes[restart.host, after[0].incarnation - 1]} if after else {}
         for variable, reset in resets.items():
             written = before.get(variable)
-            if written is not None and written.new != reset.new and _is_state(written):
+            if written is None or (written.index <= recording.gap.start < restart.index):  # a later write may be missing
+                continue
+            if written.new != reset.new and _is_state(written):
                 yield Forgotten(written, restart, reset, busy.index)
 
 

@@ -36,14 +36,18 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
 )
 
 _EVENTS = 8_000
-"""The most events in all traced runs together."""
+"""The number of traced events beyond which no further run starts."""
+_LONGEST = 12_000
+"""The most events of a run that is traced at all."""
 _WINDOW = 4_000
 """How many events before the violation are recorded."""
 _WORK = 600_000
+_WORK_PER_EVENT = 200
+"""The work of the hosts' code that costs a trial as much as one event."""
 _TRIALS = 8
 
 _DIFFERED = "Only events are shown, because a second run of the schedule, which recorded its variables, differed."
-_TOO_LONG = f"Only events are shown, because the run has more than {_EVENTS:,} of them; run `killpoint shrink` first."
+_TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
 _STOPPED = "Only events are shown, because the explanation was stopped early."
 _NO_TRACE = "There is no story, because a second run of the schedule differed."
 _NOT_FOLLOWED = "The violation's values are not followed, because they could not be distinguished from other small integers."
@@ -62,11 +66,11 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     length = len(record.trace) if record.trace else record.statistics.events
     since = max(max(named, default=length) - _WINDOW, 0)
     recording = None
-    if length > _EVENTS:
+    if length > _LONGEST:
         notes.append(_TOO_LONG)
     elif stop():
         notes.append(_STOPPED)
-    elif (recording := record_changes(record, scenario, since=since, limit=_WORK)) is None:
+    elif (recording := record_changes(record, scenario, since=since, limit=_WORK, reach=max(named, default=length))) is None:
         notes.append(_DIFFERED)
     if record.trace is None:
         record = recording.record if recording else _add_trace(record, scenario)
@@ -112,11 +116,15 @@ def _run_trials(
         return []
     if since:
         notes.append(f"Variables were not recorded before {seconds(recording.effects[0].time)}, because the run is long.")
+    if skipped := [event.time for event in context.trace if event.index in recording.gap]:
+        notes.append(f"Variables were not recorded from {seconds(skipped[0])} to {seconds(skipped[-1])}, because the run is long.")
     if recording.stopped_at is not None:
         notes.append(f"Variables were not recorded after {seconds(recording.stopped_at)}, because the hosts run too much code.")
     elif recording.packages_until < context.trace[-1].time:
         notes.append(f"Installed packages were not recorded after {seconds(recording.packages_until)}, because they run too much code.")
-    runs = min(_EVENTS // len(context.record.trace or ()) - 1, _TRIALS)
+    cost = max(len(context.record.trace or ()), recording.work // _WORK_PER_EVENT)
+    runs = min(_EVENTS // cost - 1, _TRIALS)
+    since = max(since, recording.gap.stop)
     can_repeat = runs > 0 and recording.stopped_at is None and not stop()
     if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None):
         notes.append(_NOT_FOLLOWED)

@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Hashable, Mapping
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Mapping, Sequence
 from typing import NamedTuple
 
 from ....report.formatting import event_text, short, value_text
 from ....report.segments import is_bare, segment_of
 from ....sim.base.frames import is_installed
-from ....sim.recording.trace import ServerSegment
+from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
 from .events import describe_message
@@ -63,16 +63,35 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
         details.append(Detail(effect, kind, topic, 0.0))
     counts = Counter(detail.topic for detail in details)
     moved: Counter[Hashable] = Counter()
+    unsynced = _find_unsynced(context.trace)
     for place, detail in enumerate(details):
         effect = detail.effect
         if isinstance(effect, Output) and effect.stack and effect.index in context.named:
             details[place] = detail._replace(kind="event", topic="violation", weight=ESSENTIAL)
         elif effect is context.forgotten:
             details[place] = detail._replace(kind="change", topic="forgotten", weight=FAULT)
+        elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
+            details[place] = detail._replace(kind="unsynced", topic="unsynced", weight=2 * ITEM)
         elif detail.kind:
             count = recording.decided[effect.key] if isinstance(effect, Decision) else counts[detail.topic]
             details[place] = _weigh(detail, count, context.items.moves.get(place, {}), moved, context)
     return details
+
+
+def _find_unsynced(trace: Sequence[TraceEvent]) -> set[int]:
+    """Return the first and the last write to each file that had no sync before a power loss."""
+    pending: defaultdict[str | None, dict[object, list[int]]] = defaultdict(dict)
+    found: set[int] = set()
+    for event in trace:
+        if event.kind == "power-loss":
+            for writes in pending.pop(event.host, {}).values():
+                found.update((writes[0], writes[-1]))
+        elif event.kind == "disk" and "failed" not in event.detail:
+            if event.detail["operation"] == "fsync":
+                pending[event.host].pop(event.detail["path"], None)
+            elif event.detail["operation"] in ("write", "append") and event.detail["size"]:
+                pending[event.host].setdefault(event.detail["path"], []).append(event.index)
+    return found
 
 
 def _weigh(detail: Detail, count: int, moves: Mapping[int | str, int], moved: Counter[Hashable], context: Context) -> Detail:
@@ -110,7 +129,7 @@ def _rate_decision(decision: Decision) -> float:
             return 1.5
         return 2.2 if is_collection else 1.0
     if statement.returns:
-        return 1.6 if statement.operands else 0.35
+        return 1.6 if statement.operands and not decision.stack[0].function.endswith("__") else 0.35
     return 1.0 if statement.compares else 0.35
 
 
@@ -191,7 +210,8 @@ def _describe_decision(decision: Decision) -> str:
 
 def _describe_operand(name: str, value: object) -> str:
     """Return `name=value`, only the length of a long sequence, or "" if the value does not fit."""
-    if value == MISSING or _is_plumbing(value):
+    is_constant = name.rpartition(".")[2].isupper() and not isinstance(value, int | float)
+    if is_constant or value == MISSING or _is_plumbing(value):
         return ""
     text = format_snapshot(value)
     if len(text) <= _LONGEST_OPERAND:

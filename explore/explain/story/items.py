@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ....report.formatting import value_text
 from ....report.segments import segment_of
 from ....sim.record import Record
-from ....sim.scenario import Scenario
+from ....sim.scenario import Scenario, Unique
 from ....sim.schedule import Call
 from ..changes.places import Layouts
 from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
@@ -111,15 +111,19 @@ def follow_items(items: Items, recording: Recording, scenario: type[Scenario], r
 
 
 def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
-    """Add an offset to every argument with the same name as one of these values.  Return None if the run takes another course."""
+    """Add an offset to the arguments that are `unique` or named `value`.  Return None if the run takes another course."""
     actions = list(record.schedule.actions)
     calls = {place: action for place, action in enumerate(actions) if isinstance(action, Call)}
-    names = {name for call in calls.values() for name, value in call.arguments.items() if type(value) is int and value in small}
-    if not names:
-        return None
+    operations = scenario.mutant(record.schedule.mutant).fitted(record.schedule.settings).operations()
+    changed = set()
     for place, call in calls.items():
-        large = {name: value + _OFFSET for name, value in call.arguments.items() if name in names and type(value) is int}
-        actions[place] = replace(call, arguments={**call.arguments, **large})
+        # Another argument may be a size or a count, which would make the run endless.
+        names = {"value", *(name for name, drawn in operations[call.operation].arguments.items() if isinstance(drawn, Unique))}
+        values = {name: value for name, value in call.arguments.items() if name in names and type(value) is int}
+        actions[place] = replace(call, arguments={**call.arguments, **{name: value + _OFFSET for name, value in values.items()}})
+        changed.update(values.values())
+    if changed.isdisjoint(small):
+        return None
     marked = recorder.run(record.schedule.replace(actions=tuple(actions)), scenario)
     if marked is None or _outline(marked.record) != _outline(record):
         return None

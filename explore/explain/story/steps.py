@@ -26,8 +26,10 @@ _DISK_WAIT = 0.02
 """The longest wait for the disk within one step, in virtual seconds."""
 _BACKGROUND = 0.3
 """The factor for steps of clients, and for steps before the first fault or call."""
+_BYSTANDER = 0.7
+"""The factor for the other hosts, if the evidence has events of some servers."""
 _TRIGGERS = {"start": "at its start", "restart": "at its restart", "resume": "on resuming"}
-_KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "change", "metadata": "file"}
+_KINDS = {"loss": "change", "time": "change", "result": "decision", "report": "change", "metadata": "file", "unsynced": "file"}
 
 
 @dataclass
@@ -47,6 +49,7 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
     flights.update({trace[flight.end].index: flight for flight in context.flights if flight.end is not None})
     first_action = next((event.index for event in trace if event.kind in ("strike", "invoke")), 0)
     answer = _find_answer(trace)
+    suspects = {event.host for event in trace if event.index in context.named} - context.clients - {None}
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
     for step in _group_steps(context, weigh_effects(context, context.recording)):
         shown = _choose_details(step.details)
@@ -56,9 +59,13 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
         factor = 0.8 + 0.2 * row.index / trace[-1].index
         if row.index < first_action or (has_servers and row.host in context.clients):
             factor *= _BACKGROUND
+        if suspects and row.host not in suspects:
+            factor *= _BYSTANDER
         topics = {detail.topic: detail.weight * factor for detail in shown}
         if answer in row.events:
             topics["answer"] = 2 * ITEM
+        if row.host in suspects and trace[-1].time - row.time <= _INSTANT:
+            topics["ending"] = 2 * ITEM
         if step.trigger is not None and step.trigger.kind == "restart":
             topics["recovery"] = ITEM
         if step.trigger is not None and step.trigger.index in flights and flights[step.trigger.index].irregular:
