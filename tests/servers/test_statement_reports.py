@@ -92,8 +92,9 @@ def test_the_report_of_a_saved_failure_shows_redis_commands(tmp_path, monkeypatc
     monkeypatch.setenv("KILLPOINT_SHRINKING", "0")
     shrinker = Shrinker(RedisTickets, run(TWO_CALLS, RedisTickets))
     text = "\n".join(shrink_and_save(RedisTickets, shrinker, folder=tmp_path, name="tickets").lines())
-    assert text.count("-> nil") == 4
-    assert text.count("SET n 1") == text.count("blocks for") == 2
+    table = text.partition("Statements on")[2]
+    assert table.count("-> nil") == 4
+    assert table.count("SET n 1") == table.count("blocks for") == 2
     assert "for a lock" not in text
     assert "HELLO" not in text
 

@@ -6,6 +6,7 @@ import dis
 import inspect
 import linecache
 import math
+import re
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
@@ -37,6 +38,8 @@ MAX_WORK = 1_000_000
 """The default limit of a recording.  Copying one value is one unit, and takes about a microsecond."""
 _LINE_WORK, _VARIABLE_WORK, _FRAME_WORK, _PARSING_WORK = 2, 5, 2, 8
 _OPENING_SHARE, _SHORTEST_ENDING = 0.4, 100
+_DRIVERS = re.compile(r"-packages/(?:redis|valkey|psycopg2?|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3)/")
+"""The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
 _PACKAGES_SHARE = 0.9
 """The share of the limit after which new calls of installed packages are not traced, so that the user's own code still is."""
 _REPEATS = 3
@@ -215,6 +218,8 @@ class ChangeRecorder(Observer):
 
     def watches(self, code: CodeType) -> bool:
         """Return True to trace a function of the program.  Comprehensions and lambdas belong to the statement around them."""
+        if _DRIVERS.search(code.co_filename) and is_installed(code.co_filename):
+            return False
         if code.co_flags & inspect.CO_OPTIMIZED:
             return not code.co_name.startswith("<")
         return code.co_name == "<module>" and not is_installed(code.co_filename)

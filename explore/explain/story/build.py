@@ -50,7 +50,7 @@ _DIFFERED = "Only events are shown, because a second run of the schedule, which 
 _TOO_LONG = f"Only events are shown, because the run has more than {_LONGEST:,} of them; run `killpoint shrink` first."
 _STOPPED = "Only events are shown, because the explanation was stopped early."
 _NO_TRACE = "There is no story, because a second run of the schedule differed."
-_NOT_FOLLOWED = "The violation's values are not followed, because they could not be distinguished from other small integers."
+_NOT_FOLLOWED = "The violation's values are not followed in variables, because they look like other small integers."
 
 
 def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: int | None = 25) -> Story:

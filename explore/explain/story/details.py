@@ -53,11 +53,14 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     last = context.trace[-1]
     types = {context.trace[flight.start].index: flight.type for flight in context.flights}
     roles: dict[tuple[str, int], object] = {}
+    requests = {(request.sent.host, index) for request in context.requests for index in request.events}  # they have their own rows
     details = []
     for effect in recording.effects:
         if effect.index >= last.index and last.kind in ("complete", "crash"):
             break
         kind = _classify(effect, roles) if effect.stack else ""
+        if kind == "message" and (effect.host, effect.index) in requests:
+            kind = ""
         subject = types.get(effect.index) if kind == "message" else getattr(effect, "name", None)
         topic = effect.key if isinstance(effect, Decision) else (kind, effect.stack[:3], subject)
         details.append(Detail(effect, kind, topic, 0.0))

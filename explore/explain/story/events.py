@@ -9,7 +9,7 @@ from ....properties.history import render
 from ....report.failures.story import StoryRow
 from ....report.formatting import call_text, event_text, kept_text, seconds, short, value_text
 from ....report.segments import is_bare, label_segment, segment_of
-from ....report.text import action_text
+from ....report.text import action_text, sites_text
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Output
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
@@ -22,6 +22,8 @@ _ENDS = {"kill": "restart", "power-loss": "restart", "pause": "resume"}
 def describe_message(event: TraceEvent) -> str:
     """Return the content of a send, a delivery or a drop."""
     segment = segment_of(event.detail)
+    if isinstance(segment, ServerSegment) and segment.data:
+        return "request" if segment.to_server else "reply"
     return short(value_text(event.detail.get("body")) if segment is None else label_segment(segment).text, 80)
 
 
@@ -43,6 +45,8 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
         parts = [what, *(kept_text(effect.detail) for effect in effects if effect.kind == "power-loss")]
         if not strike.losses:
             parts.append(short(strike.detail, 100))
+        if strike.fault == "kill-child":
+            parts += map(sites_text, strike.sites.values())
         end = _find_end(effects[0], ends) if effects else None
         parts.append(when if end is None else f"{end.kind}s at {seconds(end.time)}")
         events = strike.index, *(effect.index for effect in effects), *([end.index] if end else [])

@@ -47,7 +47,6 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
     trace = context.trace
     flights = {trace[flight.start].index: flight for flight in context.flights}
     flights.update({trace[flight.end].index: flight for flight in context.flights if flight.end is not None})
-    first_action = next((event.index for event in trace if event.kind in ("strike", "invoke")), 0)
     answer = _find_answer(trace)
     suspects = {event.host for event in trace if event.index in context.named} - context.clients - {None}
     has_servers = any(effect.host not in context.clients for effect in context.recording.effects)
@@ -57,7 +56,7 @@ def propose_steps(context: Context) -> Iterator[Candidate]:
             continue
         row = _make_row(step, shown, flights)
         factor = 0.8 + 0.2 * row.index / trace[-1].index
-        if row.index < first_action or (has_servers and row.host in context.clients):
+        if row.index < context.first_action or (has_servers and row.host in context.clients):
             factor *= _BACKGROUND
         if suspects and row.host not in suspects:
             factor *= _BYSTANDER
