@@ -198,3 +198,21 @@ def test_the_change_of_another_thread_is_shown_before_a_crash():
     rows = build_story(run(Schedule("threads", seed=0), Threads), Threads).rows
     assert any("gains ['job']" in row.text and "# stores" in read_line(row) for row in rows)
     assert rows[-1].kind == "crash"
+
+
+def test_a_long_run_is_recorded_at_its_start_and_its_end():
+    def program(host):
+        store = Store()
+        for _ in range(1000):
+            store.read()
+            host.observe(count=store.count)
+        raise ValueError("too many")
+
+    class Long(Scenario):
+        hosts = {"n1": program}  # noqa: RUF012
+
+    recording = record_changes(run(Schedule("long", seed=0), Long), Long, limit=20_000, reach=1000)
+    counts = [change.new for change in recording.changes if change.variable == "Store.count"]
+    assert {1, 1000} <= set(counts)
+    assert 500 not in counts
+    assert 500 in recording.gap

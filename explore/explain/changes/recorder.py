@@ -337,7 +337,7 @@ class ChangeRecorder(Observer):
         key = id(place.owner), place.name
         old, new = self._latest[key], self._copier.copy(place.value)
         if old == new:
-            if place.kind != "local" and isinstance(new, Node) and new.items and not call.raised:
+            if place.kind != "local" and isinstance(new, Node) and new.kind != "object" and new.items and not call.raised:
                 self._decide(frame, call, statement, place.value, unchanged=".".join(path))
             return
         self._latest[key] = new

@@ -153,7 +153,7 @@ def _describe_entries(name: str, old: Node, new: Node) -> str:
         parts.append(f"{name} loses {format_snapshot(old._replace(items=lost))}")
     for key, value in after.items():
         if before.get(key, MISSING) != value:
-            member = f"[{format_snapshot(key)}]" if old.kind == "dict" else f".{key}"
+            member = f"[{format_snapshot(key, 32)}]" if old.kind == "dict" else f".{key}"
             parts.append(describe_change(member if parts else name + member, before.get(key, MISSING), value))
     return short(", ".join(parts), 140) or f"{name} is reordered"
 

@@ -41,7 +41,7 @@ _LONGEST = 12_000
 """The most events of a run that is traced at all."""
 _WINDOW = 4_000
 """How many events before the violation are recorded."""
-_WORK = 600_000
+_WORK = 800_000
 _WORK_PER_EVENT = 200
 """The work of the hosts' code that costs a trial as much as one event."""
 _TRIALS = 8

@@ -172,13 +172,21 @@ def _classify_change(change: Change) -> str:
         return ""
     if isinstance(new, float):
         return "time"
-    if type(old) is int and type(new) is int:
-        return "loss" if new < old else "change"
+    if _decreases(old, new):
+        return "loss"
     if isinstance(old, Node) and isinstance(new, Node):
         is_overwritten = old.kind == "list" and new.items[: len(old.items)] != old.items
         if is_overwritten or len(new.items) < len(old.items):
             return "loss"
     return "change"
+
+
+def _decreases(old: object, new: object) -> bool:
+    """Return True if an integer has fallen, also inside a dict or an object."""
+    if isinstance(old, Node) and isinstance(new, Node) and old.kind == new.kind and old.kind in ("dict", "object"):
+        before = dict(old.items)
+        return any(_decreases(before.get(key), value) for key, value in new.items)
+    return type(old) is int and type(new) is int and new < old
 
 
 def describe_effect(effect: Effect, receivers: str) -> str:

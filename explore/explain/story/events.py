@@ -7,7 +7,7 @@ from collections.abc import Iterator
 
 from ....properties.history import render
 from ....report.failures.story import StoryRow
-from ....report.formatting import call_text, event_text, kept_text, seconds, short, value_text
+from ....report.formatting import call_text, event_text, format_count, kept_text, seconds, short, value_text
 from ....report.segments import is_bare, label_segment, segment_of
 from ....report.text import action_text, sites_text
 from ....sim.recording.trace import ServerSegment, TraceEvent
@@ -24,6 +24,8 @@ def describe_message(event: TraceEvent) -> str:
     segment = segment_of(event.detail)
     if isinstance(segment, ServerSegment) and segment.data:
         return "request" if segment.to_server else "reply"
+    if segment is not None and segment.data and label_segment(segment).text.startswith(segment.data[:4].hex(" ")):
+        return format_count(segment.size, "byte")  # a hex dump would fill the row
     return short(value_text(event.detail.get("body")) if segment is None else label_segment(segment).text, 80)
 
 
