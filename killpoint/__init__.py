@@ -22,8 +22,9 @@ if TYPE_CHECKING:
     from .checking import check
     from .explore.catalog import UnknownScenarioError
     from .explore.drills import Drill, ends, observes
+    from .loading import load
     from .recorder import Recorder
-    from .run import Run, load
+    from .run import Run
     from .sim import faults
     from .sim.apps.entry import app
     from .sim.budget import affords
@@ -99,7 +100,8 @@ _HOMES = {
     "explore.drills": ("Drill", "ends", "observes"),
     "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
-    "run": ("Run", "load"),
+    "loading": ("load",),
+    "run": ("Run",),
     "sim.apps.entry": ("app",),
     "sim.budget": ("affords",),
     "sim.codec": ("ScheduleError",),

@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Literal
 import msgspec
 
 from .debugging.moment import FileState, HostState, Moment, UnknownHostError, capture
+from .debugging.sources import attach_sources
 from .explore.catalog import UnknownScenarioError, find_scenario
 from .explore.explain.annotate import annotate_run
 from .explore.explain.failure import FailureReport, explain_failure
@@ -25,6 +26,7 @@ from .explore.explain.races import explain_races
 from .explore.explain.story import build_story
 from .explore.storage.schedule_files import encode_run
 from .explore.storage.stale import list_server_changes, stale_warning, variant_warning
+from .failovers import failover_table
 from .properties._support.atomic_write import write_atomically
 from .properties.graph import causal_past, causal_words, history_graph
 from .properties.graph_check import GraphCheck
@@ -191,9 +193,9 @@ class Run:
 
     @cached_property
     def trace(self) -> Trace:
-        """Every event with its cause: a tuple that is displayed as a table."""
+        """Every event with its cause and its source line: a tuple that is displayed as a table."""
         assert self.record.trace is not None
-        return Trace(self.record.trace)
+        return Trace(attach_sources(self.record, self.scenario))
 
     @property
     def operations(self) -> Table:
@@ -204,6 +206,12 @@ class Run:
     def faults(self) -> Table:
         """The faults with their start and end, one row each."""
         return fault_table(self.record)
+
+    @property
+    def failovers(self) -> Table:
+        """The losses of the leader, one row each.  Empty unless the scenario declares `roles`."""
+        kind = self.scenario.mutant(self.schedule.mutant)
+        return failover_table(self.history, next(iter(kind.roles), None), kind.hosts)
 
     @property
     def digest(self) -> str:
@@ -411,6 +419,28 @@ class Run:
         ends = [node for node in named if node in graph] or [("event", self.trace[-1].index)]
         return Explanation(record, verdict, causal_past(graph, *ends), limit, self.race_report, story)
 
+    def changes_of(self, name: str, host: str | None = None) -> Table:
+        """List when a variable or a file changed, and which line changed it.  This reruns the schedule under a line tracer.
+
+        Args:
+            name: A variable or attribute such as `"term"`, an attribute of one class such as `"Log.records"`, or the end of a file's path.
+            host: List only this host's changes.
+
+        Returns:
+            One row for each change, and one for each death of those hosts.  `index` is the trace event at or before the change.
+
+        Raises:
+            LookupError: No change of that name was recorded on any host.  The message lists the nearest names.
+            UnknownHostError: The run has no such host.
+            RuntimeError: The run did not repeat.
+        """
+        from .debugging.changes import change_table  # noqa: PLC0415  # few replays need it
+
+        if not isinstance(name, str):
+            raise TypeError(f"give the name of a variable or a file as a string, not {name!r}")
+        self._check_host(host)
+        return change_table(self.record, self.scenario, name, host)
+
     def at(self, time: str | float) -> Moment:
         """Capture the state of every host at a virtual time.  This reruns the schedule up to that time.
 
@@ -441,6 +471,10 @@ class Run:
         finally:
             session.close()
 
+    def _check_host(self, host: str | None) -> None:
+        if host is not None and host not in self.record.hosts:
+            raise UnknownHostError(f"there is no host {host!r}; there are {', '.join(self.record.hosts)}")
+
     def debug(self, at: str | float | None = None, host: str | None = None, *, row: int | StoryRow | None = None) -> Run:
         """Replay the run under pdb.
 
@@ -461,8 +495,7 @@ class Run:
         """
         from .debugging import debugger  # noqa: PLC0415  # imports pdb
 
-        if host is not None and host not in self.record.hosts:
-            raise UnknownHostError(f"there is no host {host!r}; there are {', '.join(self.record.hosts)}")
+        self._check_host(host)
         if row is not None:
             if at is not None:
                 raise ValueError("the debugger stops either at a time or at a row: leave out `at` or `row`")

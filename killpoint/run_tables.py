@@ -4,12 +4,12 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from .debugging.sources import RunEvent
 from .properties.history import History, Outcome, Value
 from .properties.verdict import Verdict
 from .report.formatting import event_text
 from .report.text import operations_table
 from .sim.record import ENDED, Record
-from .sim.recording.trace import TraceEvent
 from .sim.schedule import Call, Inject
 from .tables import Table, TupleTable
 
@@ -20,17 +20,17 @@ FAULTS = ("action", "fault", "target", "effect", "hosts", "phase", "start", "end
 SKIPPED = ("client", "function", "time", "reason")
 
 
-class Trace(TupleTable[TraceEvent]):
+class Trace(TupleTable[RunEvent]):
     """The events of a run: a tuple of `TraceEvent` that is displayed as a table."""
 
     __slots__ = ()
 
-    columns = ("index", "time", "host", "kind", "cause", "detail")
+    columns = ("index", "time", "host", "kind", "cause", "detail", "source")
 
     @staticmethod
-    def row(item: TraceEvent) -> tuple[Value, ...]:
+    def row(item: RunEvent) -> tuple[Value, ...]:
         """Return an event's fields, with its details as text."""
-        return item.index, item.time, item.host, item.kind, item.cause, event_text(item)
+        return item.index, item.time, item.host, item.kind, item.cause, event_text(item), None if item.source is None else str(item.source)
 
 
 class Verdicts(TupleTable[Verdict]):

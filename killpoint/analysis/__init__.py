@@ -1,7 +1,6 @@
 """Runs as tables: `killpoint.sample`.  `docs/how-to/analyze-runs.md` is the manual.
 
 =============  ==============================================================
-failovers      the intervals of a run in which no host worked as the leader
 load           a steady client load in place of a schedule's calls
 plan           the schedule and the table rows for each run number
 execution      running those numbers, in this process or in forked ones

@@ -22,7 +22,7 @@ from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.runtime.stacks import running_stack
 from ..sim.scenario import Scenario
 from ..sim.world import World
-from .moment import TaskState, capture_task
+from .moment import FrameState, TaskState, capture_task
 
 __all__ = ["Difference"]
 
@@ -162,6 +162,9 @@ class Difference:
         lines += ["", f"First difference, after {format_count(len(self._equal), 'equal event')}:", *indent_lines(columns(rows))]
         places = [(side, task.frames[-1]) for side, task in zip("AB", self.tasks, strict=True) if task is not None]
         lines += self._section("Caused by:", [f"{side}  {frame.place}: {frame.source}" for side, frame in places])
+        parting = list(zip("AB", _find_parting(*self.tasks), strict=False))
+        if parting != places:
+            lines += self._section("The stacks part at:", [f"{side}  {frame.place}: {frame.source}" for side, frame in parting])
         lines += self._section("Variables that differ there:", columns([(name, f"A: {a}", f"B: {b}") for name, a, b in self.variables]))
         within = f" (of the next {WINDOW:,} of each run)" if self._cut else ""
         changes = columns([_row(change.side, change.event) for change in self.changes])
@@ -183,6 +186,16 @@ class Difference:
 
     def _repr_html_(self) -> str:
         return f"<pre>{escape(str(self))}</pre>"
+
+
+def _find_parting(one: TaskState | None, other: TaskState | None) -> tuple[FrameState, ...]:
+    """Return the frame of each stack at the outermost place where they differ, or nothing if there is no such place."""
+    if one is None or other is None:
+        return ()
+    for mine, theirs in zip(one.frames, other.frames, strict=False):
+        if (mine.file, mine.line) != (theirs.file, theirs.line):
+            return mine, theirs
+    return ()
 
 
 def _row(side: str, event: TraceEvent | None) -> tuple[str, ...]:

@@ -6,11 +6,16 @@ import linecache
 import re
 import reprlib
 import sys
+from collections import deque
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
+from difflib import get_close_matches
+from enum import Enum
 from html import escape
+from itertools import islice
 from pathlib import Path
-from types import MemberDescriptorType
+from types import MemberDescriptorType, SimpleNamespace
+from typing import Any
 
 import msgspec
 
@@ -25,8 +30,12 @@ from ..sim.world import World
 __all__ = ["FileState", "FrameState", "HostState", "Moment", "TaskState", "UnknownHostError", "capture", "capture_task", "short_path"]
 
 _ADDRESS = re.compile(r" at 0x[0-9a-f]+")
+_INCOMPLETE = re.compile(r"<|\.\.\.|…")
 _LONGEST = 200
 """The maximum number of characters in the text of a variable."""
+_MOST_MEMBERS, _MOST_NESTED = 100, 1000
+"""The most values that are captured inside one value, and inside all variables of a frame."""
+_SEQUENCES: tuple[Any, ...] = list, tuple, deque
 
 
 class UnknownHostError(KeyError):
@@ -48,11 +57,40 @@ class FileState(msgspec.Struct, frozen=True):
     durable: bytes | None
 
 
+class _Variables(dict[str, str]):
+    """The variables of a frame.  Nested values can be looked up by their path, but are not listed."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self.nested: dict[str, str] = {}
+        self.members: dict[str, list[str]] = {}
+
+    def __missing__(self, path: str) -> str:
+        if path in self.nested:
+            return self.nested[path]
+        nearest = get_close_matches(str(path), {*self, *self.nested}, cutoff=0)
+        raise KeyError(f"{path} was not captured in this frame; the nearest names are {', '.join(nearest) or 'none'}")
+
+
+def _variable_html(variables: Mapping[str, str], path: str) -> str:
+    """Return a value that opens on a click if its text hides some of its content."""
+    text = variables[path]
+    if not isinstance(variables, _Variables) or not _INCOMPLETE.search(text):
+        return escape(text)
+    members = [member for member in variables.members.get(path, ()) if member not in variables]
+    body = "".join(
+        f"<tr><td>{escape(member.removeprefix(path))}</td><td style='text-align:left'>{_variable_html(variables, member)}</td></tr>"
+        for member in members
+    )
+    return _details(escape(text), f"<table>{body}</table>", is_open=False) if members else escape(text)
+
+
 class FrameState(msgspec.Struct, frozen=True):
     """One frame of a task's stack.  `source` is the text of the current line.
 
     `variables` maps the name of each local variable to its shortened `repr`.  An object of the program's own that has no `__repr__` is
-    followed by its attributes, under names such as `self.term`.
+    followed by its attributes, under names such as `self.term`.  Deeper values are not listed, but can be looked up by a path such as
+    `self.log.records[0]`.
     """
 
     function: str
@@ -86,8 +124,8 @@ class TaskState(msgspec.Struct, frozen=True):
         parts = []
         for frame in self.frames:
             rows = "".join(
-                f'<tr><td style="{_CELL}">{escape(name)}</td><td style="{_CELL}">{escape(text)}</td></tr>'
-                for name, text in frame.variables.items()
+                f'<tr><td style="{_CELL}">{escape(name)}</td><td style="{_CELL}">{_variable_html(frame.variables, name)}</td></tr>'
+                for name in frame.variables
             )
             parts.append(f"<div>{escape(frame.place)}: <code>{escape(frame.source)}</code></div>")
             parts.append(f'<table style="margin:.2em 0 .4em 1.5em">{rows}</table>' if rows else "")
@@ -205,23 +243,51 @@ def _files(disk: DiskImage) -> dict[str, FileState]:
 def _capture_frame(entry: StackEntry) -> FrameState:
     code = entry.frame.f_code
     source = clean(linecache.getline(code.co_filename, entry.line).strip(), _LONGEST)
-    variables = {clean(name): _describe(value) for name, value in _variables(dict(entry.frame.f_locals))}
+    variables = _capture_variables(dict(entry.frame.f_locals))
     return FrameState(code.co_qualname, code.co_filename, entry.line, source, variables)
 
 
-def _variables(local: Mapping[str, object]) -> Iterator[tuple[str, object]]:
+def _capture_variables(local: Mapping[str, object]) -> _Variables:
+    """Describe the locals and, breadth first, the values inside them."""
+    variables = _Variables()
     for name, value in local.items():
-        yield name, value
-        if _hides_its_state(value):
-            yield from ((f"{name}.{attribute}", inner) for attribute, inner in _attributes(value))
+        variables[clean(name)] = _describe(value)
+        if _is_own(value) and type(value).__repr__ is object.__repr__:
+            variables.update((clean(f"{name}.{attribute}"), _describe(inner)) for attribute, inner in _attributes(value))
+    queue: deque[tuple[str, object, tuple[object, ...]]] = deque((clean(name), value, ()) for name, value in local.items())
+    while queue:
+        name, value, owners = queue.popleft()
+        if any(value is owner for owner in owners):
+            continue
+        for suffix, inner in islice(_members(value), _MOST_MEMBERS):
+            if len(variables.nested) >= _MOST_NESTED:
+                return variables
+            path = clean(name + suffix)
+            variables.nested[path] = _describe(inner)
+            variables.members.setdefault(name, []).append(path)
+            queue.append((path, inner, (*owners, value)))
+    return variables
 
 
-def _hides_its_state(value: object) -> bool:
-    """Return True for an instance of one of the program's classes that has only the default `repr`."""
+def _members(value: Any) -> Iterator[tuple[str, object]]:
+    """Yield the items of a container or the attributes of one of the program's objects, each with its suffix, such as `[0]` or `.log`."""
+    if _is_own(value):
+        yield from ((f".{name}", inner) for name, inner in list(_attributes(value)))
+    if issubclass(type(value), dict):
+        yield from ((f"[{_describe(key)}]", inner) for key, inner in list(islice(dict.items(value), _MOST_MEMBERS)))
+    for base in _SEQUENCES:
+        if issubclass(type(value), base):
+            yield from ((f"[{position}]", inner) for position, inner in enumerate(base.__iter__(value)))
+
+
+def _is_own(value: object) -> bool:
+    """Return True for an instance of one of the program's classes, or for a plain namespace."""
     kind = type(value)
-    module = sys.modules.get(kind.__module__)
-    own = kind.__module__ == "__main__" or is_program(getattr(module, "__file__", None) or "<built-in>")
-    return own and kind.__repr__ is object.__repr__
+    if issubclass(kind, Enum | type):
+        return False
+    if kind is SimpleNamespace or kind.__module__ == "__main__":
+        return True
+    return is_program(getattr(sys.modules.get(kind.__module__), "__file__", None) or "<built-in>")
 
 
 def _attributes(value: object) -> Iterator[tuple[str, object]]:

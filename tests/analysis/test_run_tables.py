@@ -8,7 +8,7 @@ import pytest
 from analysis_scenarios import ELECTION, Standby, Volatile, lost_write, scripted
 
 from killpoint import Boundary, Call, Cluster, Inject, faults
-from killpoint.analysis.failovers import failover_table
+from killpoint.failovers import failover_table
 from killpoint.properties import History, Observe
 from killpoint.properties.graph import graph_of, write_graphml
 

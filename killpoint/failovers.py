@@ -10,9 +10,9 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable
 
-from ..properties.history import History, Incident, Observe, Value
-from ..report.formatting import link_pairs
-from ..tables import Table
+from .properties.history import History, Incident, Observe, Value
+from .report.formatting import link_pairs
+from .tables import Table
 
 __all__ = ["FAILOVERS", "failover_table"]
 

@@ -1,0 +1,108 @@
+"""`killpoint.load`: open a schedule or the results of a search."""
+
+from __future__ import annotations
+
+from html import escape
+from pathlib import Path
+from typing import Any
+
+from .explore.campaign.results import Results
+from .explore.catalog import find_scenario
+from .report.campaigns.campaign import failure_lines, seed_lines
+from .report.formatting import clean, format_count
+from .run import Run, reference_from
+from .run import load as load_schedule
+from .sim import codec
+from .sim.scenario import Scenario
+from .sim.session import run
+from .tables import Table
+
+__all__ = ["SearchResults", "load"]
+
+_SQLITE = b"SQLite format 3\0"
+_FAILURES = ("seed", "number", "property", "kind", "actions", "reason")
+
+
+class SearchResults:
+    """The file that `killpoint explore --results` wrote.  Opening it runs none of the scenario's code.
+
+    Attributes:
+        schedules: The number of schedules that were run.
+        status: The verdict of the whole search.
+        failures: One row for each failing schedule.
+    """
+
+    def __init__(self, path: Path, scenario: type[Scenario] | None = None) -> None:
+        self._path = path
+        self._scenario = scenario
+        with Results(path) as results:
+            self._report = results.report()
+            self._failed = list(results.failures())
+        self.schedules = sum(self._report.seeds.values())
+        self.status = self._report.tally.status
+        rows = [(seed, each.number, each.property, each.kind, each.actions, each.reason) for seed, each in self._failed]
+        self.failures = Table((dict(zip(_FAILURES, row, strict=True)) for row in rows), columns=_FAILURES)
+
+    def run(self, position: int) -> Run:
+        """Replay the failure at a position in `failures`, counted from 0.  It is not shrunk yet.
+
+        Raises:
+            IndexError: There is no such row.
+            UnknownScenarioError: The scenario cannot be found.
+        """
+        try:
+            seed, failed = self._failed[position]
+        except IndexError:
+            count = format_count(len(self._failed), "failure")
+            raise IndexError(f"{self._path} has {count}, so `failures` has no row {position}; rows count from 0") from None
+        content = failed.schedule.encode()
+        source = f"{self._path}, seed {seed}, number {failed.number}"
+        scenario = self._scenario
+        if scenario is None:
+            header = codec.decode(content, source, strange=True).schedule
+            scenario = find_scenario(reference_from(header.scenario, self._path)).fitted(header.settings)
+        filed = codec.decode(content, source, scenario)
+        return Run(run(filed.schedule, scenario, trace=True), scenario, filed)
+
+    def __str__(self) -> str:
+        head = f"{clean(self._report.scenario)}: {self.status.value}"
+        return "\n".join([head, *seed_lines(self._report.seeds), *failure_lines(self._report)])
+
+    def __repr__(self) -> str:
+        return f"<SearchResults: {format_count(len(self._failed), 'failure')} in {format_count(self.schedules, 'schedule')}>"
+
+    def _repr_html_(self) -> str:
+        return f"<pre>{escape(str(self))}</pre>"
+
+
+# With `Run | SearchResults`, type checkers would make every caller that loads a schedule test the result's class.
+def load(path: str | Path, scenario: type[Scenario] | None = None) -> Run | Any:
+    """Replay a schedule file with the full trace, or open the results of a search.
+
+    Args:
+        path: A schedule file, or a file that `killpoint explore --results` wrote.
+        scenario: The scenario class.  By default, the reference in the file is used.  A Python file that it names is looked for in the
+            working directory, and then in the folders above `path`.
+
+    Returns:
+        The finished `Run` of a schedule, or `SearchResults`.
+
+    Raises:
+        ScheduleError: The file is not a schedule, or names hosts or operations that the scenario lacks.
+        ResultsError: The file is a database without readable results.
+        UnknownScenarioError: The scenario cannot be found.
+        ScenarioError: The scenario has no such mutant.
+    """
+    if _is_database(Path(path)):
+        return SearchResults(Path(path), scenario)
+    return load_schedule(path, scenario)
+
+
+def _is_database(path: Path) -> bool:
+    try:
+        if not path.is_file():  # opening a pipe would block
+            return False
+        with path.open("rb") as file:
+            return file.read(len(_SQLITE)) == _SQLITE
+    except OSError:  # the reader of schedules reports it
+        return False
