@@ -37,7 +37,7 @@ from .properties.verdict import Evidence, Verdict
 from .report.diagrams.spacetime import spacetime_fragment, spacetime_html
 from .report.failures.notes import note_lines
 from .report.failures.races import RaceReport, race_report_lines
-from .report.failures.statements import StatementReport, statement_report_lines
+from .report.failures.statements import StatementReport, statement_report_html
 from .report.failures.story import Story, StoryRow, fact_lines, story_lines
 from .report.failures.story_graph import build_story_graph
 from .report.failures.story_html import story_html
@@ -143,11 +143,10 @@ class Explanation:
 
     def __str__(self) -> str:
         verdict = verdict_lines(self.verdict, self._record.history)
-        return "\n".join([*verdict, *story_lines(self.story), *self._list_remarks()])
+        return "\n".join([*verdict, *story_lines(self.story, self.statements), *self._list_remarks()])
 
     def _list_remarks(self) -> list[str]:
-        tables = statement_report_lines(self.statements) + race_report_lines(self.races)
-        return tables + fact_lines(self.story) + note_lines(self._record)
+        return race_report_lines(self.races) + fact_lines(self.story) + note_lines(self._record)
 
     def __repr__(self) -> str:
         return f"<Explanation of {self.verdict.name}: {len(self.graph)} events and operations>"
@@ -155,7 +154,7 @@ class Explanation:
     def _repr_html_(self) -> str:
         verdict = "\n".join(verdict_lines(self.verdict, self._record.history))
         remarks = "\n".join(self._list_remarks())
-        return f"<pre>{escape(verdict)}</pre>{story_html(self.story)}<pre>{escape(remarks)}</pre>"
+        return f"<pre>{escape(verdict)}</pre>{story_html(self.story)}{statement_report_html(self.statements)}<pre>{escape(remarks)}</pre>"
 
 
 class Run:

@@ -15,7 +15,7 @@ from ...report.failures.crash_report import CrashReport, crash_report_lines
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
-from ...report.failures.statements import StatementReport, statement_report_lines
+from ...report.failures.statements import StatementReport
 from ...report.failures.story import Story, fact_lines, story_lines
 from ...report.formatting import clean
 from ...report.text import failing_lines, output_lines, run_lines
@@ -66,11 +66,19 @@ class FailureReport(msgspec.Struct, frozen=True):
         lines = failing_lines(record) if evidence else []
         if heading is not None:
             lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
-        lines += story_lines(self.story)
-        lines += statement_report_lines(self.statement_report) + race_report_lines(self.race_report) + graph_lines(self.graph_check)
+        # A replay, which passes no heading, always has the rows, because `--row` takes their numbers.
+        story = None if heading is not None and self._repeats_story() else self.story
+        lines += story_lines(story, self.statement_report)
+        lines += race_report_lines(self.race_report) + graph_lines(self.graph_check)
         if record.failure is not None:
             lines += output_lines(record)
         return lines + self.list_remarks()
+
+    def _repeats_story(self) -> bool:
+        """Return True if the whole story is a race within one host, which the interleaving shows line by line."""
+        if self.story is None or self.race_report is None or not self.race_report.interleavings:
+            return False
+        return len({row.host for row in self.story.rows}) == 1
 
     def list_remarks(self) -> list[str]:
         """Return the last lines of the report, which a page shows as they are."""

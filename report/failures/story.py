@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Collection
 from pathlib import PurePath
 
 from msgspec import Struct
 
 from ..formatting import clean, format_count, seconds
+from .statements import StatementReport, statement_report_lines
 
 __all__ = ["SourceLine", "Story", "StoryRow", "fact_lines", "story_heading", "story_lines"]
 
@@ -46,6 +48,8 @@ class StoryRow(Struct, frozen=True):
     """Where it changed, innermost frame first."""
     events: tuple[int, ...] = ()
     """The trace events that the row stands for."""
+    is_statement: bool = False
+    """Whether the row is also in the table of statements."""
 
     def describe(self) -> str:
         """Return the reaction and the change as one phrase."""
@@ -77,14 +81,30 @@ def story_heading(story: Story) -> str:
     return f"Story, from {format_count(story.events, 'event')}"
 
 
-def story_lines(story: Story | None) -> list[str]:
-    """Format the rows and the notes for a terminal."""
+def story_lines(story: Story | None, table: StatementReport | None = None) -> list[str]:
+    """Format the rows, the notes and the table of statements for a terminal.
+
+    A table that was reduced to the story's rows is left out.  A complete table replaces the statements that have no source line.
+    """
     if story is None:
-        return []
+        return statement_report_lines(table)
+    if table is None:
+        return _format_rows(story)
+    if any(row.kind == "skipped" for row in table.rows) and any(row.is_statement for row in story.rows):
+        return [*_format_rows(story), *table.notes]
+    tabled = [number for number, row in enumerate(story.rows, 1) if row.is_statement and row.kind != "folded" and not row.stack]
+    return _format_rows(story, tabled) + statement_report_lines(table)
+
+
+def _format_rows(story: Story, tabled: Collection[int] = ()) -> list[str]:
     lines = [f"{story_heading(story)}:"] if story.rows else []
     times = max((len(seconds(row.time)) for row in story.rows), default=0)
     hosts = max((len(clean(row.host, 40)) for row in story.rows), default=0)
     for number, row in enumerate(story.rows, 1):
+        if number in tabled:
+            if number - 1 not in tabled:
+                lines.append("      ... statements, in the table below")
+            continue
         start = f"{number:>4}  {seconds(row.time):>{times}}  {clean(row.host, 40):{hosts}}  "
         first, *others = re.split("(?<=;) ", clean(row.describe(), 600))
         if row.stack:

@@ -56,7 +56,9 @@ class Entry:
             text += f" {'..' if row.kind == 'wait' else '->'} {exchange.outcome or row.result}"
         connection = "" if row.client == self.host else f"{row.client} "
         events = tuple(dict.fromkeys(event.index for event in (exchange.sent, exchange.arrived, *exchange.replies) if event is not None))
-        return StoryRow(row.time, int(self.position), self.host, "statement", text=f"{connection}to {text}", events=events)
+        return StoryRow(
+            row.time, int(self.position), self.host, "statement", text=f"{connection}to {text}", events=events, is_statement=True
+        )
 
 
 def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None) -> list[StatementRow]:

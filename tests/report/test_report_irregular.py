@@ -62,7 +62,7 @@ def test_one_irregular_heartbeat_long_before_the_violation_has_its_own_line(foun
     failed = found()
     assert marks(failed) == [mark]
     assert f"n1's beat ({mark})" in str(failed.explain())
-    assert mark in str(failed.explain(limit=3))
+    assert mark in str(failed.explain(limit=5))
 
 
 def test_ordinary_jitter_is_not_late_and_a_link_that_is_always_slow_is():

@@ -12,6 +12,7 @@ from killpoint.report.past import fault_events, past_lines
 from killpoint import Call, Client, Host, Inject, Run, Scenario, Schedule, faults, operation
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import Linearizable, Register
+from killpoint.report.failures.statements import StatementReport, StatementRow
 from killpoint.report.failures.story import SourceLine, Story, StoryRow, story_lines
 from killpoint.report.failures.story_html import story_html
 from killpoint.sim.session import run
@@ -127,6 +128,13 @@ def test_the_debugger_steps_over_the_change_of_a_row(failed, monkeypatch, capsys
 def test_a_row_that_does_not_exist_is_refused(failed, row):
     with pytest.raises(ValueError, match="numbered from 1 to"):
         failed.debug(row=row)
+
+
+@pytest.mark.parametrize("others", [(), (StatementRow("skipped", 0.0, "", "", "..."),)])
+def test_a_statement_of_the_story_and_the_table_is_printed_once(others):
+    story = Story((StoryRow(0.0, 0, "web", "statement", text="to db: COMMIT", is_statement=True),))
+    table = StatementReport(("db",), (StatementRow("statement", 0.0, "web", "db", "COMMIT"), *others))
+    assert "".join(story_lines(story, table)).count("COMMIT") == 1
 
 
 def test_the_texts_of_a_row_stay_text():
