@@ -101,6 +101,7 @@ class RealProcesses(Engine, Protocol):
 class MachineWorld(KernelWorld, Protocol):
     """The members of `World` that a host's handle, its replaced library calls and `control/` use.  `World` documents them."""
 
+    strike_index: int | None
     seed: int
     uptime: int
     wall_lead: float

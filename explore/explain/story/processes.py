@@ -21,6 +21,7 @@ _DELAYS = 3
 _PATHS = 3
 """The most files in one row."""
 _LIFE = ("fork", "signal", "exit")
+_SCRATCH = re.compile(r"(?:/var)?/(?:tmp|dev|proc)/")
 _NUMBER = re.compile(r"\d+")
 
 _Series = Sequence[TraceEvent]
@@ -75,7 +76,7 @@ def _find_shape(series: _Series) -> Hashable:
 def _rate_effect(step: TraceEvent) -> float:
     """Return a factor for how much a step can affect other processes."""
     call, path = step.detail["operation"], str(step.detail["path"])
-    if path.startswith(("/tmp/", "/var/tmp/", "/dev/", "/proc/")):  # noqa: S108
+    if _SCRATCH.match(path):
         return 0.2 if step.kind == "disk" else 0.05
     if step.kind == "disk" or call in ("signal", "exit"):
         return 1.0
