@@ -115,7 +115,7 @@ def _record_with_large_values(record: Record, scenario: type[Scenario], small: l
     actions = list(record.schedule.actions)
     calls = {place: action for place, action in enumerate(actions) if isinstance(action, Call)}
     operations = scenario.mutant(record.schedule.mutant).fitted(record.schedule.settings).operations()
-    changed = set()
+    changed: set[int] = set()
     for place, call in calls.items():
         # Another argument may be a size or a count, which would make the run endless.
         names = {"value", *(name for name, drawn in operations[call.operation].arguments.items() if isinstance(drawn, Unique))}
