@@ -14,7 +14,7 @@ from .properties.history import History, Incident, Observe, Value
 from .report.formatting import link_pairs
 from .tables import Table
 
-__all__ = ["FAILOVERS", "failover_table"]
+__all__ = ["DEATHS", "FAILOVERS", "failover_table"]
 
 FAILOVERS = ("cause", "old_leader", "new_leader", "start", "end", "seconds")
 

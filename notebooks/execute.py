@@ -38,7 +38,9 @@ def execute(path: Path, out: Path) -> bool:
             worked = False
     if worked or target.resolve() != path:
         draft = target.with_suffix(".tmp")
-        nbformat.write(notebook, draft)  # type: ignore[no-untyped-call]
+        text = nbformat.writes(notebook)  # type: ignore[no-untyped-call]
+        # Stacks name files by their full paths, which differ between checkouts.
+        draft.write_text(text.replace(f"{NOTEBOOKS.parent}/", "") + "\n", encoding="utf-8")
         draft.replace(target)
     return worked
 

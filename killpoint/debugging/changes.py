@@ -10,6 +10,7 @@ from ..explore.explain.changes import Change, describe_change, format_snapshot
 from ..explore.explain.changes.places import Place
 from ..explore.explain.changes.recorder import ChangeRecorder, Output
 from ..explore.explain.changes.snapshots import Node
+from ..failovers import DEATHS
 from ..properties.history import Value
 from ..report.failures.story import SourceLine
 from ..report.formatting import event_text
@@ -25,7 +26,6 @@ _COLUMNS = ("index", "time", "host", "name", "change", "value", "source", "calle
 _CALLERS = 3
 _LONGEST = 200
 """The most characters in the text of a container or an object."""
-_DEATHS = frozenset({"kill", "crash", "exit"})
 
 
 class _Row(NamedTuple):
@@ -81,7 +81,7 @@ def change_table(record: Record, scenario: type[Scenario], name: str, host: str 
     rows = [row for row in rows if host in (None, row.host)]
     hosts = {row.host for row in rows}
     for event in trace:
-        if event.kind in _DEATHS and event.host in hosts:
+        if event.kind in DEATHS and event.host in hosts:
             rows.append(_Row(event.index, event.time, event.host, None, f"({event.kind}) {event_text(event)}".rstrip()))
     rows.sort(key=lambda row: (row.event, row.time))
     return Table((row.to_cells() for row in rows), columns=_COLUMNS)
@@ -89,7 +89,7 @@ def change_table(record: Record, scenario: type[Scenario], name: str, host: str 
 
 def _list_paths(event: TraceEvent) -> list[str]:
     """Return the files that an event changes or syncs.  A rename has two."""
-    if event.kind != "disk" or event.detail["operation"] == "read":
+    if event.kind != "disk" or not event.detail["path"] or event.detail["operation"] == "read":
         return []
     return str(event.detail["path"]).split(" -> ")
 

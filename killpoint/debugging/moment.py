@@ -72,17 +72,14 @@ class _Variables(dict[str, str]):
         raise KeyError(f"{path} was not captured in this frame; the nearest names are {', '.join(nearest) or 'none'}")
 
 
-def _variable_html(variables: Mapping[str, str], path: str) -> str:
+def _variable_html(variables: Mapping[str, str], path: str, label: str = "") -> str:
     """Return a value that opens on a click if its text hides some of its content."""
-    text = variables[path]
-    if not isinstance(variables, _Variables) or not _INCOMPLETE.search(text):
-        return escape(text)
-    members = [member for member in variables.members.get(path, ()) if member not in variables]
-    body = "".join(
-        f"<tr><td>{escape(member.removeprefix(path))}</td><td style='text-align:left'>{_variable_html(variables, member)}</td></tr>"
-        for member in members
-    )
-    return _details(escape(text), f"<table>{body}</table>", is_open=False) if members else escape(text)
+    head = escape(label + variables[path], quote=False)
+    members = []
+    if isinstance(variables, _Variables) and _INCOMPLETE.search(variables[path]):
+        members = [member for member in variables.members.get(path, ()) if member not in variables]
+    body = "".join(_variable_html(variables, member, f"{member.removeprefix(path)} = ") for member in members)
+    return _details(head, body, is_open=False) if body else f"<div>{head}</div>"
 
 
 class FrameState(msgspec.Struct, frozen=True):
@@ -198,7 +195,7 @@ class Moment(msgspec.Struct, frozen=True):
         return f"cut: {', '.join(f'{clean(sender)} -> {clean(to)}' for sender, to in self.cuts)}"
 
 
-_CELL = "text-align:left;padding:0 .6em;font-family:monospace"
+_CELL = "text-align:left;vertical-align:top;padding:0 .6em;font-family:monospace"
 
 
 def _details(head: str, body: str, *, is_open: bool) -> str:

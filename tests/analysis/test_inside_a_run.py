@@ -93,8 +93,9 @@ def test_the_changes_of_a_file_have_the_written_data():
     assert not run.changes_of("draft", host="c1")
 
 
-def test_a_kill_is_among_the_changes_and_the_failovers():
-    run = put_once(fault=faults.Kill(target="n1", duration=0.25))
+@pytest.mark.parametrize("kind", [faults.Kill, faults.PowerLoss])
+def test_a_death_is_among_the_changes_and_the_failovers(kind):
+    run = put_once(fault=kind(target="n1", duration=0.25))
     assert [row["name"] for row in run.changes_of("records")] == ["Log.records", "Log.records", None, "Log.records"]
     (failover,) = run.failovers
     assert failover["seconds"] == pytest.approx(0.25, abs=0.01)
