@@ -350,7 +350,7 @@ class Chatty(Tickets):
 
 @needs_browser
 @pytest.mark.slow
-def test_the_table_and_the_diagram_open_at_the_fault(tmp_path):
+def test_the_table_opens_at_the_fault_and_the_diagram_at_the_violation(tmp_path):
     kill = Inject(0.5, faults.Kill("db", duration=0.1))
     actions = Call(0.1, "c1", "chat"), kill, Call(1.0, "c1", "chat"), Call(2.0, "c1", "ticket"), Call(2.1, "c2", "ticket")
     page = Run(run(Schedule("chatty", 1, actions=actions), Chatty), Chatty).timeline().html()
@@ -363,4 +363,4 @@ def test_the_table_and_the_diagram_open_at_the_fault(tmp_path):
         const row = document.querySelector("[data-mark=fault]");
         return { table: shows(".rows", row), diagram: shows(".scroll", label), card: shows(".scroll", document.querySelector(".card")) };
     """
-    assert asked(page, script, tmp_path) == {"table": True, "diagram": True, "card": False}
+    assert asked(page, script, tmp_path) == {"table": True, "diagram": False, "card": True}
