@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from .opcodes import ENDS, JUMPS, can_switch_after, line_of, name_of
 
-__all__ = ["Instruction", "describe_code"]
+__all__ = ["Instruction", "describe_code", "is_yield"]
 
 _SILENT = frozenset(
     {"RESUME", "SEND", "END_SEND", "YIELD_VALUE", "JUMP_BACKWARD_NO_INTERRUPT", "CLEANUP_THROW", "RETURN_GENERATOR", "POP_TOP", "NOP"}
@@ -18,6 +18,7 @@ _SILENT = frozenset(
     | {"STORE_FAST", "JUMP_FORWARD", "END_FOR", "POP_ITER", "PUSH_EXC_INFO", "CALL_INTRINSIC_1", "PUSH_NULL"}
 )
 """The instructions that do not show that a line runs.  Many of them only pass control through a frame, as each `await` of a chain does."""
+_YIELDS = frozenset({dis.opmap["YIELD_VALUE"], dis.opmap["RESUME"]})
 _AWAITS_EXIT = 2
 """The argument of the `GET_AWAITABLE` that follows a call of `__aexit__`."""
 
@@ -67,6 +68,11 @@ def describe_code(code: CodeType) -> dict[int, Instruction]:
         described[offset] = Instruction(name, each.arg or 0, symbol, line, top, visible, switches, each.positions)
         prefix = None
     return described
+
+
+def is_yield(code: CodeType, offset: int) -> bool:
+    """Return True if a frame that is left at this offset is only suspended.  Some versions report the instruction after the yield."""
+    return code.co_code[offset] in _YIELDS
 
 
 def _find_exit_calls(listed: list[dis.Instruction]) -> set[int]:

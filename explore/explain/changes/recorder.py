@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import dis
 import inspect
 import linecache
 import math
@@ -19,6 +18,7 @@ from msgspec import Struct
 from ....report.failures.story import SourceLine
 from ....sim.base.frames import is_installed
 from ....sim.base.user_errors import AuthorError
+from ....sim.cpython.bytecode import is_yield
 from ....sim.record import Record
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
 from ....sim.rerun import Observer, rerun
@@ -46,7 +46,6 @@ _REPEATS = 3
 """How often a host's decision is recorded between two of the `_MILESTONES`."""
 _MILESTONES = frozenset({"strike", "restart", "heal", "resume", "invoke"})
 _OUTPUTS = frozenset({"send", "disk", "observe"})
-_YIELDS = frozenset({dis.opmap["YIELD_VALUE"], dis.opmap["RESUME"]})
 
 
 class Effect(Struct, frozen=True):
@@ -297,7 +296,7 @@ class ChangeRecorder(Observer):
 
     def _leave(self, frame: FrameType, call: _Call, result: object) -> None:
         code = frame.f_code
-        if code.co_code[frame.f_lasti] in _YIELDS and not call.raised:
+        if is_yield(code, frame.f_lasti) and not call.raised:
             return
         if call.function.code is code:
             self._finish(frame, call, 0)
