@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from textwrap import wrap
-from typing import Any, Literal
+from typing import Any, Literal, cast
 
 import networkx as nx
 from matplotlib.artist import Artist
@@ -70,9 +70,9 @@ def graph(
         if source.counterexample is None:
             raise ValueError(f"there is no counterexample to draw: {source.message}")
         source = source.counterexample
-    drawn: Any = source
+    drawn = cast("HistoryGraph", source)
     if isinstance(source, Explanation):
-        drawn = source.story_graph
+        drawn = cast("HistoryGraph", source.story_graph)
     elif isinstance(source, Counterexample):
         drawn = source.graph
     if not isinstance(drawn, nx.DiGraph) or not all(data.keys() & {"operation", "event", "row"} for _node, data in drawn.nodes(data=True)):

@@ -99,6 +99,14 @@ def test_pdb_stops_in_the_handler_that_sends_the_wrong_answer(debug):
     assert all(part in out for part in ("b'000'", "thread timer", "1005", "identical run"))
 
 
+def test_pdb_stops_at_the_rows_of_threads_and_tasks(debug):
+    rows = [(number, row) for number, row in enumerate(api.load(save()).explain().story.rows, 1) if row.stack and row.host == "srv"]
+    assert rows
+    for number, row in rows[:3]:
+        out = debug("continue", "s.json", "--row", str(number))
+        assert all(part in out for part in (f"\nsrv at {row.time:.6f} s", f"served.py({row.stack[0].line})", "identical run")), out
+
+
 def test_break_at_stops_in_a_thread_that_was_waiting(debug):
     out = debug("next; p answer * 3; continue", save(), "--break-at", "0.11", "--host", "srv")
     assert all(part in out for part in ("srv at 0.113", "b'111'", "identical run"))

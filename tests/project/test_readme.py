@@ -89,7 +89,9 @@ def actions(output: str) -> list[str]:
 
 def missing(transcript: str, output: str) -> list[str]:
     """Return the lines of a transcript that the output lacks.  The line on shrinking has a time, which varies."""
-    return [line for line in transcript.splitlines() if not line.startswith(("$", "...", "Shrunk")) and line not in output]
+    return [
+        line for line in transcript.splitlines() if not line.startswith(("$", "Shrunk")) and line.removeprefix("...").lstrip() not in output
+    ]
 
 
 @pytest.mark.slow

@@ -137,14 +137,16 @@ def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[st
 def _choose_foci(timelines: Iterable[Timeline], decisive: Collection[Disturbance]) -> list[Focus]:
     """Return the disturbances that are likeliest to matter.
 
-    One stands for all at the same line: the `decisive` one if it shows the race, or else the last with the best conflict.
+    One stands for all at the same line: the `decisive` one if other actors ran during it, or else the last with the best conflict.
     """
     foci = []
     for timeline in timelines:
         earlier = [each for each in timeline.disturbances[:-EXAMINED] if each in decisive]
         foci += [examine(timeline, each) for each in (*earlier, *timeline.disturbances[-EXAMINED:])]
-    ranked = sorted(foci, key=_rank_focus)
-    foci = sorted(ranked, key=lambda focus: focus.disturbance not in decisive or not _is_telling(focus, ranked))
+    foci.sort(key=_rank_focus)
+    needed = [focus for focus in foci if focus.disturbance in decisive and focus.gap.start != focus.gap.end]
+    preferred = [_find_best_within(focus, foci).disturbance for focus in needed]
+    foci.sort(key=lambda focus: focus.disturbance not in preferred)
     distinct: dict[object, Focus] = {}
     for focus in foci:
         assert focus.disturbance is not None
@@ -153,12 +155,10 @@ def _choose_foci(timelines: Iterable[Timeline], decisive: Collection[Disturbance
     return list(distinct.values())[:FOCI]
 
 
-def _is_telling(focus: Focus, foci: Iterable[Focus]) -> bool:
-    """Return True if other actors ran during a disturbance, and none was itself interrupted there with a better conflict."""
-    if focus.gap.start == focus.gap.end:
-        return False
+def _find_best_within(focus: Focus, foci: Iterable[Focus]) -> Focus:
+    """Return `focus`, or a disturbance during it that has a better conflict.  A second thread may stop before its write too."""
     inner = [other for other in foci if other.timeline is focus.timeline and focus.gap.start < other.gap.start <= focus.gap.end]
-    return all(_rank_focus(focus)[:1] <= _rank_focus(other)[:1] for other in inner)
+    return min([focus, *inner], key=lambda each: _rank_focus(each)[:1])
 
 
 def _rank_focus(focus: Focus) -> tuple[object, ...]:
