@@ -26,7 +26,7 @@ def story_html(story: Story | None, until: float = inf) -> str:
 
 
 def _format_row(number: int, row: StoryRow) -> str:
-    stack = "\n".join(_escape(f"{line.file}:{line.line} in {line.function}") for line in row.stack)
+    stack = "\n".join(_escape(str(line)) for line in row.stack)
     events = " ".join(map(str, (row.index, *row.events)))
     return (
         f'<tr tabindex="0" data-row="{_escape(row.kind)}" data-events="{events}" data-lane="{_escape(row.host)}" data-time="{row.time}">'
