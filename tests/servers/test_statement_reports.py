@@ -244,6 +244,11 @@ def test_the_report_names_real_processes_and_no_line_or_file_of_the_simulator(tm
     assert [first.text, second.text] == [f"SET owner {first.process}", f"SET owner {second.process}"]
     assert report.statement_report.notes == (f"The processes {first.process} and {second.process} share the connection web > db.",)
     assert death.text in ("is killed", "loses power")
-    assert (report.crash_report, report.ext4, report.warnings) == (None, None, ())
+    assert (report.ext4, report.warnings) == (None, ())
+    if isinstance(fault, faults.Kill):
+        assert report.crash_report is None
+    else:
+        [lost] = report.crash_report.crashes[0].lost
+        assert (lost.path, lost.source) == ("srv/host/journal", None)
     if isinstance(fault, faults.PowerLoss):
         assert "kept 1 of 2 unsynced 512-byte sectors" in "\n".join(report.lines("Schedule"))

@@ -153,6 +153,9 @@ def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> St
         text = describe_effect(detail.effect, _list_receivers(step, detail, flights))
         if _is_synced(step, detail.effect):
             text += " and syncs it"
+        repeats = sum(other.topic == detail.topic for other in step.details)
+        if isinstance(detail.effect, Change) and repeats > 1:
+            text += f", one of {repeats} such changes"
         line = detail.effect.stack[0]
         is_elsewhere = line.function != main.effect.stack[0].function and not isinstance(detail.effect, Output)
         texts.append(f"{text} ({line.function}:{line.line})" if is_elsewhere else text)
