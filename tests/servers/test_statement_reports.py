@@ -251,4 +251,4 @@ def test_the_report_names_real_processes_and_no_line_or_file_of_the_simulator(tm
         [lost] = report.crash_report.crashes[0].lost
         assert (lost.path, lost.source) == ("srv/host/journal", None)
     if isinstance(fault, faults.PowerLoss):
-        assert "kept 1 of 2 unsynced 512-byte sectors" in "\n".join(report.lines("Schedule"))
+        assert "kept 1 of 3 unsynced changes" in "\n".join(report.lines("Schedule"))
