@@ -36,6 +36,7 @@ from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.key_use import count_key_use
 from .execution.keys import list_chosen_keys, list_readers
+from .execution.learning import prepare_hosts
 from .execution.operations import execute_in_thread, execute_operation
 from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
@@ -50,7 +51,6 @@ from .fs.models import LEGACY, MODELS
 from .injecting.targeting import ArmedFault
 from .machine import Machine
 from .noise import NoiseSource
-from .processes import prepare_process_hosts
 from .record import ENDED, Record, Statistics, Strike
 from .recording.digest import Tag
 from .recording.monitoring import check_same_read, count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
@@ -148,7 +148,7 @@ class Session:
         reload = choose_reload(kind, reload, Session)
         self.scenario = kind()
         self._hooks = kind._private_hooks()
-        prepare_process_hosts(self.scenario)
+        prepare_hosts(self.scenario, Session)
         self._shared = shared_state_of(kind)
         self._resets = Resets()
         self.operations = kind.operations()

@@ -23,11 +23,12 @@ from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
 from ...sim.base.user_errors import AuthorError, describe_user_error
 from ...sim.control.patching import rebind_imported_names
-from ...sim.processes import prepare_process_hosts
+from ...sim.execution import prepare_hosts
 from ...sim.record import Record
 from ...sim.runtime.watchdog import watchdog
 from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Schedule
+from ...sim.session import Session
 from ..support.reasons import place_of
 from ..support.sources import LoadedSources
 from ..support.workers import ForkError, Job, Worker, WorkerDiedError, WorkerError, messages
@@ -166,7 +167,7 @@ class CrashSweep:
         """
         watchdog.limit = 0.0
         plan = self.plan()
-        prepare_process_hosts(self._scenario)  # or each child would apply the schema
+        prepare_hosts(self._scenario(), Session)  # or each child would apply the schema
         order = _ReorderBuffer(plan, numbers, tell)
         gc.collect()
         with gc_frozen():

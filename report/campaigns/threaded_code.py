@@ -16,7 +16,7 @@ _ONLY_AT_CALLS = (
 
 
 def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return one line for each reason why such code was not preempted.  `uses` is `Tally.threaded_code`."""
+    """Return one line for each reason why such code was not preempted, and for each cause of slow starts.  `uses` is `Tally.threaded_code`."""
     missed = uses.get(CodeUse.SHARED, {}).keys() - uses.get(CodeUse.PREEMPTED, {}).keys()
     sentences: tuple[tuple[Collection[str], str], ...] = (
         (missed, "Ran in several threads, but no run preempted it: {}.  Run more schedules, or name it in `preempt_packages`."),
@@ -29,7 +29,8 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (uses.get(CodeUse.UNWATCHED_PYTHON, {}), "The exceptions of a Python on {} were not judged: it had -E, -I or -S, or was too old."),
         (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
     )
-    return [sentence.format(_join_names(names)) for names, sentence in sentences if names]
+    lines = [sentence.format(_join_names(names)) for names, sentence in sentences if names]
+    return lines + [f"Starts are slow: {clean(text, 240)}." for text in sorted(uses.get(CodeUse.SLOW_IMPORT, {}))[:_SHOWN]]
 
 
 def _join_names(names: Collection[str]) -> str:

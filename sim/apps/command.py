@@ -9,7 +9,7 @@ import shutil
 import site
 import sys
 import sysconfig
-from collections.abc import Iterator, Mapping
+from collections.abc import Hashable, Iterator, Mapping
 from dataclasses import dataclass
 from functools import cached_property
 from importlib import metadata
@@ -60,6 +60,10 @@ class Command:
         """The real folders whose entries the working directory shows: the one in which the app starts, and the top of its project."""
         start = self._find_start_folder()
         return tuple(dict.fromkeys([start, find_project(start)]))
+
+    def identify(self) -> Hashable:
+        """Return a value that is equal for commands that can share a zygote.  It includes the inherited environment variables."""
+        return self.digest, self.preload, tuple(self.merge_environment({}).items())
 
     def _find_start_folder(self) -> str:
         is_executable = isinstance(self.target, Path) and self.target.suffix not in (".py", ".sh")

@@ -1,7 +1,8 @@
 """The program that `killpoint.app(..., process=True)` returns.
 
-Before the first run, the app starts once in a setup world beside the scenario's servers.  It reports what it imports, and its zygote then
-imports those modules in advance.  That run has a fixed seed, so every process gets the same zygote.  Its result is kept on disk.
+Before the first run, the app reports what it imports, and its zygote then imports those modules in advance.  `execution/learning.py` has
+the run for that.  Without operations, and as a spare or a later version, the app starts alone in a setup world beside the scenario's
+servers.  That run has a fixed seed, so every process gets the same zygote.  Its result is kept on disk.
 """
 
 from __future__ import annotations
@@ -9,8 +10,8 @@ from __future__ import annotations
 import re
 import socket
 import time
-from collections.abc import Callable, Mapping
-from contextlib import closing, suppress
+from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
+from contextlib import ExitStack, closing, contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,7 +21,7 @@ import msgspec
 from ..base.decisions import CodeUse
 from ..processes import ProcessProgram
 from ..processes.engine import LockstepEngine
-from ..processes.file_states import read_inputs, read_state
+from ..processes.file_states import read_inputs
 from ..processes.folders import DataFolder, Snapshot
 from ..processes.fork_server import ForkServer, find_fork_server
 from ..processes.instance import Instance
@@ -35,10 +36,13 @@ from .zygotes import Preload, plan_preload, start_zygote
 if TYPE_CHECKING:
     from ..machine import Machine, SimHost
 
-__all__ = ["ProcessApp", "TracedApp"]
+__all__ = ["ProcessApp", "TracedApp", "is_learning", "learning_imports"]
 
 _VISITOR = "killpoint-visitor"
 _LEARNING_SECONDS = 6.0
+
+_learners: dict[Hashable, TracedApp] = {}
+"""The programs that run in place of the apps during a learning run, by `Command.identify`."""
 
 
 class ProcessApp(ProcessProgram):
@@ -52,6 +56,7 @@ class ProcessApp(ProcessProgram):
         self._preloads: dict[tuple[object, ...], tuple[Preload, list[str]]] = {}
         """The preload and the state of its sources, for each kind of scenario."""
         self._zygotes: dict[str, Callable[[], ForkServer]] = {}
+        self._obstacles: dict[str, list[str]] = {}
 
     def __repr__(self) -> str:
         return f"app({str(self.command.target)!r}, process=True)"
@@ -72,15 +77,29 @@ class ProcessApp(ProcessProgram):
         servers = {host: program for host, program in programs.items() if isinstance(program, ProcessProgram) and not program.is_app}
         first = next((host for host, program in programs.items() if program is self), name)  # its hosts share one zygote
         command = self.command
-        identity = command.digest, command.preload, tuple(command.merge_environment({}).items())
-        key = identity, first, loop, tuple(f"{host} {program}" for host, program in servers.items())
+        key = command.identify(), first, loop, tuple(f"{host} {program}" for host, program in servers.items())
         preload, states = self._preloads.get(key, (None, []))
-        if preload is None or states != _read_states(preload):
+        if preload is None or states != preload.read_states():
             preload = self._find_preload(first, servers, loop) if command.preload else Preload()
-            states = _read_states(preload)
+            states = preload.read_states()
             self._preloads[key] = preload, states
-        self._zygotes[name] = partial(find_fork_server, (key, *states), partial(start_zygote, self.command, loop, preload))
+        self.prepare_zygote(name, loop, preload)
+
+    def prepare_zygote(self, name: str, loop: str, preload: Preload) -> None:
+        """Give the host `name` a zygote with this preload.  Hosts and scenarios share equal zygotes."""
+        key = self.command.identify(), loop, msgspec.json.encode(preload), *preload.read_states()
+        self._zygotes[name] = partial(find_fork_server, key, partial(start_zygote, self.command, loop, preload))
         self._zygotes[name]()
+        self._obstacles[name] = preload.describe_obstacles()
+
+    def describe_start(self, name: str) -> object:  # noqa: ARG002  # all hosts start alike
+        """Return the name that the command has in any checkout."""
+        return self.command.open_cache(None).name
+
+    def create_engine(self, machine: Machine) -> LockstepEngine:
+        """Return the engine for a new incarnation."""
+        program = _learners.get(self.command.identify(), self) if _learners else self
+        return LockstepEngine(machine, program)
 
     def _find_preload(self, name: str, servers: Mapping[str, Any], loop: str) -> Preload:
         cache = self.command.open_cache(("imports/3", name, loop, [f"{host} {program}" for host, program in servers.items()]))
@@ -99,6 +118,7 @@ class ProcessApp(ProcessProgram):
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
         """Fork the first process."""
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
+        machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
         self._launch(machine, engine, self._zygotes[machine.name](), Flag.HAS_STEPS)
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
@@ -159,6 +179,21 @@ class TracedApp(ProcessApp):
         """Raise `ServerError` if the output shows a failure that the exit status does not.  `purpose` is the subject of its message."""
 
 
+@contextmanager
+def learning_imports(commands: Iterable[Command], loop: str) -> Iterator[Mapping[Hashable, TracedApp]]:
+    """Let the apps with these commands report their imports inside the block.  Yield their stand-ins, by `Command.identify`."""
+    with ExitStack() as stack:
+        stack.callback(_learners.clear)
+        for command in commands:
+            _learners[command.identify()] = stack.enter_context(closing(TracedApp(command, loop, learns=True)))
+        yield dict(_learners)
+
+
+def is_learning() -> bool:
+    """Return True inside `learning_imports`."""
+    return bool(_learners)
+
+
 def _unlink_along(top: Path, path: str) -> None:
     """Remove the link at a relative path.  A link to a folder on the way becomes a folder of links, so that no write follows it."""
     *parents, name = path.split("/")
@@ -172,10 +207,6 @@ def _unlink_along(top: Path, path: str) -> None:
                 (top / entry.name).symlink_to(entry)
     if (top / name).is_symlink():
         (top / name).unlink()
-
-
-def _read_states(preload: Preload) -> list[str]:
-    return [read_state(path) for path in preload.sources.values()]
 
 
 def _visit(name: str, host: SimHost) -> None:

@@ -5,7 +5,9 @@ from __future__ import annotations
 import json
 import sys
 import tempfile
+import time
 import warnings
+from collections import Counter
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from importlib.machinery import SourceFileLoader
@@ -15,12 +17,26 @@ from pathlib import Path
 import msgspec
 
 from ..processes.errors import ServerError
+from ..processes.file_states import read_inputs, read_state
 from ..processes.fork_server import ForkServer
 from ..processes.protocol import HOME
+from ..processes.read_cache import Entry
 from ..state.packages import is_user_path
 from .command import GUEST, Command
 
 __all__ = ["Preload", "plan_preload", "start_zygote"]
+
+_MANY_MODULES = 50
+_LARGE_SHARE = 0.1
+"""A module is reported if it keeps `_MANY_MODULES` and this share of an app's installed modules out of the zygote."""
+
+
+class Obstacle(msgspec.Struct, frozen=True):
+    """A module that a zygote cannot import, the reason as a clause, and the number of modules that need it."""
+
+    module: str
+    reason: str
+    dependents: int
 
 
 class Preload(msgspec.Struct, frozen=True):
@@ -35,6 +51,7 @@ class Preload(msgspec.Struct, frozen=True):
         sources: The real file of each module of the user's, by the path that a host imports.  They are only compiled.
         installed: The files of the other modules that the app imports.  Those that are not in `modules` are only compiled.
         executes_python: Whether the app starts Python by exec.  A fork of the zygote then takes such a process over.
+        obstacles: The modules that keep many others out of `modules`, the worst first.
     """
 
     modules: tuple[str, ...] = ()
@@ -45,10 +62,40 @@ class Preload(msgspec.Struct, frozen=True):
     sources: Mapping[str, str] = {}
     installed: Mapping[str, str] = {}
     executes_python: bool = False
+    obstacles: tuple[Obstacle, ...] = ()
+
+    def read_states(self) -> list[str]:
+        """Return values that change when a module of the user's is edited."""
+        return [read_state(path) for path in self.sources.values()]
+
+    def describe_obstacles(self) -> list[str]:
+        """Return a clause for each obstacle."""
+        total = len(self.installed)
+        return [
+            f"{each.dependents:,} of {total:,} modules are imported again each time, because they need {each.module}, which {each.reason}"
+            for each in self.obstacles
+        ]
 
 
 def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], None]) -> Preload:
-    """Return the preload for the notes of a run that has learnt the app's imports.  Cost: a few imports of those modules."""
+    """Return the preload for the notes of a run that has learnt the app's imports.
+
+    Cost: a few imports of those modules.  The result is kept on disk, because most edits of a scenario do not change the imports.
+    """
+    wanted = _read_notes(command, notes)
+    cache = command.open_cache(("preload/1", loop, msgspec.to_builtins(wanted)))
+    entry = cache.load()
+    if entry is not None:
+        with suppress(msgspec.ValidationError):
+            return msgspec.convert(entry.data, Preload)
+    began = time.time()
+    preload = _try_imports(command, loop, wanted)
+    cache.store(Entry(msgspec.to_builtins(preload), {}, read_inputs(command.list_dependencies(notes))), began)
+    return preload
+
+
+def _read_notes(command: Command, notes: Mapping[tuple[str, str], None]) -> Preload:
+    """Return a preload with every module that may be worth importing early."""
     installed, sources = {}, {}
     excluded = {*command.reload, "uvloop"}
     for name, _, origin in (text.partition(" ") for kind, text in notes if kind == "import"):
@@ -67,20 +114,41 @@ def plan_preload(command: Command, loop: str, notes: Mapping[tuple[str, str], No
         changed[name] = (*changed.get(name, ()), variable)
     searches = (text.rpartition(" ") for kind, text in notes if kind == "library")
     libraries = {name: found or None for name, _, found in searches}
-    preload = Preload(tuple(origins), origins, _list_variables(command, notes), changed, libraries, sources, installed, executes_python)
+    return Preload(tuple(origins), origins, _list_variables(command, notes), changed, libraries, sources, installed, executes_python)
+
+
+def _try_imports(command: Command, loop: str, preload: Preload) -> Preload:
+    """Return the preload without the modules that each start must import itself."""
+    sources, installed = preload.sources, preload.installed
+    causes: dict[str, str] = {}
+    reasons: dict[str, str] = {}
     _cache_bytecode(installed.values())
     while True:
         output = _start(command, loop, preload, learns=False, is_trial=True).early_output or ""
         try:
-            loaded, left_out, is_complete = json.loads(output.rpartition("\n")[2])
+            loaded, left_out, new_causes, new_reasons, is_complete = json.loads(output.rpartition("\n")[2])
         except ValueError:  # an import has ended the process
             return Preload(sources=sources, installed=installed)
         if is_complete:
-            return preload
+            return msgspec.structs.replace(preload, obstacles=_find_obstacles(command, causes, reasons, len(installed)))
+        causes |= {name: causes.get(cause, cause) for name, cause in new_causes.items()}
+        reasons |= new_reasons
         if len(loaded) == len(preload.modules) and not left_out:
             return Preload(sources=sources, installed=installed)
         origins = {name: origin for name, origin in preload.origins.items() if name not in left_out}
         preload = msgspec.structs.replace(preload, modules=tuple(loaded), origins=origins)
+
+
+def _find_obstacles(command: Command, causes: Mapping[str, str], reasons: Mapping[str, str], total: int) -> tuple[Obstacle, ...]:
+    """Return the modules that keep many of `total` modules out.  `causes` maps each module that is left out to the one at fault."""
+    obstacles = []
+    for module, dependents in Counter(cause for name, cause in causes.items() if name != cause).most_common():
+        if dependents < max(_MANY_MODULES, _LARGE_SHARE * total):
+            break
+        is_reloaded = module.partition(".")[0] in command.reload
+        default = "is named in `reload`" if is_reloaded else "is not among the app's installed modules"
+        obstacles.append(Obstacle(module, reasons.get(module, default), dependents))
+    return tuple(obstacles)
 
 
 def _list_variables(command: Command, notes: Mapping[tuple[str, str], None]) -> tuple[str, ...]:
@@ -126,7 +194,7 @@ def _cache_bytecode(files: Iterable[str]) -> None:
 
 def _start(command: Command, loop: str, preload: Preload, *, learns: bool, is_trial: bool) -> ForkServer:
     target, imported = command.target, set(preload.modules)
-    settings = msgspec.structs.asdict(preload) | {"target": command.entry_point, "loop": loop, "learns": learns, "is_trial": is_trial}
+    settings = msgspec.to_builtins(preload) | {"target": command.entry_point, "loop": loop, "learns": learns, "is_trial": is_trial}
     settings["installed"] = [file for name, file in preload.installed.items() if name not in imported and file.endswith(".py")]
     settings["argv"] = command.argv
     settings["path"] = str(target.parent) if isinstance(target, Path) else HOME

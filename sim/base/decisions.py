@@ -126,6 +126,8 @@ class CodeUse(StrEnum):
     """A real process changed files without the C library, so all files of its host counted as synced at that time."""
     UNWATCHED_PYTHON = "unwatched python"
     """A real process ran Python without the hooks that report its exceptions."""
+    SLOW_IMPORT = "slow import"
+    """One module kept many others out of an app's zygote.  A description takes the place of the name."""
     UVLOOP = "uvloop"
     """A host asked for uvloop, and got asyncio's loop."""
 

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 from abc import ABC, abstractmethod
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from math import inf
 from typing import TYPE_CHECKING, ClassVar
 
@@ -41,6 +41,10 @@ class ProcessProgram(ABC):
         Raises:
             AuthorError: Something is missing, or the declaration has an error.
         """
+
+    @abstractmethod
+    def describe_start(self, name: str) -> object:
+        """Return JSON values that change with the options and the initial files of the host `name`.  A server must be prepared."""
 
     @abstractmethod
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
@@ -83,9 +87,9 @@ def find_process_hosts(scenario: Scenario | type[Scenario]) -> list[tuple[str, P
     return [(name, program) for group in groups for name, program in group.items() if isinstance(program, ProcessProgram)]
 
 
-def prepare_process_hosts(scenario: Scenario | type[Scenario]) -> None:
-    """Prepare the hosts with real processes, the servers first.  See `ProcessProgram.prepare_among`."""
-    hosts = find_process_hosts(scenario)
+def prepare_process_hosts(scenario: Scenario | type[Scenario], without: Collection[ProcessProgram] = ()) -> None:
+    """Prepare the hosts with real processes, the servers first, except the programs `without`.  See `ProcessProgram.prepare_among`."""
+    hosts = [(name, program) for name, program in find_process_hosts(scenario) if program not in without]
     if hosts:
         programs = {**scenario.hosts, **scenario.outsiders, **scenario.spares}
         for name, program in sorted(hosts, key=lambda host: host[1].is_app):

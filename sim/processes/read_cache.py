@@ -48,6 +48,9 @@ class ReadCache:
         key: JSON values that identify the command.  They may contain paths.
         project: The top folder of the command's project.
         folders: The folders of its modules.
+
+    Attributes:
+        name: Identifies the command in any checkout.
     """
 
     def __init__(self, key: object, project: str, folders: Iterable[str] = ()) -> None:
@@ -58,12 +61,12 @@ class ReadCache:
         guest = [read_state(str(path)) for path in sorted(_GUEST.glob("*.py"))]
         above = [os.path.relpath(root, project) if _is_inside(project, root) else None for root in self._roots]
         numbers = {root: f"\0{number}" for number, root in enumerate(self._roots)}
-        self._name = _hash((_FORMAT, _replace_roots(key, numbers), above, guest, sys.version, sys.base_prefix, build_preload().name))
-        self._file = find_cache_folder("results") / f"{self._name}-{_hash(self._roots)}.zip"
+        self.name = _hash((_FORMAT, _replace_roots(key, numbers), above, guest, sys.version, sys.base_prefix, build_preload().name))
+        self._file = find_cache_folder("results") / f"{self.name}-{_hash(self._roots)}.zip"
 
     def load(self) -> Entry | None:
         """Return a current result, with the paths of this checkout, or None."""
-        for file in dict.fromkeys([self._file, *sorted(self._file.parent.glob(f"{self._name}-*.zip"))]):
+        for file in dict.fromkeys([self._file, *sorted(self._file.parent.glob(f"{self.name}-*.zip"))]):
             with suppress(OSError, ValueError, KeyError, TypeError, EOFError, zipfile.BadZipFile), zipfile.ZipFile(file) as archive:
                 entry = self._read(archive)
                 if entry is not None:

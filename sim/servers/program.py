@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import hashlib
 from abc import abstractmethod
 from collections.abc import Collection, Mapping
 from functools import partial
@@ -137,6 +138,15 @@ class ServerProgram(ProcessProgram):
         """
         executable = self.find_executable()
         self._prepared[name] = executable, self.describe_version(executable), self.build_template(executable, name)
+
+    def describe_start(self, name: str) -> object:
+        """Return the version, the options and a digest of the initial files."""
+        _, version, template = self._prepared[name]
+        digest = hashlib.sha256()
+        for path, content in sorted(template.files.items()):
+            if isinstance(content, bytes):  # the others come with the server
+                digest.update(f"{path!a} {len(content)} ".encode() + content)
+        return version, self.port, dict(self.settings), self.replica_of, digest.hexdigest()
 
     def start(self, machine: Machine, engine: LockstepEngine) -> None:  # noqa: ARG002  # `run` finds it
         """Call `run` with the results of `prepare`."""

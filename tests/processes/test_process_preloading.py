@@ -5,13 +5,16 @@ import sys
 import textwrap
 
 import pytest
-from process_runs import play, printed
+from hypothesis import strategies
+from process_runs import declare, play, printed
 
-from killpoint import Inject, ScenarioError, app, faults
+from killpoint import Call, Inject, ScenarioError, Schedule, app, faults, operation
+from killpoint.report.campaigns.threaded_code import describe_unpreempted
 from killpoint.sim.processes import find_work, list_missing_guards
 from killpoint.sim.processes.fork_server import ForkServer
 from killpoint.sim.processes.lockstep import Lockstep
 from killpoint.sim.processes.stuck import TurnWatch
+from killpoint.sim.session import run
 
 pytestmark = pytest.mark.slow
 
@@ -28,6 +31,65 @@ def install(tmp_path, monkeypatch):
             (packages / f"{name}.py").write_text(textwrap.dedent(source))
 
     return write
+
+
+FORKING_WORKER = """
+    import os, socket, sys
+    server = socket.create_server(("", 80))
+    while True:
+        with server.accept()[0] as connection:
+            name = connection.recv(99).decode()
+            if os.fork() == 0:
+                print(name, name in sys.modules)
+                __import__(name)
+                os._exit(0)
+            os.wait()
+"""
+
+
+def declare_jobs(worker, names, sent):
+    @operation(name=names)
+    def submit(_self, _client, name):
+        sent.append(name)
+        with socket.create_connection(("w1", 80)) as connection:
+            connection.sendall(name.encode())
+            connection.recv(1)
+
+    return declare({"w1": worker}, submit=submit)
+
+
+def submit_jobs(scenario, *names):
+    calls = tuple(Call(float(at), "c1", "submit", {"name": name}) for at, name in enumerate(names, 1))
+    return run(Schedule("jobs", 0, calls), scenario)
+
+
+def test_the_imports_of_a_forked_job_are_learnt_once_from_the_operations(script, install):
+    install(usual="", rare="")
+    worker, sent = script(FORKING_WORKER), []
+    cold = submit_jobs(declare_jobs(worker, ["usual"], sent), "usual", "rare")
+    assert printed(cold) == ["usual True", "rare False"]
+
+    sent.clear()
+    assert submit_jobs(declare_jobs(worker, ["usual"], sent), "usual", "rare").digest == cold.digest
+    submit_jobs(declare_jobs(worker, ["usual"], sent).sized(hosts=2))
+    assert sent == ["usual", "rare"]
+
+    other = declare_jobs(worker, strategies.just("rare"), sent)
+    assert printed(submit_jobs(other, "usual", "rare")) == ["usual False", "rare True"]
+
+
+def test_an_operation_that_is_broken_does_not_fail_a_run_without_it(script):
+    broken = operation()(lambda _self, _client: 1 / 0)
+    assert printed(play({"a": script("print('started')")}, broken=broken))[0] == "started"
+
+
+def test_the_summary_names_a_module_that_keeps_many_others_out(script, install):
+    parts = {f"part{number}": "import base" for number in range(60)}
+    install(base="import names", names="import random\nNAME = random.choice('ab')", banner="print('banner')", **parts)
+    record = play({"a": script(f"import banner, {', '.join(parts)}")})
+    lines = describe_unpreempted({use: {name: 1} for use, name in record.statistics.threaded_code})
+    assert lines[-1].startswith("Starts are slow: 61 of ")
+    assert lines[-1].endswith("because they need names, which draws a random value when it is imported.")
 
 
 def test_a_variable_matters_only_to_the_modules_that_are_imported_while_it_is_changed(script, install):

@@ -49,12 +49,16 @@ _HARMLESS = {
     "urllib3.util.connection": "tests for IPv6, which `_renew_state` repeats",
 }
 """The prefixes of modules whose counted touches cannot matter.  Popular packages import them, and would otherwise be left out with them."""
+_ANY_TOUCH = "uses the clock, entropy, the process id, a file, a socket or a thread"
 _TIME_ZONE_PROBE = "UTC"
 """Libraries test whether the value of `TZ` names a file."""
 
 
 class _LeftOutError(BaseException):
     """Ends the import of a module that each start must import itself.  Handlers for optional imports do not catch it."""
+
+    def __init__(self, cause: str) -> None:
+        self.cause = cause
 
 
 def _is_standard(module: str) -> bool:
@@ -79,6 +83,8 @@ class _Preloader:
 
     Attributes:
         generators: The generators that were seeded with entropy, and the state of each after its latest known use.
+        causes: For each module that could not be imported, the module at fault.
+        reasons: What each module at fault has done, as a clause.
     """
 
     def __init__(
@@ -91,6 +97,8 @@ class _Preloader:
     ) -> None:
         self.is_clean = True
         self.left_out: dict[str, None] = {}
+        self.causes: dict[str, str] = {}
+        self.reasons: dict[str, str] = {}
         self.generators: list[tuple[random.Random, object]] = [(random._inst, random.getstate())]
         self._origins = origins
         self._variables = variables
@@ -100,8 +108,10 @@ class _Preloader:
         _library.lockstep_take_paths.restype = ctypes.c_char_p
         self._urandom = os.urandom
         self._importing: list[str] = []
-        self._misled: set[str] = set()
-        """The modules that have read a variable or a file that may differ in a host, or have changed the process."""
+        self._misled: dict[str, str] = {}
+        """The modules that have read a variable or a file that may differ in a host, or have changed the process, and how."""
+        self._seen_touches: dict[str, str] = {}
+        """The kind of a module's counted touch, where it is known."""
         self._correction = 0
         """The touches that the library cannot see, minus the harmless ones that it has counted."""
         self._by_children = 0
@@ -112,19 +122,26 @@ class _Preloader:
             if random.Random.getstate(generator) != state:
                 self.generators[index] = generator, random.Random.getstate(generator)
                 self._correction += 1
+                self._name_touch("draws a random value")
         descriptors = len(os.listdir("/proc/self/fd"))  # noqa: PTH208
         return int(_library.lockstep_count_touches()) + self._correction + descriptors
 
-    def _blame_importer(self) -> None:
+    def _blame_importer(self, action: str) -> None:
         """Mark the innermost module that is being imported."""
-        self._misled.update(self._importing[-1:])
+        if self._importing:
+            self._misled.setdefault(self._importing[-1], action)
+
+    def _name_touch(self, action: str) -> None:
+        """Record the kind of a touch for the report.  Only the count decides whether a module is left out."""
+        if self._importing:
+            self._seen_touches.setdefault(self._importing[-1], action)
 
     def _check_paths(self) -> None:
         """Check the paths that have been used since the previous call."""
         for line in os.fsdecode(_library.lockstep_take_paths()).splitlines():
             kind, _, path = line.partition(" ")
             if path != _TIME_ZONE_PROBE and not self._code.covers(path, is_listed=kind == "list"):
-                self._blame_importer()
+                self._blame_importer(f"uses the path {path}")
         _library.lockstep_take_paths()  # the check has used paths too
 
     def _draw_entropy(self, size: int) -> bytes:
@@ -134,6 +151,8 @@ class _Preloader:
             frame = frame.f_back
         if frame is not None and frame.f_globals.get("__name__", "").startswith(tuple(_HARMLESS)):
             self._correction -= 1
+        else:
+            self._name_touch("draws a random value")
         return self._urandom(size)
 
     def watch_clocks(self) -> None:
@@ -141,6 +160,7 @@ class _Preloader:
 
         def count_and_call(function: Any, *arguments: object) -> object:
             self._correction += 1
+            self._name_touch("reads the clock")
             return function(*arguments)
 
         for name in ("monotonic", "monotonic_ns", "perf_counter", "perf_counter_ns", "clock_gettime", "clock_gettime_ns"):
@@ -150,7 +170,7 @@ class _Preloader:
         """Count the readings of the host's name through `uname`, but not the common questions about the system.  See `watch_clocks`."""
 
         def count_and_read(read: Any, result: object) -> object:
-            self._blame_importer()
+            self._blame_importer("reads the host's name")
             return read(result)
 
         platform: Any = importlib.import_module("platform")
@@ -167,7 +187,7 @@ class _Preloader:
         is_known = self._origins.get(spec.name) == (spec.origin or "")
         if spec.name in self.left_out or not (is_known or is_standard):
             self.is_clean = False
-            raise _LeftOutError
+            raise _LeftOutError(self.causes.get(spec.name, spec.name))
         before, outer, self._by_children = self._count_touches(), self._by_children, 0
         state = _read_process_state()
         self._check_paths()
@@ -179,20 +199,26 @@ class _Preloader:
             self._prepare(spec.name, module)
         except ImportError as error:
             failure = error  # the importer may expect it
-        except BaseException:  # noqa: BLE001  # each start imports it, and gets the error there
-            self._leave_out(spec.name)
-            raise _LeftOutError from None
+        except _LeftOutError as error:
+            self._leave_out(spec.name, error.cause)
+            raise
+        except BaseException as error:  # noqa: BLE001  # each start imports it, and gets the error there
+            self.reasons[spec.name] = f"raises {type(error).__name__} if it is imported before the app starts"
+            self._leave_out(spec.name, spec.name)
+            raise _LeftOutError(spec.name) from None
         finally:
             self._check_paths()
             if _read_process_state() != state:
-                self._blame_importer()
-            self._importing.pop()
+                self._blame_importer("prints, or changes the environment or a signal handler")
             total = self._count_touches() - before
+            self._importing.pop()
             own, self._by_children = total - self._by_children, outer + total
         has_touched = own != 0 and not spec.name.startswith(tuple(_HARMLESS))
         if not is_standard and (has_touched or spec.name in self._misled):  # `_renew_state` repairs the standard library
-            self._leave_out(spec.name)
-            raise _LeftOutError
+            action = self._misled.get(spec.name) or self._seen_touches.get(spec.name, _ANY_TOUCH)
+            self.reasons[spec.name] = f"{action} when it is imported"
+            self._leave_out(spec.name, spec.name)
+            raise _LeftOutError(spec.name)
         if failure is not None:
             raise failure
         return module
@@ -205,7 +231,8 @@ class _Preloader:
             search, known = module.find_library, self._libraries
             module.find_library = lambda name: known[name] if name in known else search(name)  # a search starts a process
 
-    def _leave_out(self, name: str) -> None:
+    def _leave_out(self, name: str, cause: str) -> None:
+        self.causes[name] = cause
         self.is_clean = False
         self.left_out[name] = None
         sys.modules.pop(name, None)
@@ -222,11 +249,11 @@ class _Preloader:
         def note_and_read(variables: Any, name: Any) -> Any:
             for module in self._importing[-1:]:
                 if name in self._variables or name in self._changed.get(module, ()):
-                    self._misled.add(module)
+                    self._blame_importer(f"reads the environment variable {name}")
             return read(variables, name)
 
         def note_and_list(variables: Any) -> Any:
-            self._blame_importer()
+            self._blame_importer("lists the environment variables")
             return list_names(variables)
 
         def seed_later(generator: random.Random, a: Any = None, version: int = 2) -> None:
@@ -250,6 +277,10 @@ class _Preloader:
             for name in names:
                 with suppress(Exception, _LeftOutError):
                     importlib.import_module(name)
+        for name in sorted(names):  # a package comes before its modules
+            package = name.rpartition(".")[0]
+            if package in self.causes:
+                self.causes.setdefault(name, self.causes[package])
         return [name for name in names if self._is_loaded(name)]
 
 
@@ -345,7 +376,7 @@ def main() -> None:
     if is_complete:
         _compile_sources(settings["sources"], settings["installed"])
     if not is_complete or settings["is_trial"]:
-        os.write(1, b"\n" + json.dumps([loaded, list(preloader.left_out), is_complete]).encode())
+        os.write(1, b"\n" + json.dumps([loaded, list(preloader.left_out), preloader.causes, preloader.reasons, is_complete]).encode())
         os._exit(0)
     if "importlib.metadata" in sys.modules:
         _read_entry_points()
