@@ -242,9 +242,9 @@ class _ThreadProbe(ThreadObserver):
 
     found = False
 
-    def on_threads(self, role: str) -> bool:
-        """Note the host, unless it is a client."""
-        if role != "client":
+    def on_threads(self, *, is_single_client: bool) -> bool:
+        """Note the host, unless it is a client that runs one call at a time."""
+        if not is_single_client:
             self.found = True
         return False
 

@@ -8,6 +8,7 @@ import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
 from ..sim.execution.operations import execute_operation
+from ..sim.execution.shared_clients import GuestClient
 from ..sim.recording.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Call
@@ -42,7 +43,7 @@ class ClientRunner:
     """
 
     def __init__(
-        self, client: RealClient, scenario: Scenario, diary: RealEventLog, now: Callable[[], float], number: Callable[[], int]
+        self, client: RealClient | GuestClient, scenario: Scenario, diary: RealEventLog, now: Callable[[], float], number: Callable[[], int]
     ) -> None:
         self.client = client
         self.threads = ClientThreads()
@@ -59,6 +60,12 @@ class ClientRunner:
         self._processes = 1
         self._process = client.name
 
+    def create_guest(self, name: str, seed: int) -> ClientRunner:
+        """Return the runner of another client that shares this client's host and event loop."""
+        guest = ClientRunner(GuestClient(self.client, name, seed), self._scenario, self._diary, self._now, self._number)
+        guest._execute = self._execute
+        return guest
+
     def mark_busy(self) -> None:
         """Mark the client as busy before its operation starts."""
         self.is_ok = False
@@ -74,6 +81,7 @@ class ClientRunner:
         detail: Mapping[str, Value] = {"process": self._process, "operation": invoke.operation, "function": spec.name, "argument": argument}
         cause = self._diary.write(began, "invoke", self.client.name, detail, None, invoke)
         self.client.begin(began)
+        self.client.http.begin(spec.timeout)
         try:
             outcome, result, error = await self._execute(self._scenario, spec, self.client, action.arguments)
             encode_recorded(result, f"operation {spec.name} returned", "return a tuple")

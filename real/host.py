@@ -15,6 +15,7 @@ import msgspec
 import trio
 
 from ..properties.history import Value
+from ..sim.base.http_client import HttpClient
 from ..sim.machine import UnknownHost
 from ..sim.noise import keyed_integer
 from ..sim.recording.payload import PLAIN, REPLY, REQUEST, encode, encode_observed
@@ -186,6 +187,7 @@ class RealClient(RealHost):
         super().__init__(identity, line)
         self.servers: Sequence[str] = identity.system
         self.memory: dict[str, Value] = {}
+        self.http = HttpClient()
         self._seed = identity.seed
 
     def begin(self, time: float) -> None:

@@ -236,8 +236,11 @@ class _RealRun:
         )
 
     async def _create_clients(self) -> dict[str, ClientRunner]:
-        desks = {}
+        desks: dict[str, ClientRunner] = {}
         for name in self.clients:
+            if desks and self.kind._clients_share_host:
+                desks[name] = desks[self.clients[0]].create_guest(name, self.schedule.seed)
+                continue
             identity, line = self._build_host_config(name, 1), LocalChannel(name, self.world.diary)
             client = ThreadedClient(identity, line, TrioBridge(self.nursery)) if needs_threads(self.kind) else RealClient(identity, line)
             desks[name] = ClientRunner(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))

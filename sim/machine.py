@@ -157,6 +157,8 @@ class Machine:
         self.name = name
         self.index = index
         self.role = role
+        self.is_single_client = role == "client"
+        """Whether this is a client host that runs one call at a time."""
         self.program = program
         self.version = ""
         self.began = 0.0  # when the current incarnation started, by its own wall clock

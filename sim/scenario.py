@@ -42,6 +42,8 @@ import msgspec
 from ..properties.history import Value
 from ..properties.verdict import Property
 from .base.frames import defined_at
+from .base.http_client import HttpClient
+from .base.outcomes import Failed, Unknown
 from .base.user_errors import format_location
 from .fault import Cast, FaultMix
 from .fs.models import POSIX
@@ -78,14 +80,6 @@ HOSTS, CLIENTS = "cluster.hosts", "cluster.clients"
 
 MOST = 10_000
 """The largest number of hosts, or of clients, that a schedule may request."""
-
-
-class Failed(Exception):  # noqa: N818  # named after the outcome
-    """Raise this in an operation that certainly had no effect.  Its outcome is `fail`."""
-
-
-class Unknown(Exception):  # noqa: N818
-    """Raise this in an operation that may or may not have had an effect.  Its outcome is `info`."""
 
 
 class ScenarioError(ValueError):
@@ -162,14 +156,16 @@ class Client(SimHost):
     Attributes:
         servers: The names of the system hosts.
         memory: A dictionary in which this client can keep state between operations.
+        http: Makes HTTP requests, and raises `Failed` or `Unknown` for their errors.
     """
 
-    __slots__ = ("_called", "_random", "memory", "servers")
+    __slots__ = ("_called", "_random", "http", "memory", "servers")
 
     def __init__(self, machine: Any) -> None:  # a Machine; only the world creates clients
         super().__init__(machine)
         self.servers = machine.world.system
         self.memory: dict[str, Value] = {}
+        self.http = HttpClient()
         self._called = 0.0
         self._random: Random | None = None
 
@@ -242,6 +238,8 @@ REPLICATION_ROLES = ("primary", "replica")
 
 class Scenario:
     """The base class of scenarios.  A subclass sets class attributes and marks its client operations with `operation`.
+
+    With `class Pool(Scenario, shared_memory=True)`, all clients run on the host c1 and share one `client.memory`.
 
     Attributes:
         hosts: The program of each system host, by host name.
@@ -320,10 +318,15 @@ class Scenario:
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0
+    _clients_share_host: ClassVar[bool] = False
 
-    def __init_subclass__(cls) -> None:
+    def __init_subclass__(cls, *, shared_memory: bool | None = None) -> None:
         """Reject a subclass that uses a name of `Scenario` for something else."""
         super().__init_subclass__()
+        if shared_memory is not None:
+            if type(shared_memory) is not bool:
+                raise ScenarioError(f"{cls.__name__}: `shared_memory` is True or False, and not {shared_memory!r}")
+            cls._clients_share_host = shared_memory
         if isinstance(cls.mutant, Mapping):
             raise ScenarioError(f"{cls.__name__}: `mutant` is a method of Scenario: did you mean `mutants`?")
         for base in cls.__mro__:

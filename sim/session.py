@@ -40,6 +40,7 @@ from .execution.learning import prepare_hosts
 from .execution.operations import execute_in_thread, execute_operation
 from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
+from .execution.shared_clients import serve_together
 from .execution.shared_state import shared_state_of
 from .execution.triggers import TriggerQueue
 from .execution.validation import first_scenario_problem
@@ -79,10 +80,11 @@ _collecting = True
 class _ClientState:
     """The state of one client: its waiter, its open operation and its process name in the history."""
 
-    def __init__(self, machine: Machine) -> None:
+    def __init__(self, name: str, machine: Machine) -> None:
+        self.name = name
         self.machine = machine
         self.processes = 1
-        self.process = machine.name
+        self.process = name
         self.waiter: Waiter | None = None  # set while the client waits for a call
         self.open: Invoke | None = None
 
@@ -228,9 +230,10 @@ class Session:
         self.world.on_death = self._died
         self._clients: dict[str, _ClientState] = {}
         for name in clients:
-            machine = self.world.machines[name]
+            machine = self.world.machines[clients[0] if kind._clients_share_host else name]
             machine.handle_type = Client
-            self._clients[name] = _ClientState(machine)
+            machine.is_single_client = not kind._clients_share_host
+            self._clients[name] = _ClientState(name, machine)
         self.world.errors.tolerated = self.scenario.tolerated_errors
         self.properties: list[Property] = add_no_crash(self.scenario.properties)
         if budget == QUORUM_SAFE:
@@ -443,7 +446,7 @@ class Session:
         if machine.paused:
             return f"{machine.name} was paused"
         if client.open is not None:
-            return f"{machine.name} was busy"
+            return f"{client.name} was busy"
         return f"{machine.name} was starting"
 
     def _strike(self, number: int, action: Inject, delivered: FaultOutcome | None = None) -> None:
@@ -457,6 +460,10 @@ class Session:
                 return
             del self._waiting[number]
         target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
+        client = self._clients.get(target)
+        if client is not None and client.machine.name != target:
+            host = client.machine.name
+            raise ScenarioError(f"{self._header.scenario}: with shared_memory=True, {target} runs on {host}; aim the fault at {host}")
         outer = world.strike_index, world.strike_action, world.striking
         index = world.strike_index = world.incident("strike", None, None, action=number, fault=fault.kind(), target=target)
         world.strike_action, world.striking = number, fault
@@ -499,27 +506,38 @@ class Session:
         One event loop serves all calls, so connection pools last.
         """
         client, engine = self._clients[host.name], host.engine
+        handle = client.machine.handle
         limit = engine.create_limiter()
         while True:
             client.waiter = engine.create_waiter()
             spec, action, invoke = await client.waiter.wait()
             host.begin(invoke.time)
+            host.http.begin(spec.timeout)
             arguments = copy_values(action.arguments)
             is_abandoned = partial(self._canceller.has_abandoned, invoke.index)
             if spec.name in self._blocking:
                 ended = await execute_in_thread(self.scenario, spec, host, arguments, is_abandoned)
             else:
                 ended = await execute_operation(self.scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
-            if client.machine.handle is not host:  # the client was killed
+            if client.machine.handle is not handle:  # the client was killed
                 return
             if not self._finish_call(client, spec, invoke, *ended):
                 await engine.create_waiter().wait()
 
+    async def _serve_all(self, host: Client) -> None:
+        """Serve all clients on the first client's host."""
+        first, *guests = self._clients
+        if host.name == first:
+            await serve_together(host, guests, self._serve)
+        else:
+            await host.engine.create_waiter().wait()
+
     def _client_program(self) -> Callable[[Client], object]:
         """Return the clients' program.  Blocking operations without asyncio need a plain function, which gets the thread engine."""
+        serve = self._serve_all if self.scenario._clients_share_host else self._serve
         if self._blocking and self.scenario.loop == "trio":
-            return lambda host: host.engine.call(self._serve(host))
-        return self._serve
+            return lambda host: host.engine.call(serve(host))
+        return serve
 
     def _finish_call(
         self, client: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
@@ -548,16 +566,17 @@ class Session:
         elif self._triggers is not None:
             self._triggers.count_success()
         if self._on_outcome is not None:
-            self._on_outcome(client.machine.name, ended)
+            self._on_outcome(client.name, ended)
         if ended is INFO:
             client.processes += 1
-            client.process = f"{client.machine.name}.{client.processes}"
+            client.process = f"{client.name}.{client.processes}"
         log.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
 
     def _died(self, machine: Machine) -> None:
         """Complete the open operation of a killed client as `info`."""
-        client = self._clients.get(machine.name)
-        if client is not None:
+        for client in self._clients.values():
+            if client.machine is not machine:
+                continue
             client.waiter = None
             if client.open is not None:
                 self._complete(client, client.open, Outcome.INFO, None, "the client died", encode_recorded(None, "", ""))

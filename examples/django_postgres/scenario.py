@@ -1,8 +1,6 @@
 """Check that no deposit is lost: `killpoint explore scenario.py:Wallets`."""
 
-import httpx
-
-from killpoint import Failed, Scenario, Unknown, app, faults, operation, servers
+from killpoint import Scenario, app, faults, operation, servers
 from killpoint.properties import Counter, Linearizable, Progress
 
 ENV = {
@@ -16,17 +14,9 @@ web = app("gunicorn", args=["shop.wsgi", "-b", "0.0.0.0:8000"], env=ENV, process
 db = servers.postgres(app("prepare.py", env=ENV, process=True))
 
 
-def request(client, method, path, **options):
-    """Call one of the web hosts, as a load balancer would.  Return the balance."""
-    url = f"http://{client.random.choice(['web1', 'web2'])}:8000{path}"
-    try:
-        with httpx.Client(trust_env=False, verify=False) as http:  # noqa: S501
-            response = http.request(method, url, **options).raise_for_status()
-    except httpx.ConnectError as error:
-        raise Failed("not sent") from error
-    except httpx.HTTPError as error:
-        raise Unknown(type(error).__name__) from error
-    return response.json()["balance"]
+def choose_site(client):
+    """Choose one of the web hosts, as a load balancer would."""
+    return client.random.choice(["http://web1:8000", "http://web2:8000"])
 
 
 class Wallets(Scenario):
@@ -39,9 +29,9 @@ class Wallets(Scenario):
     @operation(amount=[10, 20, 50])
     def add(self, client, amount):
         """Deposit an amount."""
-        request(client, "POST", "/ada/deposit", data={"amount": amount})
+        client.http.post(f"{choose_site(client)}/ada/deposit", data={"amount": amount})
 
     @operation(final=True, weight=1)
     def read(self, client):
         """Read the balance, also once after all faults have ended."""
-        return request(client, "GET", "/ada/balance")
+        return client.http.get(f"{choose_site(client)}/ada/balance").json()["balance"]

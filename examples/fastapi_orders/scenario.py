@@ -2,9 +2,7 @@
 
 import time
 
-import httpx
-
-from killpoint import Client, Scenario, Unknown, app, faults, operation, unique
+from killpoint import Client, Failed, Scenario, Unknown, app, faults, operation, unique
 from killpoint.properties import Durable, NoDuplicates, Progress
 
 service = app(
@@ -15,15 +13,14 @@ service = app(
 )
 
 
-def request(method: str, **options):
+def request(client: Client, method: str, **options):
     """Call the service like a production client, which retries after an error."""
     url = "http://shop:8000/orders"
-    with httpx.Client(timeout=2, trust_env=False, verify=False) as http:  # noqa: S501
-        for _ in range(4):
-            try:
-                return http.request(method, url, **options).raise_for_status().json()
-            except httpx.HTTPError:
-                time.sleep(1)
+    for _ in range(4):
+        try:
+            return client.http.request(method, url, timeout=2, **options).json()
+        except (Failed, Unknown):
+            time.sleep(1)
     raise Unknown("no answer")
 
 
@@ -40,9 +37,9 @@ class Orders(Scenario):
     def place(self, client: Client, cart: int):
         """Order a cart.  Every retry has the same key."""
         headers = {"Idempotency-Key": f"cart-{cart}"}
-        return request("POST", json={"cart": cart}, headers=headers)
+        return request(client, "POST", json={"cart": cart}, headers=headers)
 
     @operation(final=True, timeout=15)
     def carts(self, client: Client):
         """List the cart of each order, after all faults have ended."""
-        return tuple(request("GET"))
+        return tuple(request(client, "GET"))

@@ -71,7 +71,7 @@ class _GarbageProbe(_GarbageObserver):
 
     found = False
 
-    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
+    def on_threads(self, *, is_single_client: bool) -> bool:  # noqa: ARG002  # the observer's signature
         return False
 
     def on_return(self) -> None:

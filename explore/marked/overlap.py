@@ -71,7 +71,7 @@ class OverlapWatch(ThreadObserver):
         self._appeared: dict[_Actor, int] = {}
         self._started: dict[_Actor, int] = {}
 
-    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # the observer's signature
+    def on_threads(self, *, is_single_client: bool) -> bool:  # noqa: ARG002  # the observer's signature
         """Ask for no lines."""
         return False
 

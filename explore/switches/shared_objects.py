@@ -73,7 +73,7 @@ class SharingSurvey(Survey):
     def on_line(self, thread: SimThread, frame: FrameType) -> None:
         """Note the objects of a call, and log or count the line."""
         machine, code = thread.engine.machine, frame.f_code
-        if machine.role == "client":
+        if machine.is_single_client:
             return
         function = self._functions.get((machine.name, id(code)))
         if function is None:

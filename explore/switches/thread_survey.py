@@ -160,7 +160,7 @@ class Survey(ThreadObserver):
     def on_line(self, thread: SimThread, frame: FrameType) -> None:
         """Count a visit."""
         machine = thread.engine.machine
-        if machine.role == "client":  # the threads of a client's operations mostly run one after the other
+        if machine.is_single_client:  # the threads of a client's operations mostly run one after the other
             return
         log = self._logs.get((machine.name, thread.number))
         if log is None:

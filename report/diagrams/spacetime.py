@@ -200,7 +200,8 @@ def _item_line(item: Item) -> str:
 def _schedule_html(record: Record) -> str:
     """Return the schedule as an HTML table.  Each row links to its event in the diagram."""
     strikes: dict[int, Strike] = {strike.action: strike for strike in record.strikes}
-    invocations = {(event.time, event.host): event.index for event in record.trace or () if event.kind == "invoke"}
+    invokes = [event for event in record.trace or () if event.kind == "invoke"]
+    invocations = {(event.time, str(event.detail.get("process", event.host)).partition(".")[0]): event.index for event in invokes}
     rows = []
     others = describe_action_effects(record)
     short = cut_short(record.schedule, record.strikes, record.calmed)

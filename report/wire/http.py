@@ -119,6 +119,7 @@ class _Reader:
     def __init__(self) -> None:
         self.requests: list[HttpRequest] = []
         self._calls: dict[str | None, int] = {}
+        self._open: dict[int | None, TraceEvent] = {}
         self._latest: dict[tuple[object, ...], HttpRequest] = {}
         self._ends: dict[tuple[object, ...], int] = {}
         self._sends: dict[int | None, tuple[HttpRequest, bool]] = {}
@@ -127,6 +128,9 @@ class _Reader:
         segment = event.detail.get("segment")
         if event.kind == "invoke":
             self._calls[event.host] = event.index
+            self._open[event.index] = event
+        elif event.kind == "complete":
+            self._open.pop(event.cause, None)
         elif event.kind == "deliver" and event.cause in self._sends:
             request, is_response = self._sends[event.cause]
             request.events.append(event.index)
@@ -135,6 +139,13 @@ class _Reader:
                 request.answered = event.index
         elif event.kind == "send" and isinstance(segment, TracedSegment) and not isinstance(segment, ServerSegment):
             self._send(event, segment)
+
+    def _find_call(self, host: str | None) -> int | None:
+        """Return the index of a host's open call, or else of its last call.  Return None while several calls overlap."""
+        calls = [invoke.index for invoke in self._open.values() if invoke.host == host]
+        if len(calls) > 1:
+            return None
+        return calls[0] if calls else self._calls.get(host)
 
     def _send(self, event: TraceEvent, segment: TracedSegment) -> None:
         route = event.host, segment.source, segment.target, event.detail["to"]
@@ -147,7 +158,7 @@ class _Reader:
             return
         is_new = segment.sequence >= self._ends.get(route, 0)  # otherwise TCP retransmits it
         if is_new and _REQUEST.match(segment.data):
-            self._latest[route] = HttpRequest(event, self._calls.get(event.host))
+            self._latest[route] = HttpRequest(event, self._find_call(event.host))
             self.requests.append(self._latest[route])
         is_response = route not in self._latest
         request = self._latest.get(route[::-1] if is_response else route)

@@ -21,8 +21,8 @@ class ThreadObserver:
     sees_collection_points = False
     """Whether to call `on_collection_point`.  That makes a marked test much slower, also while it has only one thread."""
 
-    def on_threads(self, role: str) -> bool:  # noqa: ARG002  # for subclasses
-        """Note that a host with this role runs several threads.  Return True to see their lines, which makes the host much slower."""
+    def on_threads(self, *, is_single_client: bool) -> bool:  # noqa: ARG002  # for subclasses
+        """Note that a host runs several threads.  Return True to see their lines, which makes the host much slower."""
         return True
 
     def on_line(self, thread: Any, frame: FrameType) -> None:

@@ -1,7 +1,7 @@
 """Find out from a trace which hosts each client call contacted.
 
-An operation may pick its server at random, so its arguments do not show the server.  A client runs one operation at a time, so every
-message that it sends between an invocation and its completion belongs to that operation.
+An operation may pick its server at random, so its arguments do not show the server.  A message belongs to the operation that
+is open on its host.  While the calls of clients with shared memory overlap, their messages are attributed to none of them.
 """
 
 from __future__ import annotations
@@ -44,18 +44,20 @@ def find_call_targets(
         if isinstance(action, Call) and place not in missed:
             begun.setdefault(action.client, []).append(place)
     found: dict[int, dict[str, None]] = {}
-    now: dict[str | None, dict[str, None]] = {}
+    now: dict[str | None, dict[int | None, dict[str, None]]] = {}  # by host, and then by the index of the invocation
     segments: set[tuple[str | None, str, TracedSegment]] = set()
     for event in trace:
         if event.kind == "invoke":
-            left = begun.get(event.host or "")
-            now[event.host] = found.setdefault(left.pop(), {}) if left else {}  # final operations are not in the schedule
+            left = begun.get(str(event.detail["process"]).partition(".")[0])
+            calls = now.setdefault(event.host, {})
+            calls[event.index] = found.setdefault(left.pop(), {}) if left else {}  # final operations are not in the schedule
         elif event.kind == "complete":
-            now.pop(event.host, None)
-        elif event.kind == "send" and event.host in now:
+            now.get(event.host, {}).pop(event.cause, None)
+        elif event.kind == "send" and now.get(event.host):
             to = str(event.detail["to"])
-            if to in system and _is_new_request(event, to, segments):
-                now[event.host][to] = None
+            if to in system and _is_new_request(event, to, segments) and len(now[event.host]) == 1:
+                [contacted] = now[event.host].values()
+                contacted[to] = None
     return {place: tuple(hosts) for place, hosts in found.items() if hosts}
 
 

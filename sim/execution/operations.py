@@ -9,6 +9,7 @@ from typing import Any
 import trio
 
 from ...properties.history import FAIL, INFO, OK, Outcome, Value
+from ..base.http_client import NotSent
 from ..runtime.engine import TIMED_OUT, TimeLimiter
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
 from ..threaded.waiter import calling_thread
@@ -81,6 +82,8 @@ async def execute_in_thread(
 
 
 def _classify(error: Exception) -> Ended:
+    if isinstance(error, NotSent) and error.others:  # the operation made another request while it handled the error
+        return INFO, None, str(error)
     if isinstance(error, Failed):
         return FAIL, None, str(error) or "failed"
     if isinstance(error, Unknown):

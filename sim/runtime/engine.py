@@ -240,6 +240,7 @@ class EngineHost(Protocol):
 
     name: str
     role: str
+    is_single_client: bool
     incarnation: int
     clock: MachineClock
     engine: Engine | None

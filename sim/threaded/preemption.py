@@ -69,7 +69,7 @@ class Preemptor:
 
     def __init__(self, engine: ThreadEngine) -> None:
         machine, noise = engine.machine, engine.world.noise
-        self._host, self._incarnation, self._is_client = machine.name, machine.incarnation, machine.role == "client"
+        self._host, self._incarnation, self._is_client = machine.name, machine.incarnation, machine.is_single_client
         self._noise, self._scope = noise, engine.world.preemption
         self._is_brief = self._scope is not None and self._scope.brief
         self._uses_task_noise = not self._is_client and not self._is_brief
@@ -156,7 +156,7 @@ class Preemptor:
             noise.threaded_code.add((CodeUse.OPTED_OUT, self._host))
             return
         places = [*self._planned, *self._collection_places, *(forced.place for forced in noise.forced if forced.host == self._host)]
-        self._is_observed = is_observed = noise.observer is not None and noise.observer.on_threads(engine.machine.role)
+        self._is_observed = is_observed = noise.observer is not None and noise.observer.on_threads(is_single_client=self._is_client)
         if self._lines is None and not (places or is_observed or self._uses_task_noise or self._uses_thread_noise):
             return
         self.watchlist = Watchlist(

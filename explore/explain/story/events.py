@@ -80,6 +80,9 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
         else:
             outcome = "has an unknown outcome" if operation.pending else "fails"
             outcome += f" ({short(operation.error, 60)})" if operation.error else ""
+        client = operation.process.partition(".")[0]
+        if client != start.host:  # clients with shared memory have one host
+            call += f" as {client}"
         if end is None:
             row = _make_row(start, "call", f"calls {call}, which has not returned")
         elif end is context.trace[-1]:
