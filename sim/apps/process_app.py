@@ -185,7 +185,9 @@ def learning_imports(commands: Iterable[Command], loop: str) -> Iterator[Mapping
     with ExitStack() as stack:
         stack.callback(_learners.clear)
         for command in commands:
-            _learners[command.identify()] = stack.enter_context(closing(TracedApp(command, loop, learns=True)))
+            learner = stack.enter_context(closing(TracedApp(command, loop, learns=True)))
+            learner.patience = 2 * ProcessApp.patience  # bytecode may be missing, but an operation may also meet an endless loop
+            _learners[command.identify()] = learner
         yield dict(_learners)
 
 

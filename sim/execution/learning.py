@@ -136,7 +136,7 @@ def _load_or_learn(scenario: Scenario, open_session: Callable[..., _Session]) ->
 
 
 def _build_key(scenario: Scenario) -> object:
-    """Return JSON values for all that decides the learning run, besides the content of files."""
+    """Return JSON values for the inputs of the learning run, besides the content of files."""
     kind = type(scenario)
     hosts = [(name, _describe_program(name, program)) for name, program in {**scenario.hosts, **scenario.outsiders}.items()]
     operations = []
