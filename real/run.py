@@ -101,6 +101,8 @@ def run_for_real(
     problem = first_scenario_problem(kind)
     if problem is not None:
         raise ScenarioError(problem)
+    if kind.shared_localhost is True:
+        raise ScenarioError(f"{kind.label()} cannot run on real processes: `shared_localhost` works only in the simulator")
     if servers := find_process_hosts(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")

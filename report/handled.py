@@ -13,10 +13,12 @@ __all__ = [
     "describe_differences",
     "describe_errors",
     "describe_refusals",
+    "describe_tails",
     "difference_lines",
     "file_lines",
     "label_call_error",
     "label_error",
+    "tail_lines",
 ]
 
 _SHOWN = 5
@@ -82,6 +84,24 @@ def describe_differences(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
 def difference_lines(record: Record) -> list[str]:
     """Return the sentences of `describe_differences` for the report of one run."""
     return [f"{clean(label_error(error), 300)}." for error in record.errors if error.handling is Handling.DIFFERS]
+
+
+def describe_tails(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
+    """Return a warning if `host.disk.write` has left the end of a file's old content."""
+    return _warn_about_tails(sorted(errors.get(Handling.TAIL, {})))
+
+
+def tail_lines(record: Record) -> list[str]:
+    """Return the warning of `describe_tails` for the report of one run."""
+    return _warn_about_tails([error.error for error in record.errors if error.handling is Handling.TAIL])
+
+
+def _warn_about_tails(paths: Sequence[str]) -> list[str]:
+    if not paths:
+        return []
+    more = f" and {format_count(len(paths) - 1, 'more file')}" if len(paths) > 1 else ""
+    advice = "To replace a file, write a new one and rename it.  To keep the tail on purpose, pass `offset=0`."
+    return [f'host.disk.write does not truncate: a shorter write left the old tail of "{clean(paths[0], 200)}"{more}.  {advice}']
 
 
 def _describe_hidden(errors: Mapping[str, Mapping[str, int]]) -> list[str]:

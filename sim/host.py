@@ -51,7 +51,7 @@ class Disk(Protocol):
         ...
 
     async def write(self, path: str, data: bytes, offset: int = 0) -> None:
-        """Write `data` at byte `offset`, creating or extending the file as needed."""
+        """Write `data` at byte `offset`, creating or extending the file as needed.  It never truncates: a longer file keeps its tail."""
         ...
 
     async def append(self, path: str, data: bytes) -> None:

@@ -692,15 +692,27 @@ class SimDisk:
         return self._image.read(path)
 
     @_run_by_engine
-    async def write(self, path: str, data: bytes, offset: int = 0) -> None:
-        """Write `data` at `offset`."""
-        fits = await self._begin("write", path, data, offset)
-        self._image.write(path, offset + self.write_offset, data[:fits])
+    async def write(self, path: str, data: bytes, offset: int | None = None) -> None:
+        """Write `data` at `offset`, by default 0.  The rest of the file stays."""
+        start = 0 if offset is None else offset
+        if offset is not None:
+            self._allow_tail(path)
+        fits = await self._begin("write", path, data, start)
+        self._image.write(path, start + self.write_offset, data[:fits])
         self._all_written(path, data, fits)
+        if offset is None:
+            file = self._image.file(path)
+            self._machine.world.errors.tails.note_write(self._machine.name, file.number, path, len(data), file.cached)
+
+    def _allow_tail(self, path: str) -> None:
+        tails = self._machine.world.errors.tails
+        if tails.longest and self._image.exists(path):
+            tails.exempt(self._machine.name, self._image.file(path).number)
 
     @_run_by_engine
     async def append(self, path: str, data: bytes) -> None:
         """Write `data` at the end of a file."""
+        self._allow_tail(path)
         fits = await self._begin("append", path, data)
         end = self._image.size(path) + self.write_offset if self.write_offset and self._image.exists(path) else None
         self._image.write(path, end, data[:fits])
@@ -714,6 +726,7 @@ class SimDisk:
     @_run_by_engine
     async def truncate(self, path: str, size: int) -> None:
         """Cut or extend a file to `size` bytes."""
+        self._allow_tail(path)
         await self._begin("truncate", path, offset=size)
         self._image.truncate(path, size)
 

@@ -14,11 +14,25 @@ from ..properties.history import History, Value
 from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
 from .base.decisions import CodeUse
-from .recording.outcomes import HandledError, Handling, LogLine, Strike
+from .recording.outcomes import Contact, HandledError, Handling, LogLine, Obstacle, Strike, Unreached
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
 
-__all__ = ["ENDED", "CodeUse", "FailoverTime", "HandledError", "Handling", "KeyUse", "LogLine", "Record", "Statistics", "Strike"]
+__all__ = [
+    "ENDED",
+    "CodeUse",
+    "Contact",
+    "FailoverTime",
+    "HandledError",
+    "Handling",
+    "KeyUse",
+    "LogLine",
+    "Obstacle",
+    "Record",
+    "Statistics",
+    "Strike",
+    "Unreached",
+]
 
 ENDED = "the run had ended"
 """The reason in `Record.missed` for actions that came after a violation."""
@@ -85,6 +99,10 @@ class Statistics(msgspec.Struct, frozen=True):
     key_use: KeyUse = KeyUse()
     unreadable: str = ""
     """The failed read of an acknowledged key that could not be read after recovery, while other keys could."""
+    unreached: tuple[Unreached, ...] = ()
+    """The attempts to reach another host that failed because of a loopback address."""
+    reached: tuple[Contact, ...] = ()
+    """The ports that hosts could reach.  A search discounts the failed attempts at these."""
 
 
 class Record(msgspec.Struct, frozen=True):

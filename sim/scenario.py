@@ -250,6 +250,8 @@ class Scenario:
         faults: The mix from which faults are drawn.  See `killpoint.faults`.
         message_noise: What may happen to a message without a fault of the mix: any of `"loss"`, `"duplicate"` and `"reorder"`.  The
             default is all three.  Random delays count as reordering.
+        shared_localhost: Whether `localhost:PORT` reaches the host that listens on that port.  With None, the default, it does not, and
+            a search in which hosts tried that in vain is `unknown`.  False accepts such attempts.
         nemesis: The nemesis that draws schedules, or None for the default.  See `killpoint.nemeses`.
         properties: The properties that must hold in every run.
         liveness: Additional properties that must hold in quorum-safe runs.
@@ -292,6 +294,7 @@ class Scenario:
     versions: Mapping[str, Mapping[str, Callable[[Any], object]]] = {}
     faults: ClassVar[FaultMix] = FaultMix()
     message_noise: ClassVar[Collection[str]] = ("loss", "duplicate", "reorder")
+    shared_localhost: ClassVar[bool | None] = None
     nemesis: ClassVar[Callable[..., Any] | None] = None
     properties: Sequence[Property] = ()
     liveness: Sequence[Property] = ()
@@ -558,7 +561,7 @@ class ScenarioHooks(Generic[_Scenario]):
 
 def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
     """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
-    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "minimal", "drills"):
+    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "shared_localhost", "minimal", "drills"):
         return
     unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]
     if hasattr(member, "__killpoint_operation__") and name not in unused_hooks:

@@ -223,6 +223,8 @@ class Session:
         self.world.exact_timers = self._hooks.exact_timers
         self.world.reloaded = frozenset(reload)
         self.world.repeatable_ids = tuple(kind.repeatable_ids)
+        if isinstance(kind.shared_localhost, bool):  # anything else is a member of the user's own
+            self.world.network.localhost.shared = kind.shared_localhost
         self.world.errors.tolerated_refusals = kind.tolerated_refusals
         if self._shared is not None:
             self._shared.begin_run()
@@ -813,6 +815,8 @@ class Session:
                 shared_state=() if self._shared is None else self._shared.inspect(),
                 key_use=count_key_use(self.operations, world.system, history, set(self._read_back_ids)),
                 unreadable=self._unreadable,
+                unreached=tuple(network.localhost.list_unreached()),
+                reached=network.localhost.list_reached(),
             ),
             logs=tuple(world.event_log.logs),
             hosts=tuple(world.machines),

@@ -109,10 +109,11 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
         regressions.remember(failed)
         return failed
     if tally.dead is not None:
-        return NothingSucceededError("\n".join([tally.dead, *_describe_calls(kind, config, tally)]))
-    if tally.is_untested:
+        return NothingSucceededError("\n".join([tally.dead, *tally.unreached_lines, *_describe_calls(kind, config, tally)]))
+    if tally.is_untested or tally.unreached:
+        gaps = [*tally.unreached_lines, *tally.unmet]
         return UntestedError(
-            "\n".join([*tally.unmet, *_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
+            "\n".join([*gaps, *_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
         )
     must_decide = kind.fail_on_unknown or config.options.fail_on_unknown or NO_REFUSAL in tally.reasons
     if "unknown" in config.options.notes and must_decide:

@@ -23,7 +23,7 @@ def warn_about_gaps(record: Record, scenario: type[Scenario], options: ExploreOp
     tally.expect(functions=scenario.operations())
     tally.add(record)
     unmet = tally.unmet
-    gaps = [*describe_refusals(tally.errors), *tally.unused_servers, *unmet[:_SHOWN]]
+    gaps = [*describe_refusals(tally.errors), *tally.unused_servers, *tally.unreached_lines, *unmet[:_SHOWN]]
     if len(unmet) > _SHOWN:
         gaps.append(f"{len(unmet) - _SHOWN} more are not tested either.")
     if options.clusters is None:

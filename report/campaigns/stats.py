@@ -20,11 +20,12 @@ import msgspec
 from ...properties.history import Complete, Invoke, Observe, Outcome
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
-from ...sim.record import FailoverTime, Handling, KeyUse, Record
+from ...sim.record import Contact, FailoverTime, Handling, KeyUse, Record, Unreached
 from ...sim.recording import list_last_output
 from ...sim.schedule import READ_BACK, STEP, UNLIMITED, Action, Inject, Trigger
 from ..formatting import clean, format_count
-from ..handled import describe_call_errors, describe_differences, describe_refusals, label_call_error, label_error
+from ..handled import describe_call_errors, describe_differences, describe_refusals, describe_tails, label_call_error, label_error
+from ..unreached import describe_unreached
 from .checked import describe_idle, describe_unmet
 from .failover import list_failover_warnings
 from .key_use import describe_key_use, describe_unreadable
@@ -74,6 +75,8 @@ class Tally(msgspec.Struct):
         key_use: How many writes were never read.
         unreadable_runs: The number of runs in which an acknowledged key could not be read after recovery.
         first_unreadable: The failed read of the first such run.
+        unreached: The attempts to reach another host that failed because of a loopback address, and succeeded in no run.
+        reached: The ports that hosts reached in some run.
         mix: The fault kinds that the scenario's mix draws, or None if they are not known.
         wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
     """
@@ -120,6 +123,8 @@ class Tally(msgspec.Struct):
     failover: FailoverTime | None = None
     has_chosen_nemeses: bool = False
     """Whether the user has named or written a nemesis.  Only then does an idle fault beyond the mix leave something untested."""
+    unreached: list[Unreached] = []
+    reached: list[Contact] = []
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -193,6 +198,7 @@ class Tally(msgspec.Struct):
         self.observed = sorted(observed)
         self._add_call_errors(record)
         self._add_judged(record.judged)
+        self._add_contacts(record.statistics.unreached, record.statistics.reached)
         for error in record.errors:
             if record.failure is None or error.handling is not Handling.REFUSED:  # in a failing run, a refusal may be what ended it
                 _count(self.errors.setdefault(error.handling.value, {}), label_error(error), error.times)
@@ -245,6 +251,11 @@ class Tally(msgspec.Struct):
         if output := list_last_output(host, record.history, record.logs):
             self.last_output[host] = output[-1]
 
+    def _add_contacts(self, unreached: Iterable[Unreached], reached: Iterable[Contact]) -> None:
+        known = {*self.reached, *reached}
+        self.reached = sorted(known)
+        self.unreached = sorted(attempt for attempt in {*self.unreached, *unreached} if attempt.contact not in known)
+
     def _add_judged(self, more: Mapping[str, Judged]) -> None:
         for name, judged in more.items():
             self.judged[name] = self.judged[name].add(judged) if name in self.judged else judged
@@ -268,6 +279,7 @@ class Tally(msgspec.Struct):
         self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
+        self._add_contacts(other.unreached, other.reached)
         self.key_use = self.key_use.add(other.key_use)
         self.unreadable_runs += other.unreadable_runs
         self.first_unreadable = self.first_unreadable or other.first_unreadable
@@ -315,6 +327,11 @@ class Tally(msgspec.Struct):
         return describe_unmet(self.judged, self.operations, self.observed)
 
     @property
+    def unreached_lines(self) -> list[str]:
+        """The warnings about hosts that tried and never reached each other."""
+        return describe_unreached(self.unreached)
+
+    @property
     def is_untested(self) -> bool:
         """True if a property could not have failed in any run, and there were enough runs to be sure of that."""
         return self.schedules >= FEW and bool(self.unmet)
@@ -355,10 +372,12 @@ class Tally(msgspec.Struct):
         """The overall verdict.
 
         It is invalid if a property failed in any run.  Otherwise it is unknown if a verdict was unknown, no schedule ran, every
-        operation was unsuccessful, or a property is untested.
+        operation was unsuccessful, a property is untested, or hosts never reached each other.
         """
         statuses = [status for counts in self.properties.values() for status, number in counts.items() if number]
         statuses += [Status.UNKNOWN.value] if self.dead is not None or not self.schedules or self.is_untested else []
+        if self.unreached:
+            statuses.append(Status.UNKNOWN.value)
         return next((status for status in (Status.INVALID, Status.UNKNOWN) if status.value in statuses), Status.VALID)
 
     @property
@@ -402,7 +421,7 @@ class Tally(msgspec.Struct):
                 found.append(f"{host} was not running at the end of {runs}: its program had returned.{output}")
         for place, number in sorted(self.escapes.items()):
             found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
-        found += [*describe_refusals(self.errors), *describe_differences(self.errors)]
+        found += [*describe_refusals(self.errors), *describe_differences(self.errors), *describe_tails(self.errors), *self.unreached_lines]
         if not self.has_failed and self.dead is None:
             found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped(), *describe_key_use(self.key_use)]
             found += describe_unreadable(self.unreadable_runs, self.first_unreadable)

@@ -178,6 +178,8 @@ def _explain_verdict(tally: Tally) -> str:
         return f"{len(failed)} {of} failed: {', '.join(clean(name, 60) for name in failed)}"
     if tally.dead is not None:
         return "vacuous: no operation was ever ok, so the properties were not tested"
+    if tally.unreached:
+        return f"none {of} failed, but some hosts never reached each other (see above)"
     if tally.is_untested:
         return f"none {of} failed, but {len(tally.unmet)} could not have failed (see above)"
     undecided = [name for name, counts in tally.properties.items() if counts.get("unknown")]

@@ -186,11 +186,12 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
     current: dict[tuple[str, int, str], Connection] = {}
     by_send: dict[int | None, Connection] = {}
     hosts: dict[str, str] = {}  # by IP address
+    by_address: dict[tuple[str, int, str], Connection] = {}  # hosts on a shared localhost have the same address
     for event in events:
         if event.kind in ("kill", "power-loss", "crash", "exit"):
             _record_death(current.values(), event)
         if event.kind == "suspend":
-            _record_suspension(current, hosts, event)
+            _record_suspension(by_address, event)
         segment = event.detail.get("segment")
         if not isinstance(segment, ServerSegment) or segment.protocol not in _DECODERS:
             continue
@@ -206,6 +207,7 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
         if key not in current or (segment.kind == "syn" and current[key].sends):
             current[key] = Connection(key[0], key[2], segment)
             hosts[segment.client_address] = key[0]
+            by_address[segment.client_address, key[1], key[2]] = current[key]
             connections.append(current[key])
         by_send[event.index] = current[key]
         if segment.kind == "data":
@@ -224,10 +226,10 @@ def _record_death(connections: Iterable[Connection], event: TraceEvent) -> None:
             connection.server_death = event
 
 
-def _record_suspension(current: Mapping[tuple[str, int, str], Connection], hosts: Mapping[str, str], event: TraceEvent) -> None:
+def _record_suspension(by_address: Mapping[tuple[str, int, str], Connection], event: TraceEvent) -> None:
     port = event.detail["port"]
     assert isinstance(port, int)
-    connection = current.get((hosts.get(str(event.detail["client"]), ""), port, str(event.host)))
+    connection = by_address.get((str(event.detail["client"]), port, str(event.host)))
     if connection is not None:
         connection.suspensions.append(event)
 

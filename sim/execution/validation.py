@@ -28,7 +28,16 @@ NEAR = 0.82
 UNHARMED = ("name", "minimal")
 """Declarations that are not checked for misspellings.  A typo in them is harmless, and users may well define `names`."""
 
-RECENT = ("run_for", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals", "repeatable_ids", "message_noise")
+RECENT = (
+    "run_for",
+    "preempt_packages",
+    "preempt_exclude",
+    "assume_gil",
+    "tolerated_refusals",
+    "repeatable_ids",
+    "message_noise",
+    "shared_localhost",
+)
 """Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
 NAMES = ("roles", "phases", "keys", "killpoints", "tolerated_refusals", "repeatable_ids")
@@ -231,7 +240,11 @@ def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
 
 def list_spelling_warnings(scenario: type[Scenario]) -> list[str]:
     """Return a warning for each attribute that looks like a misspelling of one of the `RECENT` declarations."""
-    return list(_check_spelling(scenario, RECENT))
+    lines = list(_check_spelling(scenario, RECENT))
+    shared: object = scenario.shared_localhost
+    if not isinstance(shared, bool | None) and not callable(shared):
+        lines.append(f"`shared_localhost` has no effect, because it is {_kind(shared)}: set it to True or False")
+    return lines
 
 
 def _check_spelling(scenario: type[Scenario], declared: Sequence[str]) -> Iterator[str]:

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any
 from .address import Endpoint, format_endpoint
 from .description import PEEK, Bytes, Deadline, Hold
 from .errors import raise_errno
+from .localhost import UDP
 from .options import POLLRDHUP
 from .ports import covers
 from .socket import LARGEST_DATAGRAM, TRUNCATE, Message, SimSocket
@@ -60,6 +61,7 @@ class DatagramSocket(SimSocket):
         """Bind the socket, and receive the datagrams for its port from now on."""
         bound = super().claim(where, port)
         self.stack.datagrams.setdefault(bound[1], []).append(self)
+        self.stack.localhost.add_listener(UDP, self)
         return bound
 
     def _bind_implicitly(self) -> Endpoint:

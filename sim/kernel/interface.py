@@ -12,6 +12,7 @@ from ..runtime.engine import EngineHost, EngineWorld
 if TYPE_CHECKING:
     from ..disk import DiskImage
     from ..injecting.targeting import ArmedFault, Targeting
+    from .localhost import Localhost
     from .segment import Segment
     from .stack import NetworkStack
 
@@ -22,6 +23,7 @@ class Links(Protocol):
     """The network between machines."""
 
     latency: float
+    localhost: Localhost
 
     def is_cut(self, sender: str, to: str) -> bool: ...
     def carry(self, machine: Any, target: Any, segment: Segment) -> None: ...

@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Any
 from .address import ANYWHERE, Endpoint, addresses_of, is_loopback, machine_at, source_for
 from .descriptors import FIRST_DESCRIPTOR, DescriptorTable
 from .errors import check_socket_timeout, raise_errno
+from .localhost import FIRST_EPHEMERAL, LAST_EPHEMERAL, TCP, UDP, is_local
 from .options import DATAGRAM_BUFFER
 from .ports import conflict, share_port
 from .segment import ACK, DATAGRAM, RST, SYN, SYN_ACK, UNREACHABLE, Segment
@@ -24,9 +25,6 @@ if TYPE_CHECKING:
 
 __all__ = ["DATAGRAM_BUFFER", "FIRST_DESCRIPTOR", "LOOPBACK", "NetworkStack"]
 
-FIRST_EPHEMERAL, LAST_EPHEMERAL = 32768, 60999
-"""Linux's range of ephemeral ports."""
-
 LOOPBACK = 0.000_02
 """The latency of the loopback interface, in seconds."""
 
@@ -38,6 +36,7 @@ class NetworkStack:
         self.machine = machine
         self.world = machine.world
         self.network = machine.world.network
+        self.localhost = self.network.localhost
         self.connections: dict[tuple[Endpoint, Endpoint], TcpConnection] = {}
         self.listeners: dict[int, list[TcpListener]] = {}
         self.datagrams: dict[int, list[DatagramSocket]] = {}
@@ -49,7 +48,7 @@ class NetworkStack:
         """The resource limits that the running process has set, other than the one on descriptors."""
         self.looped: deque[Any] = deque()
         """Loopback segments that have been sent but not yet received."""
-        self._next_port = FIRST_EPHEMERAL
+        self.next_port = FIRST_EPHEMERAL
         self.default_timeout = getdefaulttimeout()
         """The timeout of the running process's new sockets, in seconds."""
 
@@ -86,16 +85,27 @@ class NetworkStack:
         return port
 
     def _find_free_port(self) -> int:
+        # On a shared localhost, only the port distinguishes the sockets of two hosts.
+        counter = self.localhost if self.localhost.shared else self
+        stacks = [self]
+        if self.localhost.shared:
+            stacks = [machine.stack for machine in self.world.machines.values() if machine.stack is not None]
         for _ in range(FIRST_EPHEMERAL, LAST_EPHEMERAL):
-            port = self._next_port
-            self._next_port = port + 1 if port < LAST_EPHEMERAL else FIRST_EPHEMERAL
-            if not any(other.bound is not None and other.bound[1] == port for other in self.bound):
+            port = counter.next_port
+            counter.next_port = port + 1 if port < LAST_EPHEMERAL else FIRST_EPHEMERAL
+            if not any(other.bound is not None and other.bound[1] == port for stack in stacks for other in stack.bound):
+                self.localhost.ephemeral.add(port)
                 return port
         return raise_errno(EADDRINUSE)
 
     def listen(self, listener: TcpListener, port: int) -> None:
         """Accept connections on a port from now on."""
         self.listeners.setdefault(port, []).append(listener)
+        self.localhost.add_listener(TCP, listener.socket)
+
+    def is_listening(self, protocol: str, port: int) -> bool:
+        """Return True if a socket receives connections or datagrams on a port."""
+        return bool(self.listeners.get(port) if protocol == TCP else self.datagrams.get(port))
 
     def unlisten(self, listener: TcpListener, port: int) -> None:
         """Stop listening, and reset the connections that were not accepted yet."""
@@ -113,11 +123,10 @@ class NetworkStack:
         Raises:
             OSError: No host has the address, or these two endpoints are already connected.
         """
-        if machine_at(self.world, self.machine, remote[0]) is None:
-            raise_errno(ENETUNREACH)
+        target = self._route(TCP, remote)
         if (local, remote) in self.connections:
             raise_errno(EADDRNOTAVAIL)
-        connection = TcpConnection(self, local, remote)
+        connection = TcpConnection(self, local, remote, target)
         connection.socket = socket
         self.connections[local, remote] = connection
         connection.connect()
@@ -144,30 +153,40 @@ class NetworkStack:
         here, there = self.machine.name, machine.name
         return machine.powered and not self.network.is_cut(here, there) and not self.network.is_cut(there, here)
 
-    def leaves_host(self, address: str, data: object) -> bool:
-        """Pass the `send` boundary for a send to `address`.  Return False if a fault killed the program there.
+    def _route(self, protocol: str, target: Endpoint) -> KernelHost:
+        """Return the machine that gets a connection attempt or a datagram, or raise ENETUNREACH."""
+        if self.localhost.shared and is_local(target[0]):
+            owner = self.localhost.find_owner(protocol, target)
+            if owner is not None:
+                return self.world.machines[owner]
+        return machine_at(self.world, self.machine, target[0]) or raise_errno(ENETUNREACH)
+
+    def _route_answer(self, segment: Segment) -> KernelHost:
+        """Return the machine that gets the kernel's answer to a segment."""
+        if self.localhost.shared or not is_local(segment.source[0]):
+            return segment.stack.machine
+        return self.machine
+
+    def leaves_host(self, target: KernelHost, data: object) -> bool:
+        """Pass the `send` boundary for a send to `target`.  Return False if a fault killed the program there.
 
         `data` is None if it is encrypted, because it then differs from run to run.
         """
         machine = self.machine
         if machine.armed:
             handle = machine.handle
-            target = machine_at(self.world, machine, address)
-            machine.addressee = "" if target is None else target.name
+            machine.addressee = target.name
             self.world.targeting.hit(machine, "send", peer=machine.addressee, body=data)
             return machine.handle is handle
         return True
 
-    def transmit(self, segment: Segment, target: KernelHost | None = None) -> None:
-        """Send a segment to `target`, by default the machine that has the segment's target address."""
+    def transmit(self, segment: Segment, target: KernelHost) -> None:
+        """Send a segment to `target`."""
         machine = self.machine
         if machine.stack is not self:
             return
         machine.sends += 1
         segment.sent = self.world.now
-        if target is None:
-            target = machine_at(self.world, machine, segment.target[0])
-            assert target is not None, "checked before something is sent there"
         self.network.carry(machine, target, segment)
 
     def arrive(self, segment: Segment) -> None:
@@ -199,7 +218,9 @@ class NetworkStack:
     def refuse(self, segment: Segment) -> None:
         """Answer a segment with a reset."""
         answers = None if segment.kind == ACK else segment  # TCP never retransmits a bare acknowledgement
-        self.transmit(Segment(RST, segment.target, segment.source, self, about=segment.origin, answers=answers))
+        self.transmit(
+            Segment(RST, segment.target, segment.source, self, about=segment.origin, answers=answers), self._route_answer(segment)
+        )
 
     def _is_time_wait(self, segment: Segment) -> bool:
         """Return True for a late or duplicate segment of a cleanly closed connection, which TIME_WAIT would absorb."""
@@ -222,16 +243,18 @@ class NetworkStack:
                 self._handshake(segment)
         elif connection.other is not caller and caller.attempting:
             # The peer has rebooted and reused its port.  It will answer this ACK with a reset and then retry.
-            self.transmit(Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other, answers=segment))
+            answer = Segment(ACK, segment.target, segment.source, self, origin=connection, about=connection.other, answers=segment)
+            self.transmit(answer, self._route_answer(segment))
 
     def _handshake(self, segment: Segment) -> None:
         listener = self._find_listener(segment.target, segment.source)
+        self._note_attempt(TCP, segment, has_socket=listener is not None)
         if listener is None:
             self.refuse(segment)
         elif listener.full:
             self.lost(segment)
         else:
-            connection = TcpConnection(self, segment.target, segment.source)
+            connection = TcpConnection(self, segment.target, segment.source, self._route_answer(segment))
             connection.listener = listener
             connection.other = segment.origin
             self.connections[segment.target, segment.source] = connection
@@ -240,6 +263,13 @@ class NetworkStack:
                 connection.capacity = listener.socket.options.capacity_to(caller.socket.options)
                 caller.capacity = caller.socket.options.capacity_to(listener.socket.options)
             connection.answer(segment)
+
+    def _note_attempt(self, protocol: str, segment: Segment, *, has_socket: bool) -> None:
+        sender = segment.stack.machine.name
+        if has_socket:
+            self.localhost.note_reached(sender, self.machine.name, protocol, segment.target[1])
+        else:
+            self.localhost.note_refused(sender, self.machine.name, protocol, segment.target)
 
     def _admit(self, connection: TcpConnection, listener: TcpListener, segment: Segment) -> None:
         """Complete a passive handshake and queue the connection for `accept`."""
@@ -329,16 +359,16 @@ class NetworkStack:
         Raises:
             OSError: No host has the target address.
         """
-        if machine_at(self.world, self.machine, target[0]) is None:
-            raise_errno(ENETUNREACH)
-        if self.leaves_host(target[0], data):
-            self.transmit(Segment(DATAGRAM, source, target, self, 0, data))
+        receiver = self._route(UDP, target)
+        if self.leaves_host(receiver, data):
+            self.transmit(Segment(DATAGRAM, source, target, self, 0, data), receiver)
 
     def _datagram(self, segment: Segment) -> None:
         address, port = segment.target
         sockets = [socket for socket in self.datagrams.get(port, ()) if socket.takes(address, segment.source)]
+        self._note_attempt(UDP, segment, has_socket=bool(sockets))
         if not sockets:
-            self.transmit(Segment(UNREACHABLE, segment.target, segment.source, self))
+            self.transmit(Segment(UNREACHABLE, segment.target, segment.source, self), self._route_answer(segment))
             return
         sockets = [socket for socket in sockets if socket.peer is not None] or sockets
         receiver = sockets[-1]

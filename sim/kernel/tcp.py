@@ -28,11 +28,12 @@ from errno import EAGAIN, ECONNREFUSED, ECONNRESET, EPIPE, ETIMEDOUT
 from math import inf
 from typing import TYPE_CHECKING
 
-from .address import Endpoint, machine_at
+from .address import Endpoint
 from .errors import raise_errno
 from .segment import ACK, DATA, FIN, RST, SYN, SYN_ACK, Segment
 
 if TYPE_CHECKING:
+    from .interface import KernelHost
     from .socket import SimSocket
     from .stack import NetworkStack
 
@@ -75,7 +76,7 @@ class TcpConnection:
         "socket", "stack", "user_timeout", "watch",
     )  # fmt: skip
 
-    def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint) -> None:
+    def __init__(self, stack: NetworkStack, local: Endpoint, remote: Endpoint, target: KernelHost) -> None:
         self.stack = stack
         self.local = local
         self.remote = remote
@@ -102,8 +103,6 @@ class TcpConnection:
         self._ahead: dict[int, Segment] = {}
         self._held: Segment | None = None  # written data that noise holds back
         self._known = 0
-        target = machine_at(stack.world, stack.machine, remote[0])
-        assert target is not None, "checked before the connection is made"
         self._target = target
         self._blocked = False
 
@@ -165,7 +164,7 @@ class TcpConnection:
         if len(data) > room:
             data = data[:room]
         is_handshake = not self.sent and data[:2] == _TLS_HANDSHAKE
-        if data and self.stack.leaves_host(self.remote[0], None if self.secret or is_handshake else data):
+        if data and self.stack.leaves_host(self._target, None if self.secret or is_handshake else data):
             if is_handshake:
                 self.secret = True
                 if self.other is not None:

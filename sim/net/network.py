@@ -17,6 +17,7 @@ from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 from weakref import proxy
 
 from ...properties.history import Value
+from ..kernel.localhost import Localhost
 from ..kernel.segment import DATAGRAM, UNREACHABLE, Segment
 from ..kernel.stack import LOOPBACK
 from ..machine import Delivery, MachineWorld, UnknownHost
@@ -75,6 +76,7 @@ class Network:
         self._troubles: dict[Link, ActiveLinkEffects] = {}
         self._affected: Counter[tuple[str, str, str]] = Counter()
         self.latency = LATENCY
+        self.localhost = Localhost()
         self.sent = 0
         self.delivered = 0
         self.dropped = 0

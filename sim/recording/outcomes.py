@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from enum import StrEnum
+from typing import NamedTuple
 
 import msgspec
 
-__all__ = ["CancelledAwait", "HandledError", "Handling", "LogLine", "Strike", "UnsyncedLoss"]
+__all__ = ["CancelledAwait", "Contact", "HandledError", "Handling", "LogLine", "Obstacle", "Strike", "Unreached", "UnsyncedLoss"]
 
 
 class UnsyncedLoss(msgspec.Struct, frozen=True):
@@ -87,6 +88,30 @@ class LogLine(msgspec.Struct, frozen=True):
     text: str
 
 
+class Contact(NamedTuple):
+    """A host, and a `TCP` or `UDP` port to which it has sent."""
+
+    host: str
+    protocol: str
+    port: int
+
+
+class Obstacle(StrEnum):
+    """Why a host could not reach a port on which another host listens."""
+
+    NOT_SHARED = "not-shared"
+    LOOPBACK_ONLY = "loopback-only"
+    SEVERAL_LISTENERS = "several-listeners"
+
+
+class Unreached(NamedTuple):
+    """An attempt to reach a port on which the host `owner` listens."""
+
+    contact: Contact
+    owner: str
+    obstacle: Obstacle
+
+
 class Handling(StrEnum):
     """What became of an exception that did not end a host's program."""
 
@@ -104,6 +129,8 @@ class Handling(StrEnum):
     """A lookup failed although the real machine has the file.  The file's path takes the place of the exception's type."""
     CHANGED = "changed"
     """Not an exception: the program changed a file that came from its real project.  The path takes the place of the type."""
+    TAIL = "tail"
+    """Not an exception: `host.disk.write` left the end of a file's old content.  The path takes the place of the type."""
     DIFFERS = "differs"
     """Not an exception: a call of a real process did not behave as on Linux.  The difference takes the place of the type."""
 

@@ -17,6 +17,7 @@ from ..base.frames import ADVICE, FOREIGN, is_program, is_simulator, locate_own_
 from ..base.user_errors import SimulatorError
 from ..cpython.opcodes import is_raising
 from ..recording.outcomes import HandledError, Handling
+from ..recording.tails import TailLog
 from . import driving as running
 
 if TYPE_CHECKING:
@@ -73,6 +74,7 @@ class ErrorLog:
 
     Attributes:
         counts: How often each (handling, exception, source line) occurred.
+        tails: The writes that left the old end of a file.
         tolerated: The types, or names of types, that may reach an event loop's exception handler or a log.
         tolerated_refusals: The refused calls that cast no doubt on a failure.
         has_died_of_refusal: Whether a refusal has ended a program, so that the crash explains itself.
@@ -81,6 +83,7 @@ class ErrorLog:
 
     def __init__(self) -> None:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
+        self.tails = TailLog()
         self.tolerated: Collection[type[BaseException] | str] = NETWORK_ERRORS
         self.tolerated_refusals: Collection[str] = ()
         self._refused: tuple[str, str] | None = None
@@ -99,7 +102,8 @@ class ErrorLog:
 
     def summarize(self) -> tuple[HandledError, ...]:
         """Return the counts for a record."""
-        return tuple(HandledError(*key, times) for key, times in self.counts.items())
+        counted = [HandledError(*key, times) for key, times in self.counts.items()]
+        return (*counted, *self.tails.summarize())
 
     def count_refusal(self, handling: Handling, call: str, where: str, error: Exception) -> None:
         """Count a call that the simulator is about to answer with `error`."""
