@@ -627,6 +627,11 @@ class Session:
             with self.world.drive:
                 self._calm_down()
 
+    def conclude(self) -> Record:
+        """Call `calm` and return the record, without the check for hangs.  The world stays available until `close`."""
+        self.calm()
+        return self._make_record()
+
     def linger(self) -> None:
         """Advance from the last action to the start of the recovery phase."""
         start = self.world.now if self._lingers_from is None else self._lingers_from

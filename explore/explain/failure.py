@@ -14,6 +14,7 @@ from ...properties.graph_check import GraphCheck
 from ...report.failures.crash_report import CrashReport, crash_report_lines
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
+from ...report.failures.redelivery import Redelivery, redelivery_lines
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport
 from ...report.failures.story import Story, fact_lines, story_lines
@@ -28,6 +29,7 @@ from .crashes import explain_crashes
 from .ext4_check import Ext4Check, check_on_ext4, ext4_lines
 from .graph_confirm import confirm_on_graph, graph_lines
 from .races import explain_races
+from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
 from .story import build_story
 
@@ -37,6 +39,9 @@ _T = TypeVar("_T")
 
 EXT4_LIMIT = 30.0
 """Seconds of real time that checking one failure under ext4 may take."""
+
+_WAIT_SHARE = 1 / 3
+"""The share of that time for runs with a longer `calm`.  An item that never comes back often uses all of it."""
 
 
 class FailureReport(msgspec.Struct, frozen=True):
@@ -54,6 +59,7 @@ class FailureReport(msgspec.Struct, frozen=True):
     shared_cause: SharedStateCause | None = None
     warnings: tuple[str, ...] = ()
     story: Story | None = None
+    redelivery: Redelivery | None = None
 
     def lines(self, heading: str | None, *, evidence: bool = True) -> list[str]:
         """Return the evidence, the schedule, the explanations and the notes.
@@ -82,7 +88,7 @@ class FailureReport(msgspec.Struct, frozen=True):
 
     def list_remarks(self) -> list[str]:
         """Return the last lines of the report, which a page shows as they are."""
-        checks = crash_report_lines(self.crash_report) + fact_lines(self.story) + ext4_lines(self.ext4)
+        checks = crash_report_lines(self.crash_report) + fact_lines(self.story) + ext4_lines(self.ext4) + redelivery_lines(self.redelivery)
         return [*checks, *note_lines(self.record), *shared_cause_lines(self.shared_cause), *self.warnings]
 
     def to_dict(self) -> dict[str, object]:
@@ -104,8 +110,8 @@ def explain_failure(
         return FailureReport(record)
     warnings = []
 
-    def limit_trials() -> Callable[[], bool]:
-        due = time.monotonic() + trial_seconds
+    def limit_trials(share: float = 1.0) -> Callable[[], bool]:
+        due = time.monotonic() + trial_seconds * share
         return lambda: stop() or time.monotonic() >= due
 
     def attempt(what: str, explain: Callable[[], _T]) -> _T | None:
@@ -125,6 +131,7 @@ def explain_failure(
         statement_report=attempt("the statements", lambda: build_statement_report(shown, story=story)),
         graph_check=attempt("the check on the graph", lambda: confirm_on_graph(record, scenario)),
         shared_cause=attempt("the check for shared state", lambda: explain_shared_state(record, scenario, stop)),
+        redelivery=attempt("the place of the lost items", lambda: explain_redelivery(record, scenario, limit_trials(_WAIT_SHARE))),
         story=story,
         warnings=tuple(warnings),
     )

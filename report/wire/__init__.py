@@ -22,11 +22,13 @@ from .http import HttpRequest, read_http_requests
 from .labels import label_server_traffic
 from .routine import mark_routine
 from .table import build_statement_report, list_entries
+from .text import decode_base64_json
 
 __all__ = [
     "Entry",
     "HttpRequest",
     "build_statement_report",
+    "decode_base64_json",
     "follow_value",
     "label_server_traffic",
     "list_entries",

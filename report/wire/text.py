@@ -6,7 +6,17 @@ import re
 from base64 import b64decode
 from collections.abc import Iterable
 
-__all__ = ["BRIEF_WIDTH", "HIDDEN", "NAME_WIDTH", "TEXT_WIDTH", "abbreviate", "extract_content", "format_bytes", "hide_passwords"]
+__all__ = [
+    "BRIEF_WIDTH",
+    "HIDDEN",
+    "NAME_WIDTH",
+    "TEXT_WIDTH",
+    "abbreviate",
+    "decode_base64_json",
+    "extract_content",
+    "format_bytes",
+    "hide_passwords",
+]
 
 HIDDEN = "***"
 """The text that replaces a password."""
@@ -45,6 +55,11 @@ def _decode_json(match: re.Match[str]) -> str:
     return f"base64:{text}" if text.endswith(("]", "}")) else match[0]
 
 
+def decode_base64_json(text: str) -> str:
+    """Replace each JSON document in base64 with `base64:` and its text."""
+    return _BASE64_JSON.sub(_decode_json, text)
+
+
 def extract_content(values: Iterable[bytes]) -> str:
     """Return the whole text of the values that `format_bytes` shortens.  It is for searches only, because it may hold passwords."""
     parts = []
@@ -52,9 +67,9 @@ def extract_content(values: Iterable[bytes]) -> str:
         if len(value) <= _LONGEST_VALUE:
             continue
         text = value[:_LONGEST_CONTENT].decode(errors="replace")
-        if _BASE64_JSON.sub(_decode_json, text) != text:
+        if decode_base64_json(text) != text:
             # The numbers of an envelope, such as a priority, are not the data in it.
-            text = _BASE64_JSON.sub(_decode_json, _NAMED_NUMBER.sub('":', text))
+            text = decode_base64_json(_NAMED_NUMBER.sub('":', text))
         parts.append(text)
     return " ".join(parts)
 
@@ -75,7 +90,7 @@ def abbreviate(text: str, limit: int = _LONGEST_TEXT) -> str:
 def format_bytes(data: bytes) -> str:
     """Return a value as short text without passwords, or in hexadecimal if it is not UTF-8.  JSON in base64 is decoded."""
     try:
-        return abbreviate(hide_passwords(_BASE64_JSON.sub(_decode_json, data.decode())), _LONGEST_VALUE)
+        return abbreviate(hide_passwords(decode_base64_json(data.decode())), _LONGEST_VALUE)
     except UnicodeDecodeError:
         more = f"\u2026 ({len(data):,} bytes)" if len(data) > _SHOWN_BYTES else ""
         return f"\\x{data[:_SHOWN_BYTES].hex()}{more}"

@@ -113,10 +113,10 @@ def _encode_startup(version: int, parameters: dict[bytes, bytes]) -> bytes:
     return _HEADER.pack(_HEADER.size + len(body), version) + body
 
 
-def _encode_session(sql: str) -> bytes:
+def _encode_session(sql: str, database: bytes = DEFAULT_NAME) -> bytes:
     """Return the messages that log in, run `sql` and log out."""
     query = sql.encode() + b"\0"
-    startup = _encode_startup(_VERSION_3, {b"user": DEFAULT_NAME, b"client_encoding": b"UTF8"})
+    startup = _encode_startup(_VERSION_3, {b"user": DEFAULT_NAME, b"database": database, b"client_encoding": b"UTF8"})
     return startup + b"Q" + struct.pack("!I", 4 + len(query)) + query + b"X\0\0\0\4"
 
 
@@ -156,14 +156,14 @@ def _decode_rows(output: bytes, sql: str) -> list[list[bytes]]:
     return rows
 
 
-def run_sql(host: str, port: int, sql: str) -> list[list[bytes]]:
+def run_sql(host: str, port: int, sql: str, database: bytes = DEFAULT_NAME) -> list[list[bytes]]:
     """Run statements from a simulated host, and return their rows.
 
     Raises:
         ServerError: A statement failed.
     """
     with socket.create_connection((host, port)) as connection, connection.makefile("rb") as output:
-        connection.sendall(_encode_session(sql))
+        connection.sendall(_encode_session(sql, database))
         return _decode_rows(output.read(), sql)
 
 

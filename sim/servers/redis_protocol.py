@@ -6,7 +6,7 @@ import re
 
 from ..processes.links import Handshake
 
-__all__ = ["DEFAULT_USER", "Login"]
+__all__ = ["DEFAULT_USER", "Login", "encode_command"]
 
 DEFAULT_USER = b"default"
 
@@ -53,7 +53,7 @@ class Login(Handshake):
         try:
             while (login := _parse_login(self._buffer)) is not None:
                 words, size = login
-                request += _encode(_replace_credentials(words, self._defined))
+                request += encode_command(_replace_credentials(words, self._defined))
                 self._buffer = self._buffer[size:]
         except _IncompleteError:
             return request, b""
@@ -126,5 +126,6 @@ def _replace_credentials(words: list[bytes], defined: set[bytes]) -> list[bytes]
     return words
 
 
-def _encode(words: list[bytes]) -> bytes:
+def encode_command(words: list[bytes]) -> bytes:
+    """Return a command as Redis expects it."""
     return b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)

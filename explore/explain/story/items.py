@@ -17,15 +17,15 @@ from ....report.formatting import value_text
 from ....report.segments import segment_of
 from ....sim.record import Record
 from ....sim.scenario import Scenario, Unique
-from ....sim.schedule import Call
+from ....sim.schedule import Call, Schedule
 from ..changes.places import Layouts
 from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
 from ..changes.snapshots import Copier, list_leaves
 
-__all__ = ["Items", "find_items", "follow_items"]
+__all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "is_small", "list_lost_items"]
 
 _SMALL = 1000
-_OFFSET = 730_000
+OFFSET = 730_000
 _MOST = 6
 _SEARCHED = 2000
 """How many characters of a text are searched."""
@@ -51,14 +51,16 @@ class Items:
 
     def find_in(self, text: str) -> list[int | str]:
         """Return the items that are words of a text, except for small integers."""
-        return [item for item in (*self.values, *self.keys) if not _is_small(item) and _count_words(item, text)]
+        return [item for item in (*self.values, *self.keys) if not is_small(item) and count_words(item, text)]
 
 
-def _is_small(item: object) -> bool:
+def is_small(item: object) -> bool:
+    """Return True for an integer that is too common to search for."""
     return type(item) is int and abs(item) < _SMALL
 
 
-def _count_words(item: int | str, text: str) -> int:
+def count_words(item: int | str, text: str) -> int:
+    """Count the occurrences of an item that are not part of a longer word or number."""
     if str(item) not in text:
         return 0
     return len(re.findall(rf"(?<![A-Za-z0-9])(?<!\d\.){re.escape(str(item))}(?![A-Za-z0-9]|\.\d)", text))
@@ -80,7 +82,7 @@ def find_items(record: Record) -> Items:
     operations = {operation.id: operation for operation in record.history.operations}
     passed = Counter(item for operation in operations.values() for item in _list_scalars(operation.argument))
     reason = re.sub(r"\b\d+ of \d+\b", "", failure.reason)  # counts are not items
-    named = [item for item in passed if _count_words(item, reason)]
+    named = [item for item in passed if count_words(item, reason)]
     found = list(named)
     for number in reversed(failure.evidence.operations):
         if number in operations:
@@ -92,39 +94,63 @@ def find_items(record: Record) -> Items:
     return Items(values, tuple(item for item in found if item not in values))
 
 
+def list_lost_items(record: Record) -> list[int | str]:
+    """Return the values that a failure reports as lost and that identify one call, as its argument or its result."""
+    failure = record.failure
+    if failure is None or failure.evidence is None or failure.evidence.kind.rpartition(" ")[2] != "lost":
+        return []
+    operations = record.history.operations
+    passed = Counter(item for operation in operations for item in set(_list_scalars(operation.argument)))
+    returned = Counter(operation.result for operation in operations if isinstance(operation.result, str))
+    found = []
+    for operation in operations:
+        if operation.id not in failure.evidence.operations:
+            continue
+        found += [item for item in _list_scalars(operation.argument) if passed[item] == 1]
+        if operation.argument is None and isinstance(operation.result, str) and returned[operation.result] == 1:
+            found += _list_scalars(operation.result)
+    return [item for item in dict.fromkeys(found) if count_words(item, failure.reason)]
+
+
 def follow_items(items: Items, recording: Recording, scenario: type[Scenario], recorder: ChangeRecorder | None) -> bool:
     """Fill `items.moves`.  Return False if small integers could not be followed.  Cost: at most one run, with `recorder`."""
-    small = [item for item in items.values if isinstance(item, int) and _is_small(item)]
-    others = [item for item in (*items.values, *items.keys) if not _is_small(item)]
+    small = [item for item in items.values if isinstance(item, int) and is_small(item)]
+    others = [item for item in (*items.values, *items.keys) if not is_small(item)]
     items.moves = {place: _count_moves(effect, others) for place, effect in enumerate(recording.effects)}
     if not small:
         return True
     marked = None if recorder is None else _record_with_large_values(recording.record, scenario, small, recorder)
     if marked is None:
         return False
-    large = [item + _OFFSET for item in small]
+    large = [item + OFFSET for item in small]
     twins = dict(zip(_identify(marked.effects), marked.effects, strict=True))
     for place, key in enumerate(_identify(recording.effects)):
         if key in twins:
-            items.moves[place].update({int(item) - _OFFSET: count for item, count in _count_moves(twins[key], large).items()})
+            items.moves[place].update({int(item) - OFFSET: count for item, count in _count_moves(twins[key], large).items()})
     return True
 
 
-def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
-    """Add an offset to the arguments that are `unique` or named `value`.  Return None if the run takes another course."""
-    actions = list(record.schedule.actions)
+def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedule, set[int]]:
+    """Add `OFFSET` to the integer arguments that are `unique` or named `value`.  Return the new schedule and the old values."""
+    actions = list(schedule.actions)
     calls = {place: action for place, action in enumerate(actions) if isinstance(action, Call)}
-    operations = scenario.mutant(record.schedule.mutant).fitted(record.schedule.settings).operations()
+    operations = scenario.mutant(schedule.mutant).fitted(schedule.settings).operations()
     changed: set[int] = set()
     for place, call in calls.items():
         # Another argument may be a size or a count, which would make the run endless.
         names = {"value", *(name for name, drawn in operations[call.operation].arguments.items() if isinstance(drawn, Unique))}
         values = {name: value for name, value in call.arguments.items() if name in names and type(value) is int}
-        actions[place] = replace(call, arguments={**call.arguments, **{name: value + _OFFSET for name, value in values.items()}})
+        actions[place] = replace(call, arguments={**call.arguments, **{name: value + OFFSET for name, value in values.items()}})
         changed.update(values.values())
+    return schedule.replace(actions=tuple(actions)), changed
+
+
+def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
+    """Record a run after `enlarge_values`.  Return None if the run takes another course."""
+    schedule, changed = enlarge_values(record.schedule, scenario)
     if changed.isdisjoint(small):
         return None
-    marked = recorder.run(record.schedule.replace(actions=tuple(actions)), scenario)
+    marked = recorder.run(schedule, scenario)
     if marked is None or _outline(marked.record) != _outline(record):
         return None
     return marked
@@ -153,7 +179,7 @@ def _count_moves(effect: Effect, items: list[int] | list[int | str]) -> dict[int
         before, after = "", _join_leaves(segment.data if segment else effect.data or value_text(effect.event.detail.get("body", "")))
     else:
         return {}
-    return {item: count for item in items if (count := _count_words(item, after) - _count_words(item, before))}
+    return {item: count for item in items if (count := count_words(item, after) - count_words(item, before))}
 
 
 def _join_leaves(snapshot: object) -> str:

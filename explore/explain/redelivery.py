@@ -1,0 +1,91 @@
+"""Find the lost items that a server still holds, and test whether a longer recovery phase brings them back.
+
+The servers themselves are asked, because their traffic does not show the effects of scripts, expiry, rollbacks or power losses.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import closing
+
+from ...properties.verdict import Status
+from ...report.failures.redelivery import HeldItem, Redelivery
+from ...report.wire import decode_base64_json
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import Schedule
+from ...sim.servers.contents import read_contents
+from ...sim.session import Session
+from .story.items import OFFSET, count_words, enlarge_values, is_small, list_lost_items
+
+__all__ = ["explain_redelivery"]
+
+_WAITS = (150.0, 1000.0, 4000.0)
+"""The values of `calm` to try.  They exceed the common timeouts, of which Celery's hour is the longest."""
+
+
+def explain_redelivery(record: Record, scenario: type[Scenario], stop: Callable[[], bool]) -> Redelivery | None:
+    """Return None unless a server holds a lost item.  Cost: one run for a loss with servers, and up to three long ones if it is held."""
+    if not record.statistics.servers:
+        return None
+    held = _find_held(record, scenario)
+    if not held:
+        return None
+    fails_with = scenario.mutant(record.schedule.mutant).calm
+    for calm in _WAITS:
+        if calm <= fails_with:
+            continue
+        longer = _run_with_calm(record.schedule, scenario, calm, stop)
+        if longer is None:
+            break
+        if longer.status is Status.VALID:
+            return Redelivery(held, fails_with, calm)
+        if not list_lost_items(longer):
+            break
+        fails_with = calm
+    return Redelivery(held, fails_with)
+
+
+def _find_held(record: Record, scenario: type[Scenario]) -> tuple[HeldItem, ...]:
+    lost = list_lost_items(record)
+    schedule = record.schedule
+    sought: dict[int | str, int | str] = {item: item for item in lost if not is_small(item)}
+    if lost and not sought:  # a small integer also occurs as a row id or a count
+        schedule, changed = enlarge_values(schedule, scenario)
+        sought = {item: item + OFFSET for item in lost if isinstance(item, int) and item in changed}
+    if not sought:
+        return ()
+    with closing(Session.under(schedule, scenario)) as session:
+        for action in schedule.actions:
+            session.apply(action)
+        lost_again = list_lost_items(session.conclude())
+        contents = read_contents(session.world)
+    held = []
+    for container in contents:
+        text = decode_base64_json(container.text)
+        for item, stored in sought.items():
+            if stored in lost_again and count_words(stored, text):
+                name = container.name.replace(str(stored), str(item))
+                held.append(HeldItem(item, container.host, container.database, container.kind, name))
+    return tuple(held)
+
+
+def _run_with_calm(schedule: Schedule, scenario: type[Scenario], calm: float, stop: Callable[[], bool]) -> Record | None:
+    """Run a schedule with another `calm`.  Return None if `stop`, which is called every virtual second, has ended the run."""
+    if stop():
+        return None
+    with closing(Session.under(schedule, scenario)) as session:
+        vars(session.scenario)["calm"] = calm
+        world = session.world
+
+        def poll() -> None:
+            if stop():
+                world.stop()
+            else:
+                world.look_at(world.now + 1.0, poll)
+
+        for action in schedule.actions:
+            session.apply(action)
+        poll()
+        record = session.conclude()
+    return None if stop() else record
