@@ -23,11 +23,13 @@ from ..explore.catalog import find_scenario
 from ..properties.history import History
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
+from ..sim.apps.entry import App
 from ..sim.execution import find_returned, first_scenario_problem, list_chosen_keys, list_readers
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
 from ..sim.execution.read_back import PAUSE, ReadBack
+from ..sim.execution.reloading import list_programs
 from ..sim.execution.written_keys import list_written_keys
 from ..sim.fault import ANY
 from ..sim.injecting.membership import SPARE
@@ -106,6 +108,9 @@ def run_for_real(
     if servers := find_process_hosts(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")
+    for each in list_programs(kind):
+        if isinstance(each, App) and each.restarts:
+            raise ScenarioError(f"{kind.label()} cannot run on real processes: the restart policy of {each} works only in the simulator")
     if any(isinstance(action, Inject) and isinstance(action.boundary, Trigger) for action in schedule.actions):
         schedule = simulate(schedule, scenario, judge=False).pinned or schedule
     try:

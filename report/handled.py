@@ -31,6 +31,7 @@ _MESSAGES = 3
 """The most messages that are shown for one operation."""
 
 _HEADINGS = {
+    Handling.RESTARTED: "Restarted",
     Handling.LOGGED: "Logged",
     Handling.UNRETRIEVED: "Never retrieved",
     Handling.TOLERATED: "Tolerated in tasks",

@@ -45,10 +45,12 @@ from .runtime.trio_driver import ProcessEngine, TrioEngine
 from .threaded.engine import ThreadEngine
 
 if TYPE_CHECKING:
+    from .control.supervisor import Supervisor
     from .injecting.membership import Hooks, Roster
     from .injecting.targeting import ArmedFault
     from .recording.event_log import EventLog
     from .runtime.cancellations import HandlerCancellations
+    from .runtime.host_errors import Crash
 
 __all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "SimDisk", "SimHost", "UnknownHost"]
 
@@ -111,6 +113,7 @@ class MachineWorld(KernelWorld, Protocol):
     repeatable_ids: tuple[str, ...]
     settings: dict[str, Value]
     event_log: EventLog
+    supervisor: Supervisor
     membership: Roster[Machine]
     scenario: Hooks | None
     running: Machine | None
@@ -127,6 +130,7 @@ class MachineWorld(KernelWorld, Protocol):
     def wake(self, machine: Machine, deadline: float) -> None: ...  # noqa: D102
     def retire(self, machine: Machine, engine: Engine) -> None: ...  # noqa: D102
     def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None: ...  # noqa: D102
+    def fail_now(self, machine: Machine, crash: Crash) -> None: ...  # noqa: D102
     def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None: ...  # noqa: D102
 
 

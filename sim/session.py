@@ -679,6 +679,7 @@ class Session:
             if spec.final and client is not None and not self.stopped:
                 self._final(client, spec)
                 self._check_deadlocks()
+        world.supervisor.check_loops()
         world.unretrieved.check(world.machines)
         if self._last_unanswered >= began or self._has_open_call():
             self._waits = describe_waits(world.machines.values(), fold_idle=True)

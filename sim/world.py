@@ -31,9 +31,10 @@ from typing import Any
 
 from ..properties.history import Value
 from .base.decisions import Noise, PreemptionScope
-from .base.exit_status import CLEAN_STATUSES
+from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
 from .control.activation import Drive
 from .control.cpu import stall_machine
+from .control.supervisor import Supervisor
 from .control.task_order import arrange
 from .control.teardown import collect, open_worlds, tear_down_programs
 from .devices.clock import UPTIME
@@ -54,10 +55,11 @@ from .recording.outcomes import UnsyncedLoss
 from .recording.payload import encode
 from .runtime.engine import Engine, LivelockError
 from .runtime.finalizers import FinalizerTracker
-from .runtime.host_errors import ErrorLog, unwrap_group
+from .runtime.host_errors import Crash, ErrorLog, is_restartable, unwrap_group
 from .runtime.trio_driver import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .threaded.context import stop_if_halted
+from .threaded.engine import ThreadEngine
 
 __all__ = ["World", "open_worlds"]
 
@@ -138,6 +140,7 @@ class World:
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
         self.errors = ErrorLog()
+        self.supervisor: Supervisor = Supervisor(self)
         self.unretrieved = Unretrieved()
         self.targeting: Targeting[Machine] = Targeting(self)
         self.targeting.after_strike = stop_if_halted
@@ -478,12 +481,23 @@ class World:
                 self.wake(machine, moment)
 
     def exit_now(self, machine: Machine, why: str, status: int | None = None) -> None:
-        """Record that a program ended its process abruptly, and stop the host.  That is a crash, unless it completes a shutdown."""
-        if machine.stopping is not None and status in CLEAN_STATUSES:
-            self.event_log.emit("exit", machine.name, None, {})
+        """Record that a program ended its process abruptly, and stop the host.  Without a restart policy, even status 0 is a crash."""
+        if not machine.alive:
+            return
+        completes_shutdown = machine.stopping is not None and status in CLEAN_STATUSES
+        if completes_shutdown or (status == 0 and self.supervisor.has_policy(machine)):
+            self.supervisor.record_return(machine)
             self._stop(machine)
-        else:
+        elif status in ABORT_STATUSES:
             self.crash_now(machine, "Exit", why, "", ())
+        else:
+            self.fail_now(machine, Crash("Exit", why, "", ()))
+
+    def fail_now(self, machine: Machine, crash: Crash) -> None:
+        """Stop a host like `crash_now`, for a failure that its restart policy may cover."""
+        if machine.alive:
+            self.supervisor.record_failure(machine, crash)
+            self._stop(machine)
 
     def crash_now(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
         """Record a crash and stop the host, even in the middle of its slice.  Do nothing for a dead host."""
@@ -551,6 +565,7 @@ class World:
             A description of the surviving changes for reports, or "" if there was no power loss.
         """
         assert machine.alive
+        self.supervisor.note_kill(machine)
         if keep is None:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
@@ -571,6 +586,7 @@ class World:
 
     def terminate(self, machine: Machine, cause: int | None = None) -> None:
         """Send SIGTERM to a live host's process.  Without a handler it dies like a killed one."""
+        self.supervisor.note_kill(machine)
         index = self.event_log.emit("sigterm", machine.name, cause, {})
         if machine.processes is not None:
             machine.processes.terminate()
@@ -631,22 +647,31 @@ class World:
     def _on_exit(self, machine: Machine, error: BaseException | None) -> None:
         if machine.stack is not None:
             machine.stack.process_ended()
+        if error is not None and self.supervisor.has_policy(machine) and is_success(unwrap_group(error)):
+            error = None
         if error is None or machine.is_normal_end(error):
-            self.event_log.emit("exit", machine.name, None, {})
+            self.supervisor.record_return(machine)
         else:
             error = unwrap_group(error)
             if isinstance(error, KeyboardInterrupt) and not isinstance(error, HostInterrupt):
                 self._stop(machine)
                 raise error
-            self.errors.report(machine, error)
+            # The exception of another thread would not end a real process, so nothing would restart it.
+            in_thread = isinstance(machine.engine, ThreadEngine) and machine.engine.has_failed_thread
+            if is_restartable(error) and not in_thread:
+                self.errors.report(machine, error, record=partial(self.supervisor.record_failure, machine))
+            else:
+                self.errors.report(machine, error)
         self._stop(machine)
 
-    def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str]) -> None:
+    def crash(self, machine: Machine, error: str, message: str, where: str, lines: Sequence[str], *, advice: str = "") -> None:
         """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
         detail: dict[str, Value] = {"error": error, "message": message, "where": where, "traceback": tuple(lines)}
         # An exit status gives no cause, which the program has usually printed.
         if error in ("SystemExit", "Exit") and (output := list_last_output(machine.name, self.event_log.history, self.event_log.logs)):
             detail["output"] = output
+        if advice:
+            detail["advice"] = advice
         self.event_log.emit("crash", machine.name, None, detail)
 
     def tear_down(self) -> None:

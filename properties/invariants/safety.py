@@ -101,6 +101,8 @@ class _CrashMonitor:
             lines.append(f"    (the innermost {CALLERS + 1} of {len(frames)} frames)")
         if output := _texts(event.detail.get("output")):
             lines += ["    its last output:", *(f"        {line}" for line in output)]
+        if advice := event.detail.get("advice"):
+            lines.append(str(advice))
         hosts = (event.host,) if event.host else ()
         evidence = Evidence(f"crash:{kind}", tuple(lines), events=(event.index,), hosts=hosts)
         return Verdict(self._property.name, Status.INVALID, f"the program of {event.host} crashed with {kind}", evidence)

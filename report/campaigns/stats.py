@@ -192,7 +192,7 @@ class Tally(msgspec.Struct):
             elif isinstance(event, Complete):
                 _count(self.operations.setdefault(pending.pop(event.operation), {}), event.outcome.value)
             elif event.kind in ("start", "restart", "exit"):
-                running[event.host] = event.kind != "exit"
+                running[event.host] = event.kind != "exit" or "error" in event.detail
             elif event.kind == "escape":
                 escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
         self.observed = sorted(observed)

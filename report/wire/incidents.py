@@ -40,6 +40,8 @@ def list_faults(record: Record, connections: Collection[Connection]) -> Iterator
             text = _HOST_EVENTS[event.kind]
             if event.kind != "restart" and event.cause in strikes and host in strikes[event.cause].sites:
                 text += f" {sites_text(strikes[event.cause].sites[host])}"
+        elif event.kind == "exit" and "error" in event.detail and host in hosts:
+            text = "exits with an error"
         elif event.kind in ("cut", "heal"):
             pairs = [(a, b) for a, b in link_pairs(event.detail) if (a, b) in links or (b, a) in links]
             if not pairs:

@@ -16,6 +16,7 @@ from importlib import metadata
 from importlib.machinery import PathFinder
 from pathlib import Path
 
+from ..base.restart_policy import NEVER, RestartPolicy
 from ..interpose.filesystem.project_files import ProjectFiles, find_project, is_hidden
 from ..processes.protocol import HOME
 from ..processes.read_cache import ReadCache
@@ -48,6 +49,9 @@ class Command:
     folder: Path
     hide: tuple[str, ...]
     preload: bool = True
+    restart: RestartPolicy = NEVER
+    env_files: tuple[Path, ...] = ()
+    """The files whose variables `env` includes."""
 
     @cached_property
     def digest(self) -> str:

@@ -16,6 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
+from ..base.restart_policy import parse_restart_policy
 from ..interpose import current as running
 from ..interpose.filesystem.host_files import files_of
 from ..interpose.filesystem.project_files import ProjectFiles
@@ -24,6 +25,7 @@ from ..scenario import ScenarioError
 from ..threaded.context import as_real_thread
 from ..threaded.engine import ThreadEngine
 from .command import Command
+from .env_file import read_env_files
 from .process import Process
 from .process_app import ProcessApp
 from .sources import find_sources
@@ -41,11 +43,13 @@ def app(
     *,
     args: Sequence[str] = (),
     env: Mapping[str, str] | None = None,
+    env_file: str | os.PathLike[str] | Sequence[str | os.PathLike[str]] | None = None,
     files: Mapping[str, str | bytes] | None = None,
     reload: Sequence[str] = (),
     hide: Sequence[str] = (),
     process: bool = False,
     preload: bool = True,
+    restart: str = "no",
 ) -> App | ProcessApp:
     """Return a host program that runs an existing entry point as if it had its own process.
 
@@ -61,18 +65,22 @@ def app(
         args: The command-line arguments, `sys.argv[1:]`.
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  Of the real environment, only
             `KILLPOINT_*` and `PYTHONBREAKPOINT` are inherited.
+        env_file: One or more files of variables, in the format of Docker Compose.  They are found like a script.  Later files override
+            earlier ones, and `env` overrides all.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
             `/` is an empty directory.
         reload: More installed top-level packages to execute again at each start.  The package of the target always is.
         hide: Names or glob patterns of real files and folders of the project that the app must not see, such as data from a real run.
         process: Run the app as real processes.  This needs Linux with glibc, and a C compiler.
         preload: With `process`, import installed modules once for all starts.  With False, each start imports everything, which is slower.
+        restart: When the app starts again after it has ended: `"no"`, `"on-failure"`, `"on-failure:N"`, `"always"` or `"unless-stopped"`.
+            A failed assertion and a crash loop still fail the run.
 
     Returns:
         A program for `Scenario.hosts`, `outsiders`, `spares` or `versions`.
 
     Raises:
-        ScenarioError: An argument is malformed, or the script does not exist.
+        ScenarioError: An argument or an env file is malformed, or a file does not exist.
 
     Example:
         >>> app("orders.server:main", args=["--port", "8000"], env={"ORDERS_DB": "/var/lib/orders.db"})
@@ -93,7 +101,13 @@ def app(
     if not preload and not process:
         raise ScenarioError("app(): preload=False needs process=True; without it, name the packages in `reload`")
     resolved, checked = _resolve_target(target, folder, process=process), _check_files(files or {})
-    command = Command(resolved, tuple(args), _check_env(env or {}), checked, frozenset(reload), folder, tuple(hide), preload)
+    policy = parse_restart_policy(restart)
+    if policy is None:
+        raise ScenarioError(f'app(): `restart` must be "no", "on-failure", "on-failure:N", "always" or "unless-stopped", not {restart!r}')
+    with as_real_thread(), running.outside():  # the caller may be a host's program
+        env_files = _resolve_env_files(env_file, folder)
+        variables = read_env_files(env_files, _check_env(env or {}))
+    command = Command(resolved, tuple(args), variables, checked, frozenset(reload), folder, tuple(hide), preload, policy, env_files)
     if not process:
         return App(command)
     if any("/" in pattern.rstrip("/") for pattern in hide):
@@ -114,6 +128,20 @@ def _resolve_target(target: object, folder: Path, *, process: bool) -> str | Pat
     if not isinstance(text, str) or not re.fullmatch(f"{_NAME}(?::{_NAME})?", text):
         raise ScenarioError(f'app(): the target must be "package.module:function", "package.module" or "script.py", not {target!r}')
     return text
+
+
+def _resolve_env_files(given: object, folder: Path) -> tuple[Path, ...]:
+    if given is None:
+        return ()
+    paths = []
+    for name in given if isinstance(given, list | tuple) else [given]:
+        if not isinstance(name, str | os.PathLike):
+            raise ScenarioError(f"app(): `env_file` must be a path or a list of paths, not {given!r}")
+        found = [path for path in (folder / name, Path(name)) if os.path.isfile(path)]  # noqa: PTH113  # never raises OSError
+        if not found:
+            raise ScenarioError(f"app(): the env_file {os.fspath(name)!r} is not a file in {folder} or in the working directory")
+        paths.append(found[0].resolve())
+    return tuple(paths)
 
 
 def _check_env(env: object) -> dict[str, str]:
@@ -204,13 +232,19 @@ class App:
         """True if the app has initial files."""
         return bool(self._files)
 
+    @property
+    def restarts(self) -> bool:
+        """True if the app has a restart policy."""
+        return self._command.restart.on_failure
+
     def to_command(self) -> Command:
         """Return the command that runs this app as real processes, without its initial files."""
         return replace(self._command, files={})
 
     def source_files(self) -> set[Path]:
-        """Return the app's Python files, for `Scenario.code_digest`."""
-        return find_sources(self._target if isinstance(self._target, Path) else re.split("[.:]", self._target)[0])
+        """Return the app's Python and env files, for `Scenario.code_digest`."""
+        found = find_sources(self._target if isinstance(self._target, Path) else re.split("[.:]", self._target)[0])
+        return found | set(self._command.env_files)
 
     def __call__(self, host: Any) -> object:
         """Start the app on `host`.  Return the coroutine of an `async def` entry point."""
@@ -219,6 +253,8 @@ class App:
         if isinstance(engine, ThreadEngine) and engine.process is None:
             self._start_simulated(engine, self._launch(host.name))
         elif runner is not None and not runner.started:
+            if self.restarts:
+                raise ScenarioError(f"{self!r} has a restart policy, which works only in the simulator")
             runner.start(self._launch(host.name))
         else:
             raise ScenarioError(f"{self!r} must be the program of a host, or be called once from a plain `def main(host)`")
@@ -234,6 +270,7 @@ class App:
     def _start_simulated(self, engine: ThreadEngine, launch: Launch) -> None:
         machine = running.machine_of(engine)
         engine.may_be_trio = False
+        machine.world.supervisor.watch(machine, self._command.restart)
         installed = _installed.setdefault(machine, set())
         if launch.digest not in installed:
             installed.add(launch.digest)

@@ -61,8 +61,13 @@ class ProcessApp(ProcessProgram):
     def __repr__(self) -> str:
         return f"app({str(self.command.target)!r}, process=True)"
 
+    @property
+    def restarts(self) -> bool:
+        """True if the app has a restart policy."""
+        return self.command.restart.on_failure
+
     def source_files(self) -> set[Path]:
-        """Return the app's Python files, for `Scenario.code_digest`.  A server such as gunicorn has the app among its arguments."""
+        """Return the app's Python and env files, for `Scenario.code_digest`.  A server like gunicorn has the app among its arguments."""
         target = self.command.target
         found = find_sources(target if isinstance(target, Path) else re.split("[.:]", target)[0])
         for name in [re.split("[.:]", argument.rpartition("=")[2])[0] for argument in self.command.args]:
@@ -70,7 +75,7 @@ class ProcessApp(ProcessProgram):
                 Path(folder, entry).exists() for folder in self.command.folders for entry in (name, f"{name}.py")
             ):
                 found |= find_sources(name)
-        return found
+        return found | set(self.command.env_files)
 
     def prepare_among(self, name: str, programs: Mapping[str, object], loop: str) -> None:
         """Start the app's zygote, and a new one if a module of the user's has been edited since."""
@@ -117,6 +122,7 @@ class ProcessApp(ProcessProgram):
 
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
         """Fork the first process."""
+        machine.world.supervisor.watch(machine, self.command.restart)
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
         machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
         self._launch(machine, engine, self._zygotes[machine.name](), Flag.HAS_STEPS)

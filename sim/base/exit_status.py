@@ -1,13 +1,21 @@
-"""Decide whether a process that was asked to shut down has ended cleanly."""
+"""Decide whether a process has ended cleanly."""
 
 from __future__ import annotations
 
-from signal import SIGTERM
+from signal import SIGABRT, SIGTERM
 
-__all__ = ["CLEAN_STATUSES", "is_clean_exit"]
+__all__ = ["ABORT_STATUSES", "CLEAN_STATUSES", "is_clean_exit", "is_success"]
+
+ABORT_STATUSES = (128 + SIGABRT, -SIGABRT)
+"""The statuses after a failed assertion in C."""
 
 CLEAN_STATUSES = (0, 128 + SIGTERM, -SIGTERM)
 """Success, the status that a shell reports for SIGTERM, and the one that `subprocess` reports."""
+
+
+def is_success(error: BaseException) -> bool:
+    """Return True for a `SystemExit` with the status 0."""
+    return isinstance(error, SystemExit) and error.code in (None, 0)
 
 
 def is_clean_exit(error: BaseException) -> bool:

@@ -44,17 +44,20 @@ def find_returned(history: Iterable[Event]) -> dict[str, float]:
         was_asked = event.host in latest and latest[event.host].kind == "sigterm"
         if event.kind in ("start", "restart", "sigterm") or (event.kind == "exit" and not was_asked):
             latest[event.host] = event
-    return {host: event.time for host, event in latest.items() if event.kind == "exit"}
+    return {host: event.time for host, event in latest.items() if event.kind == "exit" and "error" not in event.detail}
 
 
 def await_programs(world: World, machines: Sequence[Machine]) -> None:
     """Process events until each program has ended or cannot be woken, or until a limit.  The caller must have entered `drive`."""
     watches = [CycleWatch(machine) for machine in machines]
     for instant in range(MAX_INSTANTS):
-        if world.stopped or not world.heap or world.heap[0][0] > MAX_SECONDS or not any(machine.alive for machine in machines):
+        if world.stopped or not world.heap or world.heap[0][0] > MAX_SECONDS:
+            return
+        is_retrying = any(map(world.supervisor.is_retrying, machines))
+        if not is_retrying and not any(machine.alive for machine in machines):
             return
         if instant % 1024 == 0 or instant.bit_count() == 1:  # these checks cost more than an event
-            if all(not machine.alive or _is_isolated(world, machine) for machine in machines):
+            if not is_retrying and all(not machine.alive or _is_isolated(world, machine) for machine in machines):
                 return
             if any(watch.check() for watch in watches):
                 return
@@ -76,7 +79,7 @@ def check_returns(world: World, servers: Sequence[str], *, check_hangs: bool) ->
     if stuck and check_hangs:
         report_stuck(*stuck, advice=_ADVICE)
         return None
-    running = [machine.name for machine in system if machine.alive]
+    running = [machine.name for machine in system if machine.alive or world.supervisor.is_restarting(machine)]
     return describe_unfinished(running) if running else None
 
 

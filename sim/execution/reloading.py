@@ -68,7 +68,7 @@ def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open
                     session.apply(call)
                 session.linger()
                 packages = probe.conclude()
-                has_crashed = any(getattr(event, "kind", "") == "crash" for event in session.world.event_log.history)
+                has_crashed = any("error" in getattr(event, "detail", ()) for event in session.world.event_log.history)
             finally:
                 session.close()
         if not has_crashed or not probe.failed:

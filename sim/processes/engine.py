@@ -120,7 +120,10 @@ class LockstepEngine:
                 self._program.read_line(machine, level, rest)
         self._stop()
         failures = self.notes.failures
-        if failures.fatal is not None:
+        failures.has_exited = machine.world.supervisor.has_policy(machine)  # a restart must not hide a child's failed assertion
+        if failures.fatal is not None and failures.is_restartable:
+            machine.world.fail_now(machine, failures.fatal)
+        elif failures.fatal is not None:
             machine.world.crash_now(machine, *failures.fatal)
         elif status == 0 or (machine.stopping is not None and status in CLEAN_STATUSES):
             self.finished = failures.has_exited = True

@@ -84,6 +84,7 @@ class GuestError(msgspec.Struct, frozen=True):
     members: list[_ErrorType]
     frames: list[_Frame]
     cause_frames: list[_Frame]
+    has_assertion: bool = False
 
 
 @dataclass
@@ -105,12 +106,14 @@ class Failures:
 
     Attributes:
         fatal: The exception that ends the host, if any.
+        is_restartable: Whether a restart policy covers `fatal`.
         refusals: The paths and calls that the host was refused.
         has_exited: Whether the host has ended by itself.
     """
 
     def __init__(self, machine: Machine, first_pid: int, locate: Callable[[str], str]) -> None:
         self.fatal: Crash | None = None
+        self.is_restartable = False
         self.refusals: list[str] = []
         self.has_exited = False
         self._machine = machine
@@ -133,6 +136,7 @@ class Failures:
                 self.fatal = self._describe(error)
             case _Origin.MAIN if error.pid == self._first_pid:
                 self.fatal = self._describe(error)
+                self.is_restartable = not error.has_assertion and not self._machine.world.errors.has_died_of_refusal
             case _Origin.MAIN:
                 self._keep(error, str(error.pid), str(error.parent))  # the parent may be the shell of a command
             case _Origin.TASK | _Origin.JOB:

@@ -70,8 +70,8 @@ class ProcessProgram(ABC):
         machine.world.event_log.log(level, line)
 
     def report_exit(self, machine: Machine, status: int) -> None:
-        """Record the crash of a host whose first process has ended with `status`, which is negative for a signal."""
-        machine.world.crash_now(machine, "Exit", f"its first process {describe_status(status)}", "", ())
+        """Record the failure of a host whose first process has ended with `status`, which is negative for a signal."""
+        machine.world.exit_now(machine, f"its first process {describe_status(status)}", status)
 
 
 def describe_status(status: int) -> str:

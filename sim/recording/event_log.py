@@ -29,7 +29,7 @@ from .trace import TraceEvent
 __all__ = ["Chronicle", "EventLog"]
 
 
-_NOT_HASHED = ("message", "traceback", "where", "output", "loss")
+_NOT_HASHED = ("message", "traceback", "where", "output", "advice", "loss")
 """The details of incidents that the digest omits.  Crash texts contain paths and addresses that vary, and `loss` repeats `kept`."""
 
 

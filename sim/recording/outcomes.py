@@ -131,6 +131,8 @@ class Handling(StrEnum):
     """Not an exception: the program changed a file that came from its real project.  The path takes the place of the type."""
     TAIL = "tail"
     """Not an exception: `host.disk.write` left the end of a file's old content.  The path takes the place of the type."""
+    RESTARTED = "restarted"
+    """An app ended, and its restart policy applied.  The host and the cause take the place of the type."""
     DIFFERS = "differs"
     """Not an exception: a call of a real process did not behave as on Linux.  The difference takes the place of the type."""
 

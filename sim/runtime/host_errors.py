@@ -23,7 +23,18 @@ from . import driving as running
 if TYPE_CHECKING:
     from .engine import EngineHost
 
-__all__ = ["NETWORK_ERRORS", "NO_REFUSAL", "UNREACHABLE", "Crash", "ErrorLog", "describe_crash", "is_among", "locate", "unwrap_group"]
+__all__ = [
+    "NETWORK_ERRORS",
+    "NO_REFUSAL",
+    "UNREACHABLE",
+    "Crash",
+    "ErrorLog",
+    "describe_crash",
+    "is_among",
+    "is_restartable",
+    "locate",
+    "unwrap_group",
+]
 
 NETWORK_ERRORS: tuple[type[BaseException] | str, ...] = (
     "ConnectionError",
@@ -133,8 +144,11 @@ class ErrorLog:
                 return [*verdicts, Verdict("NoEscape", Status.UNKNOWN, reason)]
         return verdicts
 
-    def report(self, machine: EngineHost, error: BaseException, remark: str = "") -> None:
-        """Record an exception as a crash of `machine`.  End the run with `SimulatorError` instead if the simulator's code is at fault."""
+    def report(self, machine: EngineHost, error: BaseException, remark: str = "", *, record: Callable[[Crash], None] | None = None) -> None:
+        """Record an exception as a crash of `machine`.  End the run with `SimulatorError` instead if the simulator's code is at fault.
+
+        `record` takes the place of `World.crash`.
+        """
         error = unwrap_group(error)
         if FOREIGN in vars(error):
             machine.world.drive.abort(error)
@@ -150,7 +164,10 @@ class ErrorLog:
         self.reporting = error
         self._on_report(error)
         try:
-            machine.world.crash(machine, *crash)
+            if record is None:
+                machine.world.crash(machine, *crash)
+            else:
+                record(crash)
         finally:
             self.reporting = None
 
@@ -170,6 +187,19 @@ def is_among(error: BaseException, kinds: Collection[type[BaseException] | str])
     if isinstance(error, OSError) and error.errno in UNREACHABLE:
         bases.append(ConnectionError)
     return any(base in kinds or base.__name__ in kinds for base in bases)
+
+
+def is_restartable(error: BaseException) -> bool:
+    """Return False if an exception is, contains or follows a failed assertion or a refusal.  A restart must not hide those."""
+    chain = [error]
+    for link in chain:
+        if isinstance(link, AssertionError) or _REFUSAL in vars(link):
+            return False
+        members = link.exceptions if isinstance(link, BaseExceptionGroup) else ()
+        for related in (link.__cause__, link.__context__, *members):
+            if related is not None and not any(related is seen for seen in chain):
+                chain.append(related)
+    return True
 
 
 def locate(error: BaseException) -> str:

@@ -81,6 +81,8 @@ class Postgres(ServerProgram):
             raise TypeError(f"the schema is SQL, the Path of an SQL file, a function of a URL or killpoint.app(...), and not {schema!r}")
         if isinstance(schema, str) and re.fullmatch(r"\S+\.sql", schema):
             raise ValueError(f"a schema that is a string must be SQL: to read a file, pass Path({schema!r})")
+        if isinstance(schema, App | ProcessApp) and schema.restarts:
+            raise ValueError("the app of a schema runs once: leave its `restart` out")
         if replica_of is not None and schema != "":
             raise ValueError("a replica gets the schema of its primary: leave its own out")
         if texts.get("wal_sync_method", "").startswith("open_"):

@@ -82,6 +82,8 @@ class ThreadEngine:
         self.current: SimThread | None = None
         self._counts: dict[str, int] = {}
         self._error: BaseException | None = None
+        self.has_failed_thread = False
+        """Whether the uncaught exception came from another thread than the main one."""
         self._carrier = choose_carrier()
         self._os_thread = 0
         self._preemptor: Preemptor | None = None
@@ -114,6 +116,7 @@ class ThreadEngine:
             if self.process is not None:
                 self.process.suggest_reload(error)
             self._error = error
+            self.has_failed_thread = self.current is not self.main
             self.finish()
 
     def finish(self) -> None:

@@ -112,6 +112,9 @@ def propose_events(context: Context) -> Iterator[Candidate]:
             continue
         if event.kind == "crash":
             yield Candidate(_make_row(event, "crash", f"crashes: {value_text(event.detail.get('error'), 160)}"), {"crash": ESSENTIAL})
+        elif event.kind == "exit" and "error" in event.detail:
+            text = f"exits and will be restarted: {value_text(event.detail['error'], 160)}"
+            yield Candidate(_make_row(event, "event", text), {("exit", event.host): FAULT})
         elif event.index in context.named:
             yield Candidate(_make_row(event, "event", f"{event.kind} {event_text(event)}".strip()), {"violation": ESSENTIAL})
         elif event.kind == "observe" and "role" in event.detail:

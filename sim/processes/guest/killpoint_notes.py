@@ -49,6 +49,7 @@ def note_error(origin: str, error: BaseException, key: str = "") -> None:
         "members": [_describe_type(member) for member in members],
         "frames": _list_frames(error, has_source=may_fail),
         "cause_frames": _list_cause_frames(error),
+        "has_assertion": _has_assertion(error),
     }
     note("error", json.dumps(fields, ensure_ascii=False))
 
@@ -58,6 +59,16 @@ def list_members(error: BaseException) -> list[BaseException]:
     if not isinstance(error, BaseExceptionGroup):
         return [error]
     return [member for each in error.exceptions for member in list_members(each)]
+
+
+def _has_assertion(error: BaseException) -> bool:
+    """Return True if an exception is, contains or follows a failed assertion."""
+    chain = list_members(error)
+    for link in chain:
+        cause = link.__cause__ or link.__context__
+        if cause is not None:
+            chain += [member for member in list_members(cause) if not any(member is seen for seen in chain)]
+    return any(isinstance(link, AssertionError) for link in chain)
 
 
 def _format_message(error: BaseException) -> str:

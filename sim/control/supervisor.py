@@ -1,0 +1,196 @@
+"""Restart apps by their policies, and detect crash loops.
+
+A failure that a policy covers is an `exit` incident with an `error`, so `NoCrash` ignores it.  A start is **disturbed** if any fault was
+active while it ran.  Only undisturbed starts count towards a crash loop.  A lasting loop still shows, as the recovery phase has no faults.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from functools import partial
+from typing import TYPE_CHECKING
+from weakref import proxy
+
+from ..base.restart_policy import NEVER, RestartPolicy
+from ..injecting.membership import REMOVED, SPARE
+from ..recording.last_output import list_last_output
+from ..recording.outcomes import Handling
+from ..runtime.host_errors import Crash
+
+if TYPE_CHECKING:
+    from ..machine import Machine
+    from ..world import World
+
+__all__ = ["Supervisor"]
+
+_FIRST_DELAY, _MAX_DELAY = 0.1, 60.0
+_STABLE_SECONDS = 10.0
+"""A start that lasts this long resets the back-off."""
+_LOOP = 8
+"""The failures in a row that end a run.  Their delays give another host about 12 seconds to start."""
+
+_PROPOSAL = 'This followed a fault of another host or the network.  If production restarts the app, use app(..., restart="on-failure").'
+
+
+@dataclass
+class _Service:
+    """The latest start of an app on one host, and the state that outlives it."""
+
+    policy: RestartPolicy = NEVER
+    incarnation: int = 0
+    started: float = 0.0
+    began_in_fault: bool = False
+    faults_before: int = 0
+    delay: float = _FIRST_DELAY
+    restarts: int = 0
+    is_waiting: bool = False
+    failures: int = 0
+    """The undisturbed starts that have failed in a row."""
+    lifetime: float = 0.0
+    """The seconds that the latest failed start ran."""
+    failure: Crash | None = None
+    output: tuple[str, ...] = ()
+
+
+class Supervisor:
+    """The restart policies of one world's apps."""
+
+    def __init__(self, world: World) -> None:
+        self._world: World = proxy(world)  # a world must be freed without a garbage collection
+        self._services: dict[str, _Service] = {}
+        self._killed: dict[str, int] = {}
+        """The latest incarnation of each host that a fault has ended."""
+
+    def watch(self, machine: Machine, policy: RestartPolicy) -> None:
+        """Apply `policy` to the app that is starting on `machine`."""
+        service = self._services.setdefault(machine.name, _Service())
+        if service.began_in_fault and not self._has_fault():
+            service.delay = _FIRST_DELAY
+        service.policy = policy
+        service.incarnation = machine.incarnation
+        service.started = self._world.now
+        service.began_in_fault = self._has_fault()
+        service.faults_before = len(self._world.injected)
+        service.is_waiting = False
+
+    def note_kill(self, machine: Machine) -> None:
+        """Record that a fault is ending a host's program."""
+        self._killed[machine.name] = machine.incarnation
+
+    def has_policy(self, machine: Machine) -> bool:
+        """Return True if the host's current program is an app that restarts."""
+        service = self._find(machine)
+        return service is not None and service.policy != NEVER
+
+    def is_restarting(self, machine: Machine) -> bool:
+        """Return True if the host waits for its restart."""
+        service = self._find(machine)
+        return service is not None and service.is_waiting
+
+    def is_retrying(self, machine: Machine) -> bool:
+        """Return True if the host waits for its restart after a failure."""
+        return self.is_restarting(machine) and self._services[machine.name].failure is not None
+
+    def record_return(self, machine: Machine) -> None:
+        """Record that a program has ended with success.  The caller stops the host."""
+        index = self._world.incident("exit", machine.name)
+        service = self._find(machine)
+        if service is None:
+            return
+        service.failure = None
+        service.failures = 0
+        if service.policy.on_success and machine.stopping is None:
+            self._schedule_restart(machine, service, index)
+
+    def record_failure(self, machine: Machine, crash: Crash) -> None:
+        """Record a failure that ends a process: as an exit if its policy covers it, or else as a crash.  The caller stops the host."""
+        world, service = self._world, self._find(machine)
+        if service is None:
+            world.crash(machine, *crash)
+            return
+        if not service.policy.on_failure:
+            world.crash(machine, *crash, advice=_PROPOSAL if self._follows_outage(machine, service) else "")
+            return
+        if 0 < service.policy.limit <= service.restarts:
+            world.crash(machine, *crash, advice=f'The app has used all restarts of restart="on-failure:{service.policy.limit}".')
+            return
+        service.restarts += 1
+        service.failure = crash
+        service.output = list_last_output(machine.name, world.event_log.history, world.event_log.logs)
+        if self._is_disturbed(service):
+            service.failures = 0
+        else:
+            service.failures += 1
+        service.lifetime = world.now - service.started
+        index = world.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
+        if service.failures >= _LOOP:
+            self._report_loop(machine, service)
+        self._schedule_restart(machine, service, index)
+
+    def check_loops(self) -> None:
+        """Prolong the run until each app that has just failed either stays up or completes a crash loop."""
+        world = self._world
+        for machine in world.machines.values():
+            limit = world.now + _LOOP * (_MAX_DELAY + _STABLE_SECONDS)
+            while not world.stopped and world.now < limit and self._may_loop(machine):
+                world.advance(_FIRST_DELAY)
+
+    def _may_loop(self, machine: Machine) -> bool:
+        service = self._find(machine)
+        if service is None or not 0 < service.failures < _LOOP:
+            return False
+        probation = min(service.lifetime + 1.0, _STABLE_SECONDS)
+        return service.is_waiting or self._world.now - service.started <= probation
+
+    def _find(self, machine: Machine) -> _Service | None:
+        service = self._services.get(machine.name)
+        if service is None or service.incarnation != machine.incarnation or machine.role == REMOVED:
+            return None
+        return service
+
+    def _has_fault(self) -> bool:
+        world = self._world
+        if world.troubled or world.network.cuts:
+            return True
+        members = [machine for machine in world.machines.values() if machine.role not in (SPARE, REMOVED)]
+        return any(machine.paused or self._is_down(machine) for machine in members)
+
+    def _is_down(self, machine: Machine) -> bool:
+        return not machine.alive and self._killed.get(machine.name) == machine.incarnation
+
+    def _is_disturbed(self, service: _Service) -> bool:
+        return service.began_in_fault or len(self._world.injected) > service.faults_before or self._has_fault()
+
+    def _follows_outage(self, machine: Machine, service: _Service) -> bool:
+        if not self._is_disturbed(service):
+            return False
+        return any(hosts != (machine.name,) or "cut" in fault.tagged() for fault, hosts in self._world.injected.values())
+
+    def _schedule_restart(self, machine: Machine, service: _Service, cause: int) -> None:
+        world, failure = self._world, service.failure
+        if failure is None:
+            reason, where = "it returned", ""
+        else:
+            reason, where = (failure.error if failure.where else failure.message), failure.where
+        world.errors.counts[Handling.RESTARTED, f"{machine.name}, after {reason}", where] += 1
+        if machine.stopping is not None:  # the fault that stops the host also starts it
+            return
+        # A delay that has grown during a fault could outlast the recovery phase.
+        has_fault_ended = self._is_disturbed(service) and not self._has_fault()
+        if has_fault_ended or world.now - service.started >= _STABLE_SECONDS:
+            service.delay = _FIRST_DELAY
+        service.is_waiting = True
+        world.schedule_timer(world.now + service.delay, machine, partial(self._restart, machine, machine.incarnation, cause))
+        service.delay = min(2 * service.delay, _MAX_DELAY)
+
+    def _restart(self, machine: Machine, incarnation: int, cause: int) -> None:
+        if machine.incarnation == incarnation:
+            self._world.restart(machine, cause)
+
+    def _report_loop(self, machine: Machine, service: _Service) -> None:
+        last = service.failure
+        assert last is not None
+        message = f"it failed {service.failures} times in a row while no fault was active, last with {last.error}: {last.message}"
+        self._world.incident(
+            "crash", machine.name, error="CrashLoop", message=message, where=last.where, traceback=last.lines, output=service.output
+        )
