@@ -153,7 +153,7 @@ class _Exchange:
         try:
             yield
         except (httpx.ConnectError, httpx.ConnectTimeout) as error:
-            raise self._classify_unconnected(str(error) or "timed out") from error
+            raise self._classify_unconnected(str(error) or type(error).__name__) from error
         except (httpx.InvalidURL, httpx.UnsupportedProtocol, httpx.LocalProtocolError) as error:
             if self._is_answered:
                 raise Unknown(self._describe("malformed redirect")) from error

@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Iterator
 from itertools import count
 from types import CellType, MemberDescriptorType, ModuleType
 from typing import Any
+from weakref import WeakKeyDictionary
 
 __all__ = ["MISSING", "SCALARS", "Attribute", "Attributes", "FunctionCache", "Holder", "Items", "Value"]
 __all__ += ["attributes_of", "create_holders", "globals_of"]
@@ -113,7 +114,9 @@ class Attributes(Holder):
         return list(self._namespace.items())
 
     def is_hidden(self, key: object) -> bool:
-        """Return True for a special name, or one that pytest has added."""
+        """Return True for a special name, one that pytest has added, or the bookkeeping of a weak dictionary."""
+        if type(self.owner) is WeakKeyDictionary and key == "_dirty_len":
+            return True
         return type(key) is not str or key.startswith(("__", "@py"))
 
     def views(self) -> tuple[Collection[object], ...]:

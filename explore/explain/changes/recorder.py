@@ -38,7 +38,9 @@ MAX_WORK = 1_000_000
 """The default limit of a recording.  Copying one value is one unit, and takes about a microsecond."""
 _LINE_WORK, _VARIABLE_WORK, _FRAME_WORK, _PARSING_WORK = 2, 5, 2, 8
 _OPENING_SHARE, _SHORTEST_ENDING = 0.4, 100
-_DRIVERS = re.compile(r"-packages/(?:redis|valkey|psycopg2?|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3)/")
+_DRIVERS = re.compile(
+    r"-packages/(?:redis|valkey|psycopg2?|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3|anyio/_backends)/"
+)
 """The packages whose traffic is decoded.  Their variables add only buffers, handshakes and passwords."""
 _PACKAGES_SHARE = 0.9
 """The share of the limit after which new calls of installed packages are not traced, so that the user's own code still is."""
