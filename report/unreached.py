@@ -18,6 +18,10 @@ _SENTENCES = {
         "{host} never reached {owner}, which listens on {protocol} port {port} only on localhost{more}.  "
         "Listen on 0.0.0.0, or connect to localhost and set `shared_localhost = True` in the scenario."
     ),
+    Obstacle.OTHER_ADDRESS: (
+        "{host} never reached {owner}: it tried {protocol} port {port} of localhost, but {owner} listens on another address{more}.  "
+        "Use the same address on both sides.  A loopback address needs `shared_localhost = True` in the scenario."
+    ),
     Obstacle.SEVERAL_LISTENERS: (
         "{host} never reached {protocol} port {port} of localhost, on which several other hosts listen{more}.  "
         "Connect to a host by its name, such as {owner}.  With `shared_localhost = True`, each host needs a port of its own."

@@ -108,6 +108,8 @@ class Localhost:
         """Yield the attempts that could not reach a listening host.  A port on which no host listens is an absent service."""
         if self.shared is False:
             return
+        # `localhost` has two addresses, and it is enough that one of them fits.
+        fitting = {contact for contact, _, address in self._refused if self._list_owners(contact.protocol, (address, contact.port))}
         for contact, receiver, address in self._refused:
             if contact in self._reached or self._is_own(contact, address):
                 continue
@@ -121,3 +123,7 @@ class Localhost:
                     yield Unreached(contact, min(owners), Obstacle.SEVERAL_LISTENERS)
                 elif not self.shared:
                     yield Unreached(contact, owners[-1], Obstacle.NOT_SHARED)
+            elif contact not in fitting and contact.port not in self.ephemeral:
+                hosts = [binding.host for binding in self._bindings.get(key, ())]
+                if hosts and contact.host not in hosts:
+                    yield Unreached(contact, min(hosts), Obstacle.OTHER_ADDRESS)

@@ -101,6 +101,7 @@ class Obstacle(StrEnum):
 
     NOT_SHARED = "not-shared"
     LOOPBACK_ONLY = "loopback-only"
+    OTHER_ADDRESS = "other-address"
     SEVERAL_LISTENERS = "several-listeners"
 
 

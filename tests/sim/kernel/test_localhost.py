@@ -152,6 +152,13 @@ def test_an_absent_service_and_a_fallback_stay_valid(kind):
     assert answers
 
 
+@pytest.mark.parametrize("address", ["10.0.0.1", "127.0.0.2"])
+def test_a_listener_on_another_address_is_unknown_despite_the_option(address):
+    tally = count(run(hosts={"n1": serve_on(address), "n2": poll([], ("tcp",))}, shared_localhost=True))
+    assert tally.status == "unknown"
+    assert "n1 listens on another address" in tally.unreached_lines[0]
+
+
 def test_a_port_of_several_hosts_is_routed_only_if_their_addresses_differ():
     call = Call(0.1, "c1", "ask", {"kind": "tcp"})
     assert run(call, hosts={**Peers.hosts, "n2": serve_on("127.0.0.2")}, shared_localhost=True).history.operations[0].ok
