@@ -100,7 +100,7 @@ def list_lost_items(record: Record) -> list[int | str]:
     if failure is None or failure.evidence is None or failure.evidence.kind.rpartition(" ")[2] != "lost":
         return []
     operations = record.history.operations
-    passed = Counter(item for operation in operations for item in set(_list_scalars(operation.argument)))
+    passed = Counter(item for operation in operations for item in dict.fromkeys(_list_scalars(operation.argument)))
     returned = Counter(operation.result for operation in operations if isinstance(operation.result, str))
     found = []
     for operation in operations:
