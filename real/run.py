@@ -108,9 +108,9 @@ def run_for_real(
     if servers := find_process_hosts(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")
-    for each in list_programs(kind):
-        if isinstance(each, App) and each.restarts:
-            raise ScenarioError(f"{kind.label()} cannot run on real processes: the restart policy of {each} works only in the simulator")
+    for entry in list_programs(kind):
+        if isinstance(entry, App) and entry.restarts:
+            raise ScenarioError(f"{kind.label()} cannot run on real processes: the restart policy of {entry} works only in the simulator")
     if any(isinstance(action, Inject) and isinstance(action.boundary, Trigger) for action in schedule.actions):
         schedule = simulate(schedule, scenario, judge=False).pinned or schedule
     try:

@@ -45,12 +45,12 @@ from .runtime.trio_driver import ProcessEngine, TrioEngine
 from .threaded.engine import ThreadEngine
 
 if TYPE_CHECKING:
-    from .control.supervisor import Supervisor
     from .injecting.membership import Hooks, Roster
     from .injecting.targeting import ArmedFault
     from .recording.event_log import EventLog
     from .runtime.cancellations import HandlerCancellations
     from .runtime.host_errors import Crash
+    from .runtime.supervisor import Supervisor
 
 __all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "SimDisk", "SimHost", "UnknownHost"]
 

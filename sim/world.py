@@ -34,7 +34,6 @@ from .base.decisions import Noise, PreemptionScope
 from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
 from .control.activation import Drive
 from .control.cpu import stall_machine
-from .control.supervisor import Supervisor
 from .control.task_order import arrange
 from .control.teardown import collect, open_worlds, tear_down_programs
 from .devices.clock import UPTIME
@@ -56,6 +55,7 @@ from .recording.payload import encode
 from .runtime.engine import Engine, LivelockError
 from .runtime.finalizers import FinalizerTracker
 from .runtime.host_errors import Crash, ErrorLog, is_restartable, unwrap_group
+from .runtime.supervisor import Supervisor
 from .runtime.trio_driver import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
 from .threaded.context import stop_if_halted
@@ -139,7 +139,7 @@ class World:
         """See `Scenario.repeatable_ids`."""
         self.event_log: EventLog = EventLog(self, trace=trace)
         self.note = self.event_log.note
-        self.errors = ErrorLog()
+        self.errors: ErrorLog = ErrorLog()
         self.supervisor: Supervisor = Supervisor(self)
         self.unretrieved = Unretrieved()
         self.targeting: Targeting[Machine] = Targeting(self)

@@ -122,13 +122,13 @@ class ProcessApp(ProcessProgram):
 
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
         """Fork the first process."""
-        machine.world.supervisor.watch(machine, self.command.restart)
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
         machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
         self._launch(machine, engine, self._zygotes[machine.name](), Flag.HAS_STEPS)
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command
+        machine.world.supervisor.watch(machine, command.restart)
         if machine.server is None:
             machine.server = Instance("app", "", Snapshot(), command.module_path)
         instance = machine.server

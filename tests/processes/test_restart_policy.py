@@ -5,8 +5,9 @@ import time
 
 import pytest
 
-from killpoint import Scenario, app, servers
+from killpoint import Cluster, Scenario, app, servers
 from killpoint.properties.history import Incident
+from killpoint.real.run import run_for_real
 from killpoint.report.handled import describe_errors, label_error
 from killpoint.sim.faults import Kill, Partition
 from killpoint.sim.scenario import ScenarioError
@@ -130,6 +131,23 @@ def test_a_run_waits_for_a_job_that_is_retried(play):
 def test_an_unknown_policy_is_refused(restart):
     with pytest.raises(ScenarioError, match="`restart` must be"):
         app("worker", restart=restart)
+
+
+def test_a_killed_app_stays_down_and_a_real_run_is_refused(tmp_path):
+    (tmp_path / "worker.py").write_text(f"import os, time\n{ONCE}1 / 0")
+
+    class Jobs(Scenario):
+        hosts = {"worker": app(tmp_path / "worker.py", restart="always")}  # noqa: RUF012
+        run_for = 1.0
+
+    with Cluster(Jobs) as cluster:
+        cluster.advance(1.0)
+        assert cluster.down == ()
+        cluster.kill("worker")
+        cluster.advance(5.0)
+        assert cluster.down == ("worker",)
+    with pytest.raises(ScenarioError, match="restart policy"):
+        run_for_real(Schedule(scenario="Jobs", seed=0), Jobs, tmp_path / "real", reference="Jobs")
 
 
 def test_a_schema_cannot_restart():

@@ -6,20 +6,18 @@ active while it ran.  Only undisturbed starts count towards a crash loop.  A las
 
 from __future__ import annotations
 
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import TYPE_CHECKING
+from typing import Any, Protocol
 from weakref import proxy
 
 from ..base.restart_policy import NEVER, RestartPolicy
 from ..injecting.membership import REMOVED, SPARE
+from ..recording.event_log import EventLog
 from ..recording.last_output import list_last_output
 from ..recording.outcomes import Handling
-from ..runtime.host_errors import Crash
-
-if TYPE_CHECKING:
-    from ..machine import Machine
-    from ..world import World
+from .host_errors import Crash, ErrorLog
 
 __all__ = ["Supervisor"]
 
@@ -30,6 +28,41 @@ _LOOP = 8
 """The failures in a row that end a run.  Their delays give another host about 12 seconds to start."""
 
 _PROPOSAL = 'This followed a fault of another host or the network.  If production restarts the app, use app(..., restart="on-failure").'
+
+
+class _Host(Protocol):
+    name: str
+    role: str
+    incarnation: int
+    paused: bool
+    stopping: Callable[[], None] | None
+
+    @property
+    def alive(self) -> bool: ...
+
+
+class _Network(Protocol):
+    @property
+    def cuts(self) -> Collection[object]: ...
+
+
+class _World(Protocol):
+    now: float
+    stopped: bool
+    errors: ErrorLog
+    event_log: EventLog
+    injected: dict[int, tuple[Any, tuple[str, ...]]]
+
+    @property
+    def machines(self) -> Mapping[str, _Host]: ...
+    @property
+    def network(self) -> _Network: ...
+    @property
+    def troubled(self) -> bool: ...
+    def advance(self, seconds: float) -> None: ...
+    def restart(self, machine: Any, cause: int | None = None) -> None: ...
+    def schedule_timer(self, time: float, machine: Any, call: Callable[[], None]) -> None: ...
+    def crash(self, machine: Any, error: str, message: str, where: str, lines: Sequence[str], *, advice: str = "") -> None: ...
 
 
 @dataclass
@@ -55,13 +88,13 @@ class _Service:
 class Supervisor:
     """The restart policies of one world's apps."""
 
-    def __init__(self, world: World) -> None:
-        self._world: World = proxy(world)  # a world must be freed without a garbage collection
+    def __init__(self, world: _World) -> None:
+        self._world: _World = proxy(world)  # a world must be freed without a garbage collection
         self._services: dict[str, _Service] = {}
         self._killed: dict[str, int] = {}
         """The latest incarnation of each host that a fault has ended."""
 
-    def watch(self, machine: Machine, policy: RestartPolicy) -> None:
+    def watch(self, machine: _Host, policy: RestartPolicy) -> None:
         """Apply `policy` to the app that is starting on `machine`."""
         service = self._services.setdefault(machine.name, _Service())
         if service.began_in_fault and not self._has_fault():
@@ -73,27 +106,27 @@ class Supervisor:
         service.faults_before = len(self._world.injected)
         service.is_waiting = False
 
-    def note_kill(self, machine: Machine) -> None:
+    def note_kill(self, machine: _Host) -> None:
         """Record that a fault is ending a host's program."""
         self._killed[machine.name] = machine.incarnation
 
-    def has_policy(self, machine: Machine) -> bool:
+    def has_policy(self, machine: _Host) -> bool:
         """Return True if the host's current program is an app that restarts."""
         service = self._find(machine)
         return service is not None and service.policy != NEVER
 
-    def is_restarting(self, machine: Machine) -> bool:
+    def is_restarting(self, machine: _Host) -> bool:
         """Return True if the host waits for its restart."""
         service = self._find(machine)
         return service is not None and service.is_waiting
 
-    def is_retrying(self, machine: Machine) -> bool:
+    def is_retrying(self, machine: _Host) -> bool:
         """Return True if the host waits for its restart after a failure."""
         return self.is_restarting(machine) and self._services[machine.name].failure is not None
 
-    def record_return(self, machine: Machine) -> None:
+    def record_return(self, machine: _Host) -> None:
         """Record that a program has ended with success.  The caller stops the host."""
-        index = self._world.incident("exit", machine.name)
+        index = self._world.event_log.incident("exit", machine.name)
         service = self._find(machine)
         if service is None:
             return
@@ -102,7 +135,7 @@ class Supervisor:
         if service.policy.on_success and machine.stopping is None:
             self._schedule_restart(machine, service, index)
 
-    def record_failure(self, machine: Machine, crash: Crash) -> None:
+    def record_failure(self, machine: _Host, crash: Crash) -> None:
         """Record a failure that ends a process: as an exit if its policy covers it, or else as a crash.  The caller stops the host."""
         world, service = self._world, self._find(machine)
         if service is None:
@@ -122,7 +155,7 @@ class Supervisor:
         else:
             service.failures += 1
         service.lifetime = world.now - service.started
-        index = world.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
+        index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
         if service.failures >= _LOOP:
             self._report_loop(machine, service)
         self._schedule_restart(machine, service, index)
@@ -135,14 +168,14 @@ class Supervisor:
             while not world.stopped and world.now < limit and self._may_loop(machine):
                 world.advance(_FIRST_DELAY)
 
-    def _may_loop(self, machine: Machine) -> bool:
+    def _may_loop(self, machine: _Host) -> bool:
         service = self._find(machine)
         if service is None or not 0 < service.failures < _LOOP:
             return False
         probation = min(service.lifetime + 1.0, _STABLE_SECONDS)
         return service.is_waiting or self._world.now - service.started <= probation
 
-    def _find(self, machine: Machine) -> _Service | None:
+    def _find(self, machine: _Host) -> _Service | None:
         service = self._services.get(machine.name)
         if service is None or service.incarnation != machine.incarnation or machine.role == REMOVED:
             return None
@@ -155,18 +188,18 @@ class Supervisor:
         members = [machine for machine in world.machines.values() if machine.role not in (SPARE, REMOVED)]
         return any(machine.paused or self._is_down(machine) for machine in members)
 
-    def _is_down(self, machine: Machine) -> bool:
+    def _is_down(self, machine: _Host) -> bool:
         return not machine.alive and self._killed.get(machine.name) == machine.incarnation
 
     def _is_disturbed(self, service: _Service) -> bool:
         return service.began_in_fault or len(self._world.injected) > service.faults_before or self._has_fault()
 
-    def _follows_outage(self, machine: Machine, service: _Service) -> bool:
+    def _follows_outage(self, machine: _Host, service: _Service) -> bool:
         if not self._is_disturbed(service):
             return False
         return any(hosts != (machine.name,) or "cut" in fault.tagged() for fault, hosts in self._world.injected.values())
 
-    def _schedule_restart(self, machine: Machine, service: _Service, cause: int) -> None:
+    def _schedule_restart(self, machine: _Host, service: _Service, cause: int) -> None:
         world, failure = self._world, service.failure
         if failure is None:
             reason, where = "it returned", ""
@@ -183,14 +216,14 @@ class Supervisor:
         world.schedule_timer(world.now + service.delay, machine, partial(self._restart, machine, machine.incarnation, cause))
         service.delay = min(2 * service.delay, _MAX_DELAY)
 
-    def _restart(self, machine: Machine, incarnation: int, cause: int) -> None:
+    def _restart(self, machine: _Host, incarnation: int, cause: int) -> None:
         if machine.incarnation == incarnation:
             self._world.restart(machine, cause)
 
-    def _report_loop(self, machine: Machine, service: _Service) -> None:
+    def _report_loop(self, machine: _Host, service: _Service) -> None:
         last = service.failure
         assert last is not None
         message = f"it failed {service.failures} times in a row while no fault was active, last with {last.error}: {last.message}"
-        self._world.incident(
+        self._world.event_log.incident(
             "crash", machine.name, error="CrashLoop", message=message, where=last.where, traceback=last.lines, output=service.output
         )
