@@ -254,7 +254,7 @@ class Tally(msgspec.Struct):
     def _add_contacts(self, unreached: Iterable[Unreached], reached: Iterable[Contact]) -> None:
         known = {*self.reached, *reached}
         self.reached = sorted(known)
-        self.unreached = sorted(attempt for attempt in {*self.unreached, *unreached} if attempt.contact not in known)
+        self.unreached = [attempt for attempt in sorted({*self.unreached, *unreached}) if attempt.contact not in known]
 
     def _add_judged(self, more: Mapping[str, Judged]) -> None:
         for name, judged in more.items():
