@@ -6,13 +6,18 @@ import ast
 import re
 import sys
 from collections.abc import Iterator, Sequence
+from hashlib import sha256
 from importlib.machinery import PathFinder
 from importlib.util import find_spec
 from pathlib import Path
 
+from ..base.frames import is_installed
 from .imports import is_user_path
 
 __all__ = ["find_sources", "find_start_folder"]
+
+_imports: dict[bytes, tuple[str, ...]] = {}
+"""The imported names of each parsed file, by the hash of its content."""
 
 
 def find_sources(target: str | Path) -> set[Path]:
@@ -24,7 +29,7 @@ def find_sources(target: str | Path) -> set[Path]:
     while pending:
         if (path := pending.pop()) not in found:
             found.add(path)
-            for name in _imported_names(path):
+            for name in _list_imports(path):
                 if name not in seen and name != "killpoint" and name not in sys.stdlib_module_names:
                     seen.add(name)
                     pending += _files_of(name, folders, only_users=True)
@@ -61,9 +66,20 @@ def _files_of(name: str, folders: Sequence[str], *, only_users: bool = False) ->
     return [file for file in files if file.suffix == ".py"]
 
 
-def _imported_names(path: Path) -> Iterator[str]:
+def _list_imports(path: Path) -> tuple[str, ...]:
+    """Return the top-level names that a file imports.  An installed file is not parsed, because it does not name the user's modules."""
+    if is_installed(str(path)):
+        return ()
+    source = path.read_bytes()
+    key = sha256(source).digest()
+    if key not in _imports:
+        _imports[key] = tuple(_parse_imports(source))
+    return _imports[key]
+
+
+def _parse_imports(source: bytes) -> Iterator[str]:
     try:
-        tree = ast.parse(path.read_bytes())
+        tree = ast.parse(source)
     except (SyntaxError, ValueError):  # the host reports it when it imports the file
         return
     for node in ast.walk(tree):
