@@ -48,8 +48,6 @@ def keep_two_calls(runner: CandidateRunner) -> None:
 
     Several seeds are tried, because clients that choose a host at random must choose different ones.
     """
-    if not has_noise(runner.schedule):
-        return
     quiet = without_noise(runner.schedule)
     calls = [action for action in quiet.actions if isinstance(action, Call)]
     pairs: dict[str, tuple[Call, Call]] = {}

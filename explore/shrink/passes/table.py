@@ -124,10 +124,11 @@ _ISOLATE_DELAY_BRIEFLY = update_wrapper(partial(steps.isolate_delay, runs=25), s
 
 SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
+    Step(Shape.ANY, _limit_search(8, noise.keep_two_calls)),
     Step(Shape.ANY, noise.remove_all_noise, _ISOLATE_DELAY_BRIEFLY, steps.delete_around_delay),
     Step(Shape.ANY, deletion.delete_idle, deletion.delete_actions, details.replace_harmless_power_losses),
     Step(Shape.ANY, _limit_search(40, deletion.delete_after_arming)),
-    Step(Shape.ANY, _limit_search(5, noise.align_calls), _limit_search(8, noise.keep_two_calls), _REMOVE_NOISE_BRIEFLY),
+    Step(Shape.ANY, _limit_search(5, noise.align_calls), _REMOVE_NOISE_BRIEFLY),
     Step(Shape.ANY, steps.isolate_delay),
     Step(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
     Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE, steps.update_delay_times),
