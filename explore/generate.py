@@ -33,6 +33,7 @@ from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix
 from .nemeses.default import DEFAULT, DIRECTED, is_directed
 from .nemeses.selection import THEFT, is_built_in, requested, select
+from .nemeses.starts import limit_starts
 from .nemeses.window import fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
 from .switches.preemptions import SURVEY_RUNS, find_targets, plan_preemptions
@@ -220,6 +221,7 @@ def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
         return ctx.header.replace(actions=drawn)
     actions = _fit(ctx, drawn)
     if ctx.has_calls and all(map(is_built_in, ctx.used)):  # a user's nemesis may choose a value, or use it in another call
+        actions = limit_starts(ctx, actions)
         actions = number_in_order(ctx.scenario.mutant(ctx.header.mutant).operations(), actions)
     return ctx.header.replace(actions=actions)
 

@@ -19,7 +19,9 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
+from ..nemeses.selection import is_built_in
 from .fault_free import find_fault_free_failure
+from .first_run import check_first_run
 
 __all__ = ["pin_failure", "search"]
 
@@ -43,6 +45,9 @@ def search(
 
     `each` is called with the number and record of every run, including the failing one.  `stop` is called before every run, and ends the
     search by returning True.  `execute` replaces `run`, for a caller that watches the runs.
+
+    Raises:
+        ScenarioError: The first run shows that an app cannot serve clients.
     """
     rebind_imported_names()  # before freezing hides the modules' objects from `gc`
     gc.collect()
@@ -53,7 +58,12 @@ def search(
             generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             schedule, nemeses = generated.schedule, generated.nemeses
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
-            if execute is not None:
+            crashed = None
+            if number == 0 and nemeses and all(map(is_built_in, nemeses)):  # a user's nemesis may have to order the calls
+                crashed = check_first_run(scenario, schedule, seed)
+            if crashed is not None:
+                record = crashed
+            elif execute is not None:
                 record = execute(schedule)
             elif nemeses:
                 record = generated.find_run(schedule) or calibrate(scenario).run(schedule, number)

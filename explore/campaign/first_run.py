@@ -1,0 +1,96 @@
+"""Begin the search of an application with its cheapest run: start each host and call each operation once, without faults or noise.
+
+A failed call proves nothing, because a host may start slowly and an operation may fail on an empty system.  So a search stops only if a
+host reports an error, and a second run with many later calls serves no client either.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+
+from msgspec.structs import replace
+
+from ...report.formatting import clean
+from ...report.handled import label_call_error
+from ...sim.execution import number_in_order
+from ...sim.record import Record
+from ...sim.recording import list_last_output
+from ...sim.scenario import Scenario, ScenarioError
+from ...sim.schedule import Call, Noise, Schedule
+from ...sim.session import run
+from ..calibration import RUNS
+from ..generate import generate
+from ..inspection.cost import list_apps
+
+__all__ = ["check_first_run"]
+
+_FIRST_CALL, _LONGEST_WAIT = 0.5, 5.0
+"""The virtual seconds before the first call, and the most between two calls."""
+
+_LATE_CALLS, _LATE_SPAN = 40, 60.0
+"""The most drawn calls of the second run, and the virtual seconds over which they are spread."""
+
+_ERROR = re.compile(r"Traceback \(most recent call last\)|\b(ERROR|CRITICAL|FATAL)\b|\wError\b")
+
+
+def check_first_run(scenario: type[Scenario], header: Schedule, seed: int) -> Record | None:
+    """Return the first run if a program crashes in it.  Other violations are left to the search.  Cost: at most two runs.
+
+    Raises:
+        ScenarioError: No call succeeds, and a host has reported an error.
+    """
+    owner = scenario.mutant(header.mutant)
+    if not list_apps(owner) or not owner._draws_calls():
+        return None
+    opening = [generate(scenario, seed, number, mutant=header.mutant, where=()) for number in range(RUNS)]
+    calls = [action for schedule in opening for action in schedule.actions if isinstance(action, Call)]
+    once = _call_each_once(owner, calls)
+    for planned in (once, _spread([*calls[:_LATE_CALLS], *once])):
+        actions = number_in_order(owner.operations(), tuple(planned))
+        record = run(header.replace(actions=actions, noise=Noise(), overrides=()), scenario)
+        if record.failure is not None and record.failure.signature[1].startswith("crash"):
+            return record
+        if header.mutant is not None or not _is_broken(record):  # a planted bug is for the properties to find
+            return None
+    raise ScenarioError(_describe_errors(scenario, record))
+
+
+def _call_each_once(scenario: type[Scenario], calls: Sequence[Call]) -> list[Call]:
+    """Return one of the calls for each operation, in turn.  Final operations need none, because every run ends with them."""
+    chosen = []
+    at = _FIRST_CALL
+    for spec in scenario.operations().values():
+        call = next((call for call in calls if call.operation == spec.name), None)
+        if call is not None and not spec.final:
+            chosen.append(replace(call, at=at))
+            at += min(spec.timeout, _LONGEST_WAIT)
+    return chosen
+
+
+def _spread(calls: Sequence[Call]) -> list[Call]:
+    return [replace(call, at=round(_LATE_SPAN * number / len(calls), 4)) for number, call in enumerate(calls, 1)]
+
+
+def _is_broken(record: Record) -> bool:
+    """Return True if calls were made, none succeeded, and a host has reported an error."""
+    operations = record.history.operations
+    if not operations or any(operation.ok for operation in operations):
+        return False
+    return bool(_list_hosts_with_errors(record))
+
+
+def _list_hosts_with_errors(record: Record) -> list[str]:
+    hosts = {line.host for line in record.logs if line.level in ("error", "critical") or _ERROR.search(line.text)}
+    return sorted(hosts)
+
+
+def _describe_errors(scenario: type[Scenario], record: Record) -> str:
+    lines = [f"{scenario.label()} served no client in {_LATE_SPAN:g} virtual seconds without faults, so the search did not begin."]
+    last_calls = {operation.function: operation for operation in record.history.operations}
+    lines += [f"{clean(name, 40)} ended with {label_call_error(operation)}" for name, operation in last_calls.items()]
+    for host in _list_hosts_with_errors(record):
+        lines.append(f"The last output of {clean(host, 40)}:")
+        lines += [f"    {clean(row, 400)}" for row in list_last_output(host, record.history, record.logs)]
+    lines.append("Check the app's arguments and environment.  To search anyway, run `killpoint explore` with --start 1.")
+    return "\n".join(lines)
