@@ -67,7 +67,7 @@ class Command:
 
     def identify(self) -> Hashable:
         """Return a value that is equal for commands that can share a zygote.  It includes the inherited environment variables."""
-        return self.digest, self.preload, tuple(self.merge_environment({}).items())
+        return self.digest, self.preload, self.restart, tuple(self.merge_environment({}).items())
 
     def _find_start_folder(self) -> str:
         is_executable = isinstance(self.target, Path) and self.target.suffix not in (".py", ".sh")

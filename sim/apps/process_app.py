@@ -99,7 +99,7 @@ class ProcessApp(ProcessProgram):
 
     def describe_start(self, name: str) -> object:  # noqa: ARG002  # all hosts start alike
         """Return the name that the command has in any checkout."""
-        return self.command.open_cache(None).name
+        return self.command.open_cache(repr(self.command.restart)).name
 
     def create_engine(self, machine: Machine) -> LockstepEngine:
         """Return the engine for a new incarnation."""
