@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import chain, islice
 
 from ....sim.record import Record
+from ....sim.scenario import Scenario
 from ....sim.schedule import Boundary, Call, Inject, Schedule
 from ...calibration import injection_point_hits
 from ..denoise import without_noise
@@ -58,11 +59,13 @@ def _propose(runner: CandidateRunner, call: Call, action: Inject, host: str) -> 
     alone = without_noise(runner.schedule).replace(actions=(call,))
     trace = runner.observe(alone, trace=True).trace or ()
     end = next((event.time for event in trace if event.kind == "calm"), float("inf"))
+    hits = [(event, point) for event, point in injection_point_hits(trace, runner.scenario) if call.at <= event.time < end]
+    host = _find_busiest_replica(runner.scenario, host, Counter(event.host for event, _ in hits))
     ordinals: Counter[str] = Counter()
     marked: list[Boundary] = []
     others: list[Boundary] = []
-    for event, point in injection_point_hits(trace, runner.scenario):
-        if event.host != host or not call.at <= event.time < end:
+    for event, point in hits:
+        if event.host != host:
             continue
         ordinals[point.event] += 1
         boundary = Boundary(host, point.event, ordinals[point.event])
@@ -73,6 +76,12 @@ def _propose(runner: CandidateRunner, call: Call, action: Inject, host: str) -> 
     fault = retarget(action.fault, host)
     for boundary in chain(islice(_bisect(marked), POINTS), islice(_bisect(others), POINTS)):
         yield alone.replace(actions=(Inject(call.at, fault, boundary), call))
+
+
+def _find_busiest_replica(scenario: type[Scenario], host: str, hits: Counter[str]) -> str:
+    """Return the host with the most hits among those that run the program of `host`.  A call that is alone may reach another worker."""
+    replicas = [name for name, program in scenario.hosts.items() if program is scenario.hosts.get(host)]
+    return max([host, *replicas], key=hits.__getitem__)
 
 
 def _bisect(boundaries: Sequence[Boundary]) -> Iterator[Boundary]:
