@@ -58,8 +58,8 @@ def _rename_client(runner: CandidateRunner, old: str, new: str) -> None:
     runner.attempt(runner.schedule.replace(actions=tuple(actions)))
 
 
-def simplify_times(runner: CandidateRunner) -> None:
-    """Try to make the times of the actions earlier and rounder."""
+def simplify_times(runner: CandidateRunner, *, singly: bool = True) -> None:
+    """Try to make the times of the actions earlier and rounder: all together, and with `singly` then one at a time."""
     actions = runner.schedule.actions
     for gap in (0.1, 0.05):
         even = tuple(move_action(action, round(gap * number, 3)) for number, action in enumerate(actions, 1))
@@ -73,6 +73,8 @@ def simplify_times(runner: CandidateRunner) -> None:
         rounded = [move_action(action, round(action.at, decimals)) for action in runner.schedule.actions]
         if runner.attempt(runner.schedule.replace(actions=tuple(sorted(rounded, key=time_of)))):
             break
+    if not singly:
+        return
     for index in range(len(actions)):
         _shorten_gap(runner, index)
     for index in range(len(actions)):

@@ -60,7 +60,7 @@ def _propose(runner: CandidateRunner, call: Call, action: Inject, host: str) -> 
     trace = runner.observe(alone, trace=True).trace or ()
     end = next((event.time for event in trace if event.kind == "calm"), float("inf"))
     hits = [(event, point) for event, point in injection_point_hits(trace, runner.scenario) if call.at <= event.time < end]
-    host = _find_busiest_replica(runner.scenario, host, Counter(event.host for event, _ in hits))
+    host = _find_busiest_replica(runner.scenario, host, Counter(event.host for event, _ in hits if event.host))
     ordinals: Counter[str] = Counter()
     marked: list[Boundary] = []
     others: list[Boundary] = []

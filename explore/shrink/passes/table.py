@@ -71,16 +71,15 @@ def _searches(number: int) -> list[Step]:
 
 _DELETE = (noise.remove_noise, deletion.delete_idle, deletion.delete_after_arming, deletion.delete_actions)
 _REDUCE = (noise.remove_noise, deletion.delete_idle, deletion.change_settings, deletion.delete_after_arming, deletion.delete_actions)
-_REFINE = (
+_REFINE_ACTIONS = (
     noise.list_decisions,
     gil.move_to_gil_switches,
     deletion.delete_delays,
     injection.anchor_faults,
     injection.unanchor_faults,
     details.simplify_actions,
-    idle_time.remove_idle_time,
-    details.simplify_times,
 )
+_REFINE = (*_REFINE_ACTIONS, idle_time.remove_idle_time, details.simplify_times)
 
 ROUND = (
     Step(Shape.OVER_40, noise.remove_noise, deletion.delete_idle, deletion.delete_chunks),
@@ -122,6 +121,15 @@ _MINIMAL = 2
 _REMOVE_NOISE_BRIEFLY = update_wrapper(partial(noise.remove_noise, seeds=2), noise.remove_noise)
 _ISOLATE_DELAY_BRIEFLY = update_wrapper(partial(steps.isolate_delay, runs=25), steps.isolate_delay)
 
+
+def _refine_times(runner: CandidateRunner) -> None:
+    """Simplify the times.  Simultaneous actions have no gaps to shorten, so they only move together."""
+    has_gaps = len({action.at for action in runner.schedule.actions}) > 1
+    if has_gaps or runner.schedule.overrides or has_noise(runner.schedule):
+        idle_time.remove_idle_time(runner)
+    details.simplify_times(runner, singly=has_gaps)
+
+
 SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(14, single_fault.try_single_fault)),
     Step(Shape.ANY, _limit_search(8, noise.keep_two_calls)),
@@ -131,7 +139,7 @@ SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(5, noise.align_calls), _REMOVE_NOISE_BRIEFLY),
     Step(Shape.ANY, steps.isolate_delay),
     Step(Shape.NOISY_OR_LONG, _limit_search(15, noise.replace_noise)),
-    Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE, steps.update_delay_times),
+    Step(Shape.ANY, _limit_search(10, deletion.change_settings), *_REFINE_ACTIONS, _refine_times, steps.update_delay_times),
     Step(Shape.ANY, _limit_search(10, partial(search.resample, batch=0))),
     Step(Shape.UNREADABLE, _limit_search(20, partial(search.evolve, batch=0))),
     Step(Shape.ANY, _limit_search(10, deletion.swap_actions)),
