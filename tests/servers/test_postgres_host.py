@@ -121,6 +121,13 @@ def test_alembic_reads_the_files_of_the_project(as_command, tmp_path, monkeypatc
         assert call(lambda: query("SELECT * FROM made")) == [[7]]
 
 
+def test_a_schema_reaches_the_database_on_localhost():
+    db = servers.postgres(lambda _url: query("CREATE TABLE made AS SELECT 7", host="localhost"))
+    cluster, call = open_cluster({"db": db})
+    with cluster:
+        assert call(lambda: query("SELECT * FROM made")) == [[7]]
+
+
 def test_an_error_of_the_driver_names_the_line_of_the_schema():
     def create(_url):
         query("CREATE TABEL item ()")
