@@ -29,7 +29,7 @@ from .budget import impaired
 from .devices.clock import UPTIME
 from .execution.call_targets import find_call_targets
 from .execution.cancelling import Canceller
-from .execution.duration import check_returns, find_returned, is_standalone, list_clients
+from .execution.duration import check_returns, find_finished, is_standalone, list_clients
 from .execution.following_calls import FollowingCalls
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
@@ -690,10 +690,10 @@ class Session:
         world.noise.calm()
         world.end_faults()
         world.network.heal_all()
-        returned = find_returned(world.event_log.history) if is_standalone(type(self.scenario), self._header) else {}
+        finished = find_finished(world, standalone=is_standalone(type(self.scenario), self._header))
         for machine in world.machines.values():
             world.resume(machine)
-            if machine.name not in returned:
+            if machine.name not in finished:
                 world.restart(machine)
 
     def _strike_after_read_back(self, number: int) -> None:

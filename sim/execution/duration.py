@@ -15,7 +15,16 @@ from ..schedule import Schedule
 from ..world import TIMER, World
 from .stuck import CycleWatch, report_stuck
 
-__all__ = ["await_programs", "check_returns", "describe_unfinished", "find_returned", "is_server", "is_standalone", "list_clients"]
+__all__ = [
+    "await_programs",
+    "check_returns",
+    "describe_unfinished",
+    "find_finished",
+    "find_returned",
+    "is_server",
+    "is_standalone",
+    "list_clients",
+]
 
 MAX_INSTANTS, MAX_SECONDS = 50_000, 30 * 86_400.0
 """A run waits for its programs for at most this many distinct virtual instants, and at most until this virtual time."""
@@ -45,6 +54,16 @@ def find_returned(history: Iterable[Event]) -> dict[str, float]:
         if event.kind in ("start", "restart", "sigterm") or (event.kind == "exit" and not was_asked):
             latest[event.host] = event
     return {host: event.time for host, event in latest.items() if event.kind == "exit" and "error" not in event.detail}
+
+
+def find_finished(world: World, *, standalone: bool) -> set[str]:
+    """Return the hosts that the recovery phase does not restart: outsiders that have returned, or all such hosts if `standalone`."""
+    dead = {name for name, machine in world.machines.items() if not machine.alive}
+    if not standalone:
+        dead = {name for name in dead if world.machines[name].role == "outsider"}
+    if not dead:
+        return set()  # saves a pass over the history
+    return dead.intersection(find_returned(world.event_log.history))
 
 
 def await_programs(world: World, machines: Sequence[Machine]) -> None:
