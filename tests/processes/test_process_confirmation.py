@@ -5,6 +5,7 @@ import subprocess
 import sys
 
 import pytest
+from process_runs import play, printed
 
 pytestmark = pytest.mark.slow
 
@@ -37,3 +38,19 @@ def test_neither_a_new_output_folder_nor_a_local_copy_of_a_package_changes_the_r
     ended = subprocess.run(command, cwd=tmp_path / "checkout", env=env, capture_output=True, text=True, check=False)
     assert "KeyError" in ended.stdout
     assert ", confirmed in a fresh process" in ended.stdout
+
+
+def test_the_names_of_celerys_reply_queues_do_not_depend_on_addresses(script):
+    pytest.importorskip("kombu")
+    source = """
+        import sys
+        from kombu.common import oid_from
+        class Mailbox: pass
+        *padding, first, second = [Mailbox() for _ in range(int(sys.argv[1]))]
+        for owner in (first, first, second, {}):
+            print(oid_from(owner))
+    """
+    names = printed(play({"a": script(source, args=["2"])}))
+    assert names[0] == names[1]
+    assert len(set(names)) == 3
+    assert printed(play({"a": script(source, args=["999"])})) == names

@@ -14,7 +14,7 @@ import sys
 import threading
 import traceback
 import weakref
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial, wraps
 from importlib.machinery import ModuleSpec, PathFinder
@@ -310,7 +310,7 @@ def _watch_loops(module: Any) -> None:
 
 # -- installation ---------------------------------------------------------------------------------
 
-_WATCHERS = {
+_WATCHERS: dict[str, Callable[[Any], None]] = {
     "asyncio.base_events": _watch_loops,
     "concurrent.futures._base": _watch_futures,
     "multiprocessing.pool": _watch_pools,
@@ -337,13 +337,14 @@ class _WatchingFinder:
         return spec
 
 
-def install() -> None:
-    """Install all hooks."""
+def install(after_import: Mapping[str, Callable[[Any], None]]) -> None:
+    """Install all hooks.  `after_import` has further functions to call with a module, by its name."""
     if not hasattr(sys, "exception"):  # the app has executed a Python before 3.11
         note("unwatched", "")
         return
     _watch_logging()
     _watch_ends()
+    _WATCHERS.update(after_import)
     for name, watch in _WATCHERS.items():
         if name in sys.modules:
             watch(sys.modules[name])

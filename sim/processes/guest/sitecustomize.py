@@ -16,10 +16,11 @@ from types import MethodType, ModuleType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or __package__:
-    from . import killpoint_errors
+    from . import killpoint_errors, killpoint_ids
     from .killpoint_notes import NOTES, note
 else:
     import killpoint_errors
+    import killpoint_ids
     from killpoint_notes import NOTES, note
 
 _DUMP_SIGNAL = 60
@@ -106,7 +107,7 @@ def _run_next_sitecustomize() -> None:
 if __name__ == "sitecustomize":
     _use_raw_clock()
     _run_next_sitecustomize()
-    killpoint_errors.install()
+    killpoint_errors.install(killpoint_ids.HOOKS)
     sys.meta_path.insert(0, _UvloopFinder)  # type: ignore[arg-type, unused-ignore]
     faulthandler.register(_DUMP_SIGNAL, file=NOTES, all_threads=True)
     if LEARNS in os.environ:
