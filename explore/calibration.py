@@ -257,7 +257,13 @@ class _BoundedTrace(list[TraceEvent]):
         self._limit = limit
         self._on_full = on_full
 
+    def extend(self, events: Iterable[TraceEvent]) -> None:
+        for event in events:
+            self.append(event)
+
     def append(self, event: TraceEvent) -> None:
+        if event.time < 0 and event.kind != "observe":  # of a set-up, only the roles and phases matter
+            return
         if event.kind == "step":  # these are many, and show no injection point
             return
         if len(self) < self._limit:
@@ -278,7 +284,7 @@ def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
         returned = find_returned(world.event_log.history)
         # Programs that never return still get faults for some time.
         times = [returned.get(name, STARTED) for name in world.system]
-        return ProgramMeasurement(max(times), servers)
+        return ProgramMeasurement(max(0.0, *times), servers)
     finally:
         session.close()
 
@@ -438,6 +444,8 @@ def injection_point_hits(trace: Sequence[TraceEvent], scenario: type[Scenario]) 
             case "observe":
                 phase, role = str(event.detail.get("phase", phase)), str(event.detail.get("role", role))
                 situations[host] = (phase if phase in scenario.phases else "", role if role in scenario.roles else "")
+            case _ if event.time < 0:  # no fault can strike during a set-up
+                pass
             case "killpoint" if not scenario.killpoints or event.detail["name"] in scenario.killpoints:
                 yield event, InjectionPoint(phase, role, "killpoint", str(event.detail["name"]))
             case "send" | "deliver":

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from .sim.codec import ScheduleError
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
-    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, unique
+    from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, set_up, unique
     from .sim.schedule import Boundary, Call, Inject, Noise, Schedule, Trigger
     from .sim.session import Session
     from .testing.cluster import Cluster
@@ -88,6 +88,7 @@ __all__ = [
     "planted",
     "sample",
     "servers",
+    "set_up",
     "strategies",
     "unique",
 ]
@@ -107,7 +108,7 @@ _HOMES = {
     "sim.codec": ("ScheduleError",),
     "sim.host": ("Disk", "Host", "Message"),
     "sim.interpose.escapes": ("EscapeError",),
-    "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "unique"),
+    "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "set_up", "unique"),
     "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule", "Trigger"),
     "sim.session": ("Session",),
     "testing.cluster": ("Cluster",),

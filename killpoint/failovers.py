@@ -36,6 +36,8 @@ class _Tracker:
     def observe(self, event: Observe) -> None:
         if event.values["role"] != self._role:
             self._holders.discard(event.host)
+            if event.time < 0 and event.host == self._leader:  # a set-up assigns the roles
+                self._leader = min(self._holders, default=None)
             self._update("step-down", event.time)
         elif event.host not in self._holders:
             self._holders.add(event.host)

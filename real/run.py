@@ -105,6 +105,8 @@ def run_for_real(
         raise ScenarioError(problem)
     if kind.shared_localhost is True:
         raise ScenarioError(f"{kind.label()} cannot run on real processes: `shared_localhost` works only in the simulator")
+    if kind._set_ups:
+        raise ScenarioError(f"{kind.label()} has a set-up ({', '.join(kind._set_ups)}), which runs only in the simulator: leave out --real")
     if servers := find_process_hosts(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")

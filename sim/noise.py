@@ -13,7 +13,8 @@ Cost: one hash per message (0.7 us) with noise, and nothing without.
 from __future__ import annotations
 
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
 from dataclasses import dataclass
 from hashlib import blake2b
 from math import log
@@ -111,20 +112,21 @@ class ForcedPreemption:
 class NoiseSource:
     """The source of all noise decisions of one run.
 
-    `amount` holds the noise levels.  If `keep` is true, `kept` collects every non-default decision as an override.
+    `amount` holds the noise levels that apply now.  `levels` is the same, except that it ignores `suspend`.
+    If `keep` is true, `kept` collects every non-default decision as an override.
     """
 
     __slots__ = (
         *("_disk", "_keyed", "_links", "_messages", "_last_hits", "_planned", "_preemptions", "_tasks", "_write_counts", "_writes"),
         *("amount", "calmed", "collections", "collects", "delays", "forced", "forced_count", "keep", "kept", "observer", "preempts"),
-        *("quiet", "steps", "threaded_code"),
+        *("levels", "quiet", "steps", "threaded_code"),
     )
 
     def __init__(self, seed: int, noise: Noise, overrides: Iterable[Override] = (), *, keep: bool = False) -> None:
         self._keyed = blake2b(digest_size=32, key=seed.to_bytes(16, "little", signed=True))
         """A hash that has only its key.  Copying it is faster than creating one."""
         self._links: dict[tuple[str, str, int], blake2b] = {}
-        self.amount = noise
+        self.amount = self.levels = noise
         self.calmed = False
         """True from the recovery phase on."""
         self._messages: dict[tuple[object, ...], MessageNoise] = {}
@@ -176,9 +178,19 @@ class NoiseSource:
         self.quiet = not noise and not self._messages
         """True if there is no noise and no message override, so the network can skip `message`."""
 
+    @contextmanager
+    def suspend(self) -> Iterator[None]:
+        """Draw no noise while the block runs.  Overrides still apply."""
+        self.amount = Noise()
+        try:
+            yield
+        finally:
+            self.amount = self.levels
+
     def calm(self) -> None:
         """Turn noise off for the rest of the run.  Overrides still apply."""
-        self.amount, self.calmed = Noise(), True
+        self.amount = self.levels = Noise()
+        self.calmed = True
         self.quiet = not self._messages
         # A preemption that is addressed by its visit starts time slices.  They must last as long as they do when it is an override.
         has_time_slices = any(isinstance(decision, PreemptNoise) and decision.thread is not None for decision in self.kept)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from heapq import heappush
 from math import inf, nextafter
 
+from .execution.set_ups import run_set_ups
 from .record import Record
 from .recording.trace import TraceEvent
 from .runtime.debugging import call_as_debugger
@@ -53,14 +54,22 @@ def look_before(world: World, time: float, callback: Callable[[World], None]) ->
     heappush(world.heap, (nextafter(time, -inf), -1, -1, world.event_log.index, lambda _: _notify(world, callback), None))
 
 
+class _ObservedSession(Session):
+    """A session that leaves the set-ups to `rerun`, so that the observer sees them."""
+
+    def _begin(self) -> None:
+        self._start_clients()
+
+
 def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> Record:
     """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised."""
-    session = Session.under(schedule, scenario, trace=True)
+    session = _ObservedSession.under(schedule, scenario, trace=True)
     world = session.world
     try:
         world.event_log.trace_to(_ObservedTrace(world, observer))
         with world.drive:
             _notify(world, observer.begin)
+            run_set_ups(world, session.scenario)
             for action in schedule.actions:
                 session.apply(action)
             session.calm()

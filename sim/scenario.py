@@ -32,10 +32,12 @@ import inspect
 import re
 import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
-from functools import cache
+from dataclasses import dataclass
+from functools import cache, partial
 from pathlib import Path
 from random import Random
-from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar
+from types import MethodType
+from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, overload
 
 import msgspec
 
@@ -72,6 +74,7 @@ __all__ = [
     "any_key",
     "operation",
     "planted",
+    "set_up",
     "unique",
 ]
 
@@ -232,6 +235,63 @@ def operation(
     return mark
 
 
+@dataclass(frozen=True)
+class SetUp:
+    """The declaration of one set-up.  As an attribute of a scenario, it behaves like its program."""
+
+    program: Callable[..., object]
+    timeout: float
+
+    def __get__(self, instance: object, owner: type | None = None) -> Callable[..., Any]:
+        if instance is not None and inspect.isfunction(self.program):
+            return MethodType(self.program, instance)
+        return self.program
+
+
+_LONGEST_SET_UP = 86_400
+
+
+@overload
+def set_up(program: Callable[..., object], /, *, timeout: float = ...) -> SetUp: ...
+@overload
+def set_up(*, timeout: float = ...) -> Callable[[Callable[..., object]], SetUp]: ...
+def set_up(program: Callable[..., object] | None = None, /, *, timeout: float = 2.0) -> object:
+    """Mark a method of a scenario, or an `app` in one of its attributes, to run once before the first fault and the first call.
+
+    A method takes `(self, client)`, like an operation, and can keep its results in `self`.  The run fails if a set-up fails or times out.
+
+    Args:
+        program: The method or the app.  Without it, the result is a decorator.
+        timeout: The virtual seconds that each run reserves for the set-up, at most a day.
+
+    Raises:
+        ScenarioError: An argument has the wrong type or is out of range.
+    """
+    if type(timeout) not in (int, float) or not 0 < timeout <= _LONGEST_SET_UP:
+        raise ScenarioError(f"the timeout of a set-up is above 0 and at most {_LONGEST_SET_UP:,} virtual seconds, and not {timeout!r}")
+    if program is None:
+        return partial(set_up, timeout=timeout)
+    if not callable(program):
+        raise ScenarioError(f"set_up takes a method or an app, and not {program!r}; write a time limit as set_up(timeout=...)")
+    if inspect.isgeneratorfunction(program) or inspect.isasyncgenfunction(program):
+        raise ScenarioError(f"the set-up {program.__name__} must return, and not yield")
+    return SetUp(program, timeout)
+
+
+def _collect_set_ups(scenario: type) -> dict[str, SetUp]:
+    """Return the set-ups in order of definition, base classes first.  A subclass can override one, or remove it with None."""
+    found: dict[str, SetUp] = {}
+    for base in reversed(scenario.__mro__):
+        for name, member in vars(base).items():
+            if isinstance(member, SetUp):
+                found[name] = member
+            elif member is None:
+                found.pop(name, None)
+            elif name in found:
+                found[name] = set_up(member, timeout=found[name].timeout)
+    return found
+
+
 REPLICATION_ROLES = ("primary", "replica")
 """The roles of a scenario that names none and has replicated servers."""
 
@@ -322,6 +382,7 @@ class Scenario:
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0
     _clients_share_host: ClassVar[bool] = False
+    _set_ups: ClassVar[Mapping[str, SetUp]] = {}
 
     def __init_subclass__(cls, *, shared_memory: bool | None = None) -> None:
         """Reject a subclass that uses a name of `Scenario` for something else."""
@@ -335,6 +396,7 @@ class Scenario:
         for base in cls.__mro__:
             for name, member in vars(base).items():
                 _check_name(cls, name, member)
+        cls._set_ups = _collect_set_ups(cls)
         if isinstance(cls.hosts, Mapping) and (not cls.roles or cls.roles is REPLICATION_ROLES):
             is_replicated = any(getattr(program, "is_replicated", False) is True for program in cls.hosts.values())
             if is_replicated or cls.roles:
@@ -462,13 +524,19 @@ class Scenario:
             path = Path(source)
             in_package = bool(getattr(module, "__package__", ""))
             files.update(path.parent.glob("**/*.py") if in_package else [path])
-        for programs in (cls.hosts, cls.spares, cls.outsiders, *(cls.versions.values() if isinstance(cls.versions, Mapping) else ())):
+        versions = cls.versions.values() if isinstance(cls.versions, Mapping) else ()
+        for programs in (cls.hosts, cls.spares, cls.outsiders, cls._list_set_ups(), *versions):
             for program in programs.values() if isinstance(programs, Mapping) else ():
                 files.update(getattr(program, "source_files", tuple)())
         digest = hashlib.sha256()
         for path in sorted(files):
             digest.update(path.name.encode() + b"\0" + path.read_bytes())
         return digest.hexdigest()[:16]
+
+    @classmethod
+    def _list_set_ups(cls) -> dict[str, Callable[..., object]]:
+        """Return the app or the unbound method of each set-up, by the name of its host."""
+        return {name: each.program for name, each in cls._set_ups.items()}
 
     @classmethod
     def _duration(cls) -> float | None:
@@ -561,6 +629,8 @@ class ScenarioHooks(Generic[_Scenario]):
 
 def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
     """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
+    if isinstance(member, SetUp) and name in vars(Scenario):
+        raise ScenarioError(f"{scenario.__name__}: a set-up cannot be called `{name}`, which Scenario uses: rename it")
     if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "shared_localhost", "minimal", "drills"):
         return
     unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]

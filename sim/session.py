@@ -40,6 +40,7 @@ from .execution.learning import prepare_hosts
 from .execution.operations import execute_in_thread, execute_operation
 from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
+from .execution.set_ups import bind_set_ups, find_start_time, run_set_ups
 from .execution.shared_clients import serve_together
 from .execution.shared_state import shared_state_of
 from .execution.triggers import TriggerQueue
@@ -206,7 +207,7 @@ class Session:
             self.scenario.hosts,
             clients=dict.fromkeys(clients, self._client_program()),
             outsiders=self.scenario.outsiders,
-            spares=self.scenario.spares,
+            spares={**self.scenario.spares, **bind_set_ups(self.scenario)},
             seed=seed,
             noise=NoiseSource(seed, noise, self._header.overrides, keep=keep_noise),
             settings=chosen,
@@ -215,6 +216,7 @@ class Session:
             persistence=persistence,
             trace=trace,
             loop=kind.loop,
+            start=find_start_time(kind),
         )
         self.world.scenario = self.scenario
         scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, self._hooks.brief_preemptions)
@@ -248,6 +250,10 @@ class Session:
         self._begin()
 
     def _begin(self) -> None:
+        self._start_clients()
+        run_set_ups(self.world, self.scenario)
+
+    def _start_clients(self) -> None:
         """Let clients start, so that a call at time 0 finds its client ready."""
         with self.world.drive:
             for client in self._clients.values():

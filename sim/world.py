@@ -96,6 +96,7 @@ class World:
         persistence: The disk model (see `fs/models.py`).
         trace: Record the full trace.
         loop: The event loop of `async def` programs, `trio` or `asyncio`.
+        start: The first virtual time.  The hosts' clocks begin as they would at time 0.
 
     Raises:
         ValueError: Two hosts have the same name.
@@ -119,9 +120,10 @@ class World:
         persistence: str = POSIX,
         trace: bool = False,
         loop: str = "trio",
+        start: float = 0.0,
     ) -> None:
         self.loop = loop
-        self.now: float = 0.0
+        self.now: float = start
         """The virtual time in seconds."""
         self.running: Machine | None = None
         """The machine whose slice is running."""

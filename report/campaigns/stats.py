@@ -154,7 +154,7 @@ class Tally(msgspec.Struct):
         """Count one run.  Cost: one pass over its events and faults."""
         self.scenario = self.scenario or record.schedule.scenario
         self.schedules += 1
-        self.virtual_seconds += record.ended
+        self.virtual_seconds += max(record.ended, 0.0)  # a run can end in its set-up
         self.events += record.statistics.events
         self.messages += record.statistics.messages_sent
         self.dropped += record.statistics.messages_dropped

@@ -77,6 +77,8 @@ def choose_rows(entries: Sequence[Entry], limit: int | None, story: Story | None
         busy = [entry for entry in reversed(entries) if not entry.routine]
         faults = [entry for entry in busy if entry.exchange is None or entry.changes_role][: limit // 3]
         chosen = set([*dict.fromkeys(faults + busy)][:limit])
+    if limit is not None and any(entry.row.time >= 0 for entry in told):  # the set-up has succeeded
+        chosen = {entry for entry in chosen if entry.row.time >= 0 or entry in told}
     rows: list[StatementRow] = []
     for shown, group in groupby(entries, key=chosen.__contains__):
         stretch = list(group)

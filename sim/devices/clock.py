@@ -96,6 +96,9 @@ class MachineClock:
         self.wall_readings = 0
         self.true = True
         """True while trio's clock equals the world's time."""
+        if machine.world.now < 0:  # a world with a set-up starts early
+            self._wrong = -machine.world.now
+            self.run_at(1.0)
 
     def begin(self, *, switched_on: bool) -> None:
         """Choose the clock origins for a new process.  `switched_on` means that the machine has just been powered on."""

@@ -30,7 +30,7 @@ class Entropy(Random):
     def __init__(self, world: _World, name: str) -> None:
         self._world = world
         self._name = name
-        self._stretch = -1
+        self._stretch: int | None = None
         super().__init__(0)
 
     def _reseed(self) -> None:

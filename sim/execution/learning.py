@@ -138,7 +138,8 @@ def _load_or_learn(scenario: Scenario, open_session: Callable[..., _Session]) ->
 def _build_key(scenario: Scenario) -> object:
     """Return JSON values for the inputs of the learning run, besides the content of files."""
     kind = type(scenario)
-    hosts = [(name, _describe_program(name, program)) for name, program in {**scenario.hosts, **scenario.outsiders}.items()]
+    programs = {**scenario.hosts, **scenario.outsiders, **scenario._list_set_ups()}
+    hosts = [(name, _describe_program(name, program)) for name, program in programs.items()]
     operations = []
     for spec in kind.operations().values():
         choices = [ascii(values[:_ROUNDS]) for values in spec.arguments.values() if isinstance(values, Sequence)]

@@ -79,7 +79,7 @@ def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open
 
 def list_programs(scenario: type[Scenario]) -> Iterator[object]:
     """Yield the programs of all hosts and versions, without the `functools.partial` around them."""
-    for programs in (scenario.hosts, scenario.spares, scenario.outsiders, *scenario.versions.values()):
+    for programs in (scenario.hosts, scenario.spares, scenario.outsiders, scenario._list_set_ups(), *scenario.versions.values()):
         for program in programs.values():
             yield program.func if isinstance(program, partial) else program
 

@@ -17,7 +17,7 @@ from weakref import WeakSet
 from ...properties.verdict import Property
 from ..fault import FaultMix
 from ..fs.models import MODELS
-from ..scenario import Scenario, unique
+from ..scenario import Scenario, SetUp, unique
 from .keys import is_pool, list_chosen_keys
 
 __all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnings", "scenario_problems"]
@@ -74,7 +74,9 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
             yield f"`{attribute}` maps names to programs, and is not {_kind(programs)}"
         else:
             for name, program in programs.items():
-                if not callable(program):
+                if isinstance(program, SetUp):
+                    yield f"the set-up {name!r} belongs in an attribute of its own, and not in `{attribute}`"
+                elif not callable(program):
                     yield f"the program of {name!r} is a function with one argument, the host, and not {_kind(program)}"
     yield from _check_versions(scenario)
     yield from _check_loop(scenario)
@@ -86,7 +88,7 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
     if not isinstance(scenario.clients, int) or scenario.clients < 1:
         yield f"`clients` is how many client hosts there are, at least 1, and not {scenario.clients!r}"
     else:
-        every = [*scenario.hosts, *scenario.client_names(), *scenario.outsiders, *scenario.spares]
+        every = [*scenario.hosts, *scenario.client_names(), *scenario.outsiders, *scenario.spares, *scenario._set_ups]
         for name in dict.fromkeys(name for place, name in enumerate(every) if name in every[:place]):
             yield f"it has two hosts called {name!r}: names are addresses and must differ"
     tolerates: object = scenario.tolerates
@@ -268,7 +270,7 @@ def _is_similar(name: str, declared: str) -> bool:
 
 def _is_own(name: str, value: object) -> bool:
     """Return True if an attribute cannot be a misspelt declaration: it is a method, a class, a string or None."""
-    defined = isinstance(value, property | staticmethod | classmethod) or getattr(value, "__name__", None) == name
+    defined = isinstance(value, property | staticmethod | classmethod | SetUp) or getattr(value, "__name__", None) == name
     return defined or value is None or isinstance(value, str)
 
 

@@ -81,7 +81,7 @@ class Allowance:
 
     def __init__(self, capacity: float) -> None:
         self._capacity = self._left = capacity
-        self._time = 0.0
+        self._time = -inf
 
     def available(self, now: float) -> float:
         """Return the seconds that can be spent at `now`."""
@@ -97,7 +97,7 @@ class Allowance:
 def create_delay_source(machine: EngineHost) -> DelaySource | None:
     """Return the source of delays for a new incarnation, or None if the run has none."""
     noise = machine.world.noise
-    if noise.amount.timers or noise.amount.jobs or noise.amount.mocks or noise.delays:
+    if noise.levels.timers or noise.levels.jobs or noise.levels.mocks or noise.delays:
         return DelaySource(machine)
     return None
 

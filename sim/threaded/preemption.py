@@ -73,7 +73,7 @@ class Preemptor:
         self._noise, self._scope = noise, engine.world.preemption
         self._is_brief = self._scope is not None and self._scope.brief
         self._uses_task_noise = not self._is_client and not self._is_brief
-        self._uses_thread_noise = noise.amount.threads > 0 and (not self._is_client or noise.draw("clients")[0] < _CLIENT_SHARE)
+        self._uses_thread_noise = noise.levels.threads > 0 and (not self._is_client or noise.draw("clients")[0] < _CLIENT_SHARE)
         self._planned = noise.list_planned_preemptions(self._host, self._incarnation)
         takes_census = self._is_brief or noise.draw("census")[0] < _CENSUS_SHARE
         self.counts_packages = takes_census and not self._is_client and bool(self._uses_thread_noise or self._planned)

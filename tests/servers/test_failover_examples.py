@@ -41,3 +41,12 @@ def test_an_order_on_a_primary_that_is_cut_off_is_lost_unless_its_commit_waits_f
         Call(at, client, "place", {"order": n}) for n, (at, client) in enumerate([(0.5, "c1"), (0.7, "c1"), (2.8, "c2")])
     )
     assert run_example("postgres_standby.py", name, before, cut, during, after) == (failure, ["ok", outcome, "ok", "ok"])
+
+
+@pytest.mark.usefixtures("needs_redis")
+@pytest.mark.parametrize(("name", "failure", "outcome"), [("Tags", "Durable(add)", "ok"), ("ReplicatedTags", None, "info")])
+def test_a_redis_cluster_exists_at_time_zero_and_loses_a_tag_unless_the_client_waits_for_the_replica(name, failure, outcome):
+    pytest.importorskip("redis")
+    cut = Inject(0.1, faults.Partition(target="r1", duration=3.0))
+    before, during, after = (Call(at, "c1", "add", {"tag": f"v{n}"}) for n, at in enumerate([0.0, 0.2, 6.0]))
+    assert run_example("redis_cluster.py", name, before, cut, during, after) == (failure, ["ok", outcome, "ok", "ok"])
