@@ -19,7 +19,7 @@ __all__ = ["CheckEvidence", "pattern_of", "place_of", "reason_pattern", "same_re
 _QUOTED = re.compile(r"""(?<!\w)b?(?:'(?:[^'\\]|\\.)*'|"(?:[^"\\]|\\.)*")(?!\w)""")
 _SCALAR = re.compile(r"(?<!\w)[-+]?[^\W\d]*\d[\w.]*|\b(?:None|True|False)\b")
 _COLLECTION = re.compile(r"\[[#,\s]*\]|\{[#,:\s]*\}|(?<!\w)(?:set)?\([#,\s]*\)")
-_SERIES = re.compile(r"#(?:(?:[-,\s]|\band\b)*#)+")
+_SERIES = re.compile(r"#(?:(?:[-,\s]|\band\b)*#)+(?: more\b)?")
 _PLURAL = re.compile(r"(# \w+?)s\b")
 
 LONGEST = 2000

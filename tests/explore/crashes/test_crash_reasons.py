@@ -98,3 +98,7 @@ def test_an_unknown_kind_is_refused(written: Written, capsys: pytest.CaptureFixt
     written("two", TWO_BUGS)
     assert main(["crashes", "two.py", "--kinds", kinds]) == 3
     assert "is not a kind of crash; give kill or power-loss" in capsys.readouterr().err
+
+
+def test_a_list_that_is_cut_short_is_the_same_reason_as_a_whole_one():
+    assert reason_pattern("items are lost: 1, 2, 3 and 4 more") == reason_pattern("items are lost: 7")
