@@ -5,6 +5,8 @@ from random import Random
 import pytest
 
 from killpoint import faults
+from killpoint.explore.nemeses.placement import Placement
+from killpoint.explore.nemeses.swarm import Swarm
 from killpoint.sim.fault import Cast, Fault
 from killpoint.sim.faults.partition import SHAPES
 
@@ -18,10 +20,11 @@ FIXED = {
     "add-host": {"duration"},
     "remove-host": {"duration"},
     "clock-jump": {"duration"},
-    "kill-child": {"duration"},
     "out-of-memory": {"duration"},
     "bit-rot": {"duration", "file"},
     "truncated-file": {"duration", "file"},
+    # `Placement` sets `running`, because it has an effect only at an injection point.
+    "kill-child": {"duration", "running"},
     # The director draws these, because they depend on the run.
     "partition": {"companions", "lost_clients"},
     # The scenario promises these values to its programs, through the arguments of the mix.
@@ -59,6 +62,16 @@ def test_every_field_is_varied_by_the_class_and_by_the_named_mixes(kind):
 def test_clocks_move_far_in_both_directions(kind):
     shifts = [fault.seconds for fault in sample(kind.mix())]
     assert min(shifts) < -100 < 100 < max(shifts)
+
+
+def test_a_kill_aims_at_the_running_child_exactly_when_it_waits_for_a_step():
+    random = Random(0)
+    placed = set()
+    for fault in sample(faults.child_kills()):
+        swarm = Swarm(random, kinds=(), operations=(), find_points=list)
+        action = Placement(CAST, swarm).anywhere(0.0, fault, random)
+        placed.add((action.fault.running, action.boundary and action.boundary.event))
+    assert placed == {(False, None), (True, "child:step")}
 
 
 def test_partitions_take_every_shape():
