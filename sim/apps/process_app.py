@@ -12,6 +12,7 @@ import socket
 import time
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, closing, contextmanager, suppress
+from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -24,6 +25,7 @@ from ..processes.engine import LockstepEngine
 from ..processes.file_states import read_inputs
 from ..processes.folders import DataFolder, Snapshot
 from ..processes.fork_server import ForkServer, find_fork_server
+from ..processes.guest import killpoint_ids
 from ..processes.instance import Instance
 from ..processes.protocol import HOME, Flag
 from ..processes.read_cache import Entry
@@ -55,7 +57,7 @@ class ProcessApp(ProcessProgram):
         self.command = command
         self._preloads: dict[tuple[object, ...], tuple[Preload, list[str]]] = {}
         """The preload and the state of its sources, for each kind of scenario."""
-        self._zygotes: dict[str, Callable[[], ForkServer]] = {}
+        self._zygotes: dict[str, Callable[[tuple[str, ...]], ForkServer]] = {}
         self._obstacles: dict[str, list[str]] = {}
 
     def __repr__(self) -> str:
@@ -93,9 +95,15 @@ class ProcessApp(ProcessProgram):
     def prepare_zygote(self, name: str, loop: str, preload: Preload) -> None:
         """Give the host `name` a zygote with this preload.  Hosts and scenarios share equal zygotes."""
         key = self.command.identify(), loop, msgspec.json.encode(preload), *preload.read_states()
-        self._zygotes[name] = partial(find_fork_server, key, partial(start_zygote, self.command, loop, preload))
-        self._zygotes[name]()
+        self._zygotes[name] = partial(self._find_zygote, key, loop, preload)
+        self._zygotes[name](())
         self._obstacles[name] = preload.describe_obstacles()
+
+    def _find_zygote(self, key: Hashable, loop: str, preload: Preload, repeatable_ids: tuple[str, ...]) -> ForkServer:
+        command = self.command
+        if repeatable_ids:
+            command = replace(command, env={**command.env, killpoint_ids.CHOSEN: " ".join(repeatable_ids)})
+        return find_fork_server((key, repeatable_ids), partial(start_zygote, command, loop, preload))
 
     def describe_start(self, name: str) -> object:  # noqa: ARG002  # all hosts start alike
         """Return the name that the command has in any checkout."""
@@ -124,7 +132,7 @@ class ProcessApp(ProcessProgram):
         """Fork the first process."""
         machine.world.noise.threaded_code.add((CodeUse.PROCESSES, machine.name))
         machine.world.noise.threaded_code.update((CodeUse.SLOW_IMPORT, text) for text in self._obstacles[machine.name])
-        self._launch(machine, engine, self._zygotes[machine.name](), Flag.HAS_STEPS)
+        self._launch(machine, engine, self._zygotes[machine.name](machine.world.repeatable_ids), Flag.HAS_STEPS)
 
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command

@@ -54,3 +54,23 @@ def test_the_names_of_celerys_reply_queues_do_not_depend_on_addresses(script):
     assert names[0] == names[1]
     assert len(set(names)) == 3
     assert printed(play({"a": script(source, args=["999"])})) == names
+
+
+def test_repeatable_ids_apply_to_the_named_function_in_a_process_and_its_child(script):
+    source = """
+        import ctypes, subprocess, sys
+        def name(thing): return id(thing)
+        *padding, thing = [[] for _ in range(int(sys.argv[1]))]
+        assert ctypes.cast(id(thing), ctypes.py_object).value is thing
+        assert name(thing) == name(thing) != id(thing)
+        print(name(thing))
+        if len(sys.argv) == 2:
+            subprocess.run([sys.executable, __file__, sys.argv[1], "child"], check=True)
+    """
+
+    def list_names(padding):
+        return printed(play(dict.fromkeys("ab", script(source, args=[padding])), repeatable_ids=["__main__.name"]))
+
+    names = list_names("1")
+    assert len(set(names)) == 4
+    assert list_names("999") == names

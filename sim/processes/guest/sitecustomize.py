@@ -107,6 +107,7 @@ def _run_next_sitecustomize() -> None:
 if __name__ == "sitecustomize":
     _use_raw_clock()
     _run_next_sitecustomize()
+    killpoint_ids.install()
     killpoint_errors.install(killpoint_ids.HOOKS)
     sys.meta_path.insert(0, _UvloopFinder)  # type: ignore[arg-type, unused-ignore]
     faulthandler.register(_DUMP_SIGNAL, file=NOTES, all_threads=True)
