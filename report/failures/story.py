@@ -74,6 +74,8 @@ class Story(Struct, frozen=True):
     """What the story could not see or left out."""
     events: int = 0
     """The number of events in the whole trace."""
+    values: tuple[str, ...] = ()
+    """The keys and values that a shortened statement must still show, the most important first."""
 
 
 def story_heading(story: Story) -> str:

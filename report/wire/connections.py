@@ -66,6 +66,9 @@ class Connection:
         sends: Every send of data, including retransmissions.
         failure: The send at which decoding failed, or None.
         server_death: The event at which the server died after the connection was used, or None.
+        attempt: The first send of a SYN, or None once the server has accepted the connection.
+        is_refused: Whether the server's host has answered that SYN with a reset.
+        is_unanswered: Whether a segment of the handshake was lost.
     """
 
     def __init__(self, host: str, server: str, first: ServerSegment) -> None:
@@ -79,6 +82,8 @@ class Connection:
         self.sends: list[tuple[TraceEvent, ServerSegment]] = []
         self.failure: TraceEvent | None = None
         self.server_death: TraceEvent | None = None
+        self.attempt: TraceEvent | None = None
+        self.is_refused = self.is_unanswered = False
         self._sent = {True: _Progress(), False: _Progress()}  # by `to_server`
         self._delivered = {True: _Progress(), False: _Progress()}
         self._fin: int | None = None
@@ -113,6 +118,9 @@ class Connection:
         if segment.kind in ("data", "fin"):
             progress.add(segment, event)
         if not segment.to_server:
+            if segment.kind != "rst":
+                self.attempt = None
+            self.is_refused = self.attempt is not None
             return
         if segment.kind == "data":
             self.deliveries.append(event)
@@ -125,6 +133,7 @@ class Connection:
 
     def drop(self, segment: ServerSegment) -> None:
         """Record the loss of a segment."""
+        self.is_unanswered = self.attempt is not None
         if not segment.to_server:
             self._drops_replies = True
 
@@ -204,8 +213,9 @@ def read_connections(events: Sequence[TraceEvent]) -> list[Connection]:
         sender, receiver = str(event.host), str(event.detail["to"])
         key = (sender, segment.source, receiver) if segment.to_server else (receiver, segment.target, sender)
         # A host may use a port again, above all after a restart.
-        if key not in current or (segment.kind == "syn" and current[key].sends):
+        if key not in current or (segment.kind == "syn" and (current[key].sends or current[key].is_refused)):
             current[key] = Connection(key[0], key[2], segment)
+            current[key].attempt = event if segment.kind == "syn" else None
             hosts[segment.client_address] = key[0]
             by_address[segment.client_address, key[1], key[2]] = current[key]
             connections.append(current[key])

@@ -1,20 +1,22 @@
-"""Build the rows of the table of statements that show faults and changes of role."""
+"""Build the rows of the table of statements that show faults, failed connections and changes of role."""
 
 from __future__ import annotations
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
+from itertools import groupby
 
 from ...sim.record import Record, Strike
 from ...sim.recording.trace import TraceEvent
 from ..failures.statements import Mark, StatementRow
-from ..formatting import link_pairs, short, value_text
+from ..formatting import link_pairs, seconds, short, value_text
 from ..text import action_text, sites_text
 from .connections import Connection
 from .excerpt import Entry
+from .exchanges import Exchange
 from .text import NAME_WIDTH, TEXT_WIDTH
 
-__all__ = ["list_faults", "list_role_changes"]
+__all__ = ["list_failed_connections", "list_faults", "list_role_changes"]
 
 _RECOVERIES = ("restart", "resume", "heal")
 _HOST_EVENTS = {
@@ -64,6 +66,28 @@ def _describe_links(pairs: Sequence[tuple[str, str]]) -> str:
         parts.append(f"{host} <-> {' '.join(b for a, b in two_way if a == host)}")
         two_way = [pair for pair in two_way if host not in pair]
     return ", ".join(parts + one_way)
+
+
+def list_failed_connections(connections: Collection[Connection]) -> Iterator[Entry]:
+    """Yield an entry for each series of a host's attempts to connect to a server that have failed in the same way."""
+    ordered = sorted((each for each in connections if not each.first.client_kind), key=lambda each: (each.host, each.server))
+    for (host, server, result), series in groupby(ordered, key=lambda each: (each.host, each.server, _describe_failure(each))):
+        attempts = [each.attempt for each in series if each.attempt is not None]
+        if not result or not attempts:
+            continue
+        first = attempts[0]
+        exchange = Exchange("connect", "(connects)", result=result, client=host, sent=first)
+        repeats = f", {len(attempts):,} times until {seconds(attempts[-1].time)}" if len(attempts) > 1 else ""
+        row = StatementRow("statement", first.time, short(host, NAME_WIDTH), short(server, NAME_WIDTH), exchange.text, result + repeats)
+        yield Entry(first.index, host, row, exchange, has_trouble=True)
+
+
+def _describe_failure(connection: Connection) -> str:
+    if connection.attempt is None:
+        return ""
+    if connection.is_refused:
+        return "refused"
+    return "no answer" if connection.is_unanswered else ""
 
 
 def list_role_changes(events: Sequence[TraceEvent], connections: Collection[Connection]) -> Iterator[Entry]:

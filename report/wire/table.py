@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
+from msgspec import structs
+
 from ...properties.workloads.findings import join_with_and
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
@@ -14,11 +16,11 @@ from ..formatting import clean, seconds, short
 from .connections import Connection, read_connections
 from .excerpt import Entry, choose_rows
 from .exchanges import Exchange
-from .incidents import list_faults, list_role_changes
+from .incidents import list_failed_connections, list_faults, list_role_changes
 from .peers import changes_role
 from .routine import mark_routine
 from .suspensions import describe_suspension, measure_suspensions
-from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH
+from .text import BRIEF_WIDTH, NAME_WIDTH, TEXT_WIDTH, reveal_value
 from .waits import describe_wait, infer_waits
 
 __all__ = ["USUAL_ROWS", "build_statement_report", "list_entries"]
@@ -40,7 +42,7 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS, story
     """
     events = record.trace or ()
     connections = read_connections(events)
-    entries = _list_all(connections, events)
+    entries = _list_all(connections, events, story.values if story else ())
     notes = tuple(_list_undecoded(connections))[:_NOTES] + tuple(_list_shared(connections))[:_NOTES]
     if record.trace is None and record.statistics.servers:
         notes = (_DIFFERED,)
@@ -53,15 +55,29 @@ def build_statement_report(record: Record, limit: int | None = USUAL_ROWS, story
     return StatementReport(servers, tuple(choose_rows(entries, limit, story)), notes)
 
 
-def list_entries(events: Sequence[TraceEvent]) -> list[Entry]:
-    """Return the statements of a trace in order."""
-    return _list_all(read_connections(events), events)
+def list_entries(events: Sequence[TraceEvent], values: Sequence[str] = ()) -> list[Entry]:
+    """Return the statements and failed connections of a trace in order.  For `values`, see `Story`."""
+    return _list_all(read_connections(events), events, values)
 
 
-def _list_all(connections: Sequence[Connection], events: Sequence[TraceEvent]) -> list[Entry]:
+def _list_all(connections: Sequence[Connection], events: Sequence[TraceEvent], values: Sequence[str]) -> list[Entry]:
     infer_waits(connections, events)
     entries = [entry for connection in connections for entry in _list_statements(connection, connections, events[-1].time)]
+    for entry in entries:
+        _reveal_values(entry, values)
+    entries += list_failed_connections(connections)
     return sorted(entries, key=lambda entry: entry.position)
+
+
+def _reveal_values(entry: Entry, values: Sequence[str]) -> None:
+    row, exchange = entry.row, entry.exchange
+    assert exchange is not None
+    text, result = row.text, row.result
+    if "\u2026" in text:
+        text = short(reveal_value(text, exchange.text, values, TEXT_WIDTH), TEXT_WIDTH)
+    if row.kind == "statement" and not exchange.reply_lost:
+        result = short(reveal_value(result, exchange.result or "", values, _RESULT_WIDTH), _RESULT_WIDTH)
+    entry.row = structs.replace(row, text=text, result=result)
 
 
 def _list_undecoded(connections: Sequence[Connection]) -> Iterator[str]:

@@ -16,6 +16,7 @@ __all__ = [
     "extract_content",
     "format_bytes",
     "hide_passwords",
+    "reveal_value",
 ]
 
 HIDDEN = "***"
@@ -85,6 +86,29 @@ def abbreviate(text: str, limit: int = _LONGEST_TEXT) -> str:
         return text
     tail = limit // 3
     return f"{text[: limit - tail - 3]} \u2026 {text[-tail:]}"
+
+
+def reveal_value(brief: str, text: str, values: Iterable[str], limit: int) -> str:
+    """Return `brief`, unless it hides the first of `values` that is in `text`.  Then cut `text` around that value to `limit` characters."""
+    for value in values:
+        if not value or value not in text:
+            continue
+        word = re.compile(rf"(?<![^\W_]){re.escape(value)}(?![^\W_])")
+        if word.search(brief):
+            break
+        if found := word.search(text):
+            return _cut_around(text, found.start(), found.end(), limit)
+    return brief
+
+
+def _cut_around(text: str, start: int, end: int, limit: int) -> str:
+    end = min(end, start + limit // 2)
+    room = limit - (end - start)
+    before = abbreviate(text[:start], max(room * 3 // 5, room - len(text[end:])))
+    after, room = text[end:], room - len(before)
+    if len(after) > room:  # keep the value's closing quote, and the statement's conditions
+        after = f"{after[:2]} \u2026 {after[5 - room :]}"
+    return before + text[start:end] + after
 
 
 def format_bytes(data: bytes) -> str:

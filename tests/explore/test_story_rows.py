@@ -1,10 +1,12 @@
 """A story shows the changes and decisions that lead to a violation, with their lines."""
 
 import linecache
+import runpy
 import sys
 import threading
 
 import pytest
+import trio
 
 from killpoint import Call, Inject, Scenario, Schedule, faults, operation, unique
 from killpoint.explore.explain.changes import record_changes
@@ -216,3 +218,25 @@ def test_a_long_run_is_recorded_at_its_start_and_its_end():
     assert {1, 1000} <= set(counts)
     assert 500 not in counts
     assert 500 in recording.gap
+
+
+@pytest.mark.parametrize(
+    ("package", "delay", "size", "is_shown"),
+    [("werkzeug", 1, 1, False), ("werkzeug", 1, 0, True), ("raft", 0, 1, False), ("raft", 1, 1, True)],
+)
+def test_a_crash_story_leaves_out_the_routine_of_libraries(tmp_path, package, delay, size, is_shown):
+    file = tmp_path / "site-packages" / package / "core.py"
+    file.parent.mkdir(parents=True)
+    file.write_text("def divide(size):\n    if size < 5:\n        size = 5 // size\n")
+    divide = runpy.run_path(str(file))["divide"]
+
+    async def crash(host):
+        await trio.sleep(delay)
+        divide(size)
+        await trio.sleep(1)
+        raise KeyError
+
+    scenario = type("Crashing", (Scenario,), {"hosts": {"n1": crash}, "run_for": 5.0})
+    story = build_story(run(Schedule("crashing", 0, ()), scenario), scenario)
+    assert story.rows[-1].kind == "crash"
+    assert any("size < 5" in row.text for row in story.rows) == is_shown

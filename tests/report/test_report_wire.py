@@ -364,3 +364,31 @@ def test_the_table_opens_at_the_fault_and_the_diagram_at_the_violation(tmp_path)
         return { table: shows(".rows", row), diagram: shows(".scroll", label), card: shows(".scroll", document.querySelector(".card")) };
     """
     assert asked(page, script, tmp_path) == {"table": True, "diagram": False, "card": True}
+
+
+@pytest.mark.parametrize("place", range(9))
+def test_a_shortened_statement_shows_the_value_of_the_violation(place):
+    columns = [f"column_{n} = '{'v16' if n == place else 'v160'}'" for n in range(9)]
+    wire = Wire("postgres").connect("a")
+    wire.ask("a", f"UPDATE shop_item SET {', '.join(columns)} WHERE id = 1", done("UPDATE 1", b"I"))
+    wire.values = ("v16",)
+    wire.fail("v16 is lost", "a", None, 0)
+    (row,) = wire.report().rows
+    assert row.text.startswith("UPDATE shop_item")
+    assert "'v16'" in row.text
+    assert row.text.endswith("WHERE id = 1")
+    assert row.mark == "related"
+
+
+def test_failed_connections_are_shown_and_counted():
+    wire = Wire("postgres")
+    for wire.now in (1.0, 2.0):
+        wire.write("a", b"", kind="syn")
+        wire.reply("a", b"", kind="rst")
+    wire.write("b", b"", kind="syn", arrives=False)
+    for arrives in (False, True):  # the retransmission succeeds
+        wire.write("a", b"", kind="syn", arrives=arrives)
+    wire.reply("a", b"", kind="syn-ack")
+    wire.reply("a", b"", kind="rst")
+    wire.write("c", b"", kind="syn")  # the run ends first
+    assert wire.rows() == [("a", "(connects)", "refused, 2 times until 2.000 s"), ("b", "(connects)", "no answer")]

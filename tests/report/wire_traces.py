@@ -5,7 +5,7 @@ from types import SimpleNamespace
 
 from killpoint.explore.explain.story.items import Items
 from killpoint.explore.explain.story.selection import Context, select_rows
-from killpoint.explore.explain.story.statements import propose_statements
+from killpoint.explore.explain.story.statements import list_shown_values, propose_statements
 from killpoint.properties.verdict import Evidence, Status, Verdict
 from killpoint.report.failures.story import Story
 from killpoint.report.wire import build_statement_report, label_server_traffic
@@ -94,7 +94,8 @@ class Wire:
             return build_statement_report(record, limit)
         named = frozenset(call.completed for call in self.history.operations)
         context = Context(record, self.events, named, Items(self.values), None)
-        return build_statement_report(record, limit, Story(tuple(select_rows(list(propose_statements(context)), limit))))
+        rows = select_rows(list(propose_statements(context)), limit)
+        return build_statement_report(record, limit, Story(tuple(rows), values=list_shown_values(context)))
 
     def rows(self, limit=None):
         return [(row.client, row.text, row.result) for row in self.report(limit).rows]

@@ -19,7 +19,7 @@ from .items import find_items, follow_items
 from .processes import propose_process_steps
 from .requests import propose_requests
 from .selection import Candidate, Context, select_rows
-from .statements import propose_statements
+from .statements import list_shown_values, propose_statements
 from .steps import propose_steps
 
 __all__ = ["build_story"]
@@ -80,7 +80,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
     facts = [] if recording is None else _run_trials(context, recording, scenario, since, stop, notes)
     rows = select_rows([candidate for source in SOURCES for candidate in source(context)], limit)
-    return Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace))
+    return Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
 
 
 def _find_named_events(record: Record) -> frozenset[int]:

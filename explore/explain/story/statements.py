@@ -14,7 +14,7 @@ from ....report.formatting import format_count, seconds
 from ....report.wire import Entry, follow_value, list_entries, mark_routine
 from .selection import ITEM, RARE, Candidate, Context
 
-__all__ = ["propose_statements"]
+__all__ = ["list_shown_values", "propose_statements"]
 
 _READS = re.compile(
     r"SELECT|FETCH|\w?GET(?:ALL)?|HMGET|\w+RANGE\w*|\w*(?:LEN|CARD|SCAN|MEMBERS?|EXISTS|SCORE|TTL|KEYS|INDEX)|XREAD|WATCH|BEGIN|MULTI|EXEC"
@@ -28,7 +28,8 @@ _Topics = defaultdict[Entry, dict[Hashable, float]]
 
 def propose_statements(context: Context) -> Iterator[Candidate]:
     """Yield a row for each statement that is not routine, and one for the routine statements of each host."""
-    entries = [entry for entry in list_entries(context.record.trace or ()) if entry.position <= context.trace[-1].index]
+    entries = list_entries(context.record.trace or (), list_shown_values(context))
+    entries = [entry for entry in entries if entry.position <= context.trace[-1].index]
     if not entries:
         return
     carried = _find_carriers(context, entries)
@@ -50,6 +51,14 @@ def propose_statements(context: Context) -> Iterator[Candidate]:
         claimed.update(events)
         yield Candidate(replace(row, kind="item" if entry in carried else row.kind, stack=stack, events=events), topics[entry])
     yield from _fold([entry for entry in entries if entry.routine and entry not in topics])
+
+
+def list_shown_values(context: Context) -> tuple[str, ...]:
+    """Return the violation's values and keys, and then the arguments that the calls in the evidence have read instead."""
+    weights = _weigh_items(context)
+    passed = {call.argument for call in context.record.history.operations if isinstance(call.argument, str)}
+    read = [word for call in _list_named_calls(context) for word in _WORD.findall(str(call.result)) if word in passed]
+    return tuple(dict.fromkeys([*sorted(weights, key=lambda item: (-weights[item], item)), *read[:_RESULTS]]))
 
 
 def _rate_effect(entry: Entry) -> float:
