@@ -7,8 +7,10 @@ httpx is imported at the first call, because most scenarios never need it.
 from __future__ import annotations
 
 import asyncio
+import logging
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
+from contextvars import ContextVar
 from functools import partial, partialmethod
 from typing import TYPE_CHECKING, Any
 
@@ -22,6 +24,8 @@ if TYPE_CHECKING:
     import httpx
 
 __all__ = ["HttpClient", "NotSent"]
+
+_is_sending = ContextVar("is_sending", default=False)
 
 
 class NotSent(Failed):
@@ -124,7 +128,7 @@ class _Exchange:
     def send(self, settings: Mapping[str, Any], options: Mapping[str, Any]) -> httpx.Response:
         import httpx  # noqa: PLC0415
 
-        with self._classify_errors(), httpx.Client(**settings, event_hooks={"response": [self._note_answer]}) as http:
+        with _hide_log(), self._classify_errors(), httpx.Client(**settings, event_hooks={"response": [self._note_answer]}) as http:
             response = http.request(self._method, self._url, **options)
         return self._check(response)
 
@@ -134,7 +138,7 @@ class _Exchange:
         async def note_answer(response: httpx.Response) -> None:
             self._note_answer(response)
 
-        with self._classify_errors():
+        with _hide_log(), self._classify_errors():
             async with httpx.AsyncClient(**settings, event_hooks={"response": [note_answer]}) as http:
                 response = await http.request(self._method, self._url, **options)
         return self._check(response)
@@ -185,6 +189,21 @@ class _Exchange:
             return parse(**options)
         except ValueError as error:
             raise Unknown(self._describe("incomplete JSON")) from error
+
+
+@contextmanager
+def _hide_log() -> Iterator[None]:
+    """Drop httpx's log line for each request of this task or thread, because reports show the requests themselves."""
+    logging.getLogger("httpx").addFilter(_is_logged)
+    _is_sending.set(True)
+    try:
+        yield
+    finally:
+        _is_sending.set(False)  # not `reset`, which fails if a killed task is closed in another context
+
+
+def _is_logged(record: logging.LogRecord) -> bool:
+    return record.levelno > logging.INFO or not _is_sending.get()
 
 
 def _list_statuses(accept: object) -> list[int]:

@@ -76,9 +76,9 @@ def _name_adapted_package(module: object) -> str:
 
 
 def _is_unavoidable(change: Change) -> bool:
-    """Return True for a driver's cache, and if a package that cannot be reloaded only numbers or tracks its own objects."""
+    """Return True for the cache of a driver or certifi, and if a package that cannot be reloaded only numbers or tracks its own objects."""
     package = change.path.partition(".")[0]
-    if package in DRIVERS and not is_user_module(package):
+    if package in (*DRIVERS, "certifi") and not is_user_module(package):
         return True
     is_counter = type(change.holder) is Value or {type(change.old), type(change.new)} <= {int, float}
     is_tracked = type(change.holder.owner) is set and find_module(change.key).partition(".")[0] == package

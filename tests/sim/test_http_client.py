@@ -6,9 +6,12 @@ import json
 import time
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+import certifi
+import httpx
 import pytest
 
 from killpoint import Scenario, operation
+from killpoint.sim.execution import shared_state_of
 from killpoint.sim.schedule import Call, Schedule
 from killpoint.sim.session import run
 
@@ -121,3 +124,26 @@ def test_a_request_during_the_handling_of_a_failure_makes_it_unknown():
                 client.http.post(WEB)
 
     assert list_results(run(Schedule("Site", 0, (Call(1.0, "c1", "send"),)), Site)) == ["info"]
+
+
+def test_requests_leave_no_log_lines(post):
+    record = post(("c1", f"{WEB}/login"))
+    assert record.history.operations[0].ok
+    assert not [line for line in record.logs if line.host == "c1"]
+
+
+def test_a_programs_own_httpx_still_logs_and_shares_no_state(monkeypatch):
+    monkeypatch.setattr(certifi.core, "_CACERT_PATH", None)
+
+    class Site(Scenario):
+        hosts = {"web": serve}
+
+        @operation()
+        def send(self, client):
+            client.http.get(WEB)
+            httpx.get(f"{WEB}/own", trust_env=False)
+
+    record = run(Schedule("Site", 0, (Call(1.0, "c1", "send", {}),)), Site)
+    (line,) = (line for line in record.logs if line.host == "c1")
+    assert "/own" in line.text
+    assert not shared_state_of(Site).names
