@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import ast
 import gc
+import importlib
 import importlib.metadata
 import logging
 import os
@@ -230,6 +232,23 @@ def test_the_code_digest_changes_when_a_module_of_the_app_is_edited(tmp_path):
         (tmp_path / "digest_helper.py").write_text(f"VALUE = {value}\n")
         digests.add(scenario.code_digest())
     assert len(digests) == 2
+
+
+def test_the_code_digest_parses_a_file_again_only_after_an_edit(tmp_path, monkeypatch):
+    parsed, parse = [], ast.parse
+    monkeypatch.setattr(ast, "parse", lambda source, *rest, **options: parsed.append(source) or parse(source, *rest, **options))
+    entry = tmp_path / "entry.py"
+    entry.touch()
+    scenario = type("Edited", (Scenario,), {"hosts": {name: app(str(entry)) for name in ("n1", "n2")}})
+    for helper in ("helper_a", "helper_b"):
+        entry.write_text(f"import {helper}  # {tmp_path}\n")
+        os.utime(entry, (1, 1))  # neither the size nor the time shows the edit
+        (tmp_path / f"{helper}.py").touch()
+        importlib.invalidate_caches()
+        before = scenario.code_digest()
+        (tmp_path / f"{helper}.py").write_text("VALUE = 1\n")
+        assert scenario.code_digest() != before
+        assert parsed.count(entry.read_bytes()) == 1
 
 
 def test_an_event_loop_that_a_shared_package_created_stops_the_host(write):
