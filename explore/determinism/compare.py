@@ -147,10 +147,21 @@ class _CheckParameters(msgspec.Struct, frozen=True):
     python: Path | None
     hash_seeds: tuple[int, int]
     traced_schedule: str = ""
+    saved: str = ""
 
     def request(self, numbers: Sequence[int], *, unlike: bool = False, traced: int | None = None, stack_at: int | None = None) -> Request:
         return Request(
-            self.scenario, self.seed, tuple(numbers), self.mutant, unlike, traced, self.census, self.faults, stack_at, self.traced_schedule
+            self.scenario,
+            self.seed,
+            tuple(numbers),
+            self.mutant,
+            unlike,
+            traced,
+            self.census,
+            self.faults,
+            stack_at,
+            self.traced_schedule,
+            self.saved,
         )
 
     def last_answer(self, how: _Conditions, *, stack_at: int | None = None) -> ScheduleResult:
@@ -170,6 +181,7 @@ def check_determinism(
     mutant: str | None = None,
     faults: str | None = None,
     python: Path | None = None,
+    saved: Path | None = None,
     each: Callable[[int], None] = lambda _runs: None,
     stop: Callable[[], bool] = lambda: False,
 ) -> DeterminismReport:
@@ -183,6 +195,7 @@ def check_determinism(
         mutant: The name of a planted bug.
         faults: Fault kinds to use instead of the scenario's, separated by commas.
         python: Another interpreter for the second process.  It needs Killpoint and the scenario's dependencies.
+        saved: A schedule file to run in place of each drawn schedule.
         each: Called after each run with the total number of runs of both processes.
         stop: Called several times a second.  The check ends early if it returns True.
 
@@ -194,7 +207,8 @@ def check_determinism(
     kind = with_faults(find_scenario(scenario), faults)
     pinned = kind.mutant(mutant).hash_seed
     seeds = HASH_SEEDS if pinned is None else (pinned, pinned)
-    parameters = _CheckParameters(scenario, seed, mutant, numbers, calibrate(kind).points, faults, python, seeds)
+    census = () if saved else calibrate(kind).points
+    parameters = _CheckParameters(scenario, seed, mutant, numbers, census, faults, python, seeds, saved=str(saved or ""))
     answers: tuple[dict[int, ScheduleResult], dict[int, ScheduleResult]] = ({}, {})
     differing: list[int] = []
     backwards = parameters.numbers[::-1]
@@ -218,7 +232,8 @@ def check_determinism(
     divergence = None
     if number is not None:
         left, right = answers[0][number], answers[1][number]
-        if is_directed(kind, number):  # the director reacts to a difference, so only replays of one schedule can locate it
+        # The director reacts to a difference, so only replays of one schedule can locate it.
+        if saved is None and is_directed(kind, number):
             parameters = msgspec.structs.replace(parameters, traced_schedule=codec.encode(generate(kind, seed, number, mutant=mutant)))
         try:
             divergence = _diagnose(parameters, left, right)

@@ -41,7 +41,7 @@ class Request(msgspec.Struct, frozen=True):
     `traced` selects the schedule whose events are returned, and `stack_at` the event whose stack is captured.  `faults` overrides the
     scenario's fault kinds (see `catalog.with_faults`).  `census` holds the calibrated injection points, so that all workers generate the
     same schedules even if calibration is nondeterministic.  The director's schedules follow the run, so they may still differ.
-    `traced_schedule` is an encoded schedule that replaces the one with the number `traced`.
+    `traced_schedule` is an encoded schedule that replaces the one with the number `traced`.  The schedule in the file `saved` replaces all.
     """
 
     scenario: str
@@ -54,6 +54,7 @@ class Request(msgspec.Struct, frozen=True):
     faults: str | None = None
     stack_at: int | None = None
     traced_schedule: str = ""
+    saved: str = ""
 
 
 class Event(msgspec.Struct, frozen=True):
@@ -89,6 +90,8 @@ class ScheduleResult(msgspec.Struct, frozen=True, omit_defaults=True):
 def run_schedules(request: Request, parent: Connection) -> None:
     """Run the requested schedules, and send a `ScheduleResult` for each."""
     scenario = with_faults(find_scenario(request.scenario), request.faults)
+    if request.saved:
+        scenario = scenario.fitted(codec.header(Path(request.saved)).settings)
     scenario.mutant(request.mutant)
     scattered = scatter() if request.unlike else []
     leaks = Leaks() if request.traced is not None else None
@@ -121,6 +124,8 @@ def run_schedules(request: Request, parent: Connection) -> None:
 
 
 def _select_schedule(request: Request, scenario: type[Scenario], number: int) -> Generated:
+    if request.saved:
+        return Generated(codec.read(Path(request.saved), scenario).schedule, ())
     if number == request.traced and request.traced_schedule:
         return Generated(codec.decode(request.traced_schedule.encode(), f"schedule {number}", scenario).schedule, ())
     where = None if is_directed(scenario, number) else request.census

@@ -5,7 +5,7 @@ from __future__ import annotations
 from .compare import DeterminismReport, Divergence
 from .job import Event
 
-__all__ = ["divergence_lines"]
+__all__ = ["describe_replays", "divergence_lines"]
 
 
 def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: bool = False) -> list[str]:
@@ -15,7 +15,22 @@ def divergence_lines(scenario: str, report: DeterminismReport, *, interrupted: b
     head = f"{scenario}: {many} under {seeds}, the second in reverse order{' (interrupted)' if interrupted else ''}: "
     if report.divergence is None:
         return [f"{head}0 differing digests.", *_describe_coverage(report)]
-    return [f"{head}schedules {', '.join(map(str, report.differing))} differ.", *_describe_divergence(report.divergence)]
+    return [
+        f"{head}schedules {', '.join(map(str, report.differing))} differ.",
+        *_describe_divergence(f"Schedule {report.divergence.number}", report.divergence),
+    ]
+
+
+def describe_replays(file: str, report: DeterminismReport, *, interrupted: bool = False) -> list[str]:
+    """Return the lines that report the check of a saved schedule."""
+    if report.divergence is not None:
+        return [f"{file}: its runs in two processes differ.", *_describe_divergence("The run", report.divergence)]
+    if interrupted:
+        return [f"{file}: the comparison was interrupted."]
+    return [
+        f"{file}: {2 * report.compared} runs in two processes: 0 differing digests.",
+        "    To look for state that other schedules leave behind, run `killpoint determinism` on the scenario.",
+    ]
 
 
 def _describe_coverage(report: DeterminismReport) -> list[str]:
@@ -28,8 +43,8 @@ def _describe_coverage(report: DeterminismReport) -> list[str]:
     return lines
 
 
-def _describe_divergence(found: Divergence) -> list[str]:
-    lines = [f"Schedule {found.number} depends on {found.cause}."]
+def _describe_divergence(subject: str, found: Divergence) -> list[str]:
+    lines = [f"{subject} depends on {found.cause}."]
     if found.left is None and found.right is None:
         if found.before:
             lines.append("    The traces are equal, so the difference is in the task order or the disk contents.")

@@ -264,8 +264,8 @@ def _add_states_options(command: argparse.ArgumentParser) -> None:
 
 
 def _add_determinism_options(command: argparse.ArgumentParser) -> None:
-    command.add_argument("scenario", metavar="SCENARIO", help=_SCRIPT)
-    command.add_argument("--seeds", type=_count, default=100, metavar="N", help="number of schedules to compare (default 100)")
+    command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCRIPT}; or a saved schedule, FILE.json")
+    command.add_argument("--seeds", type=_count, metavar="N", help="number of schedules to compare (default 100)")
     command.add_argument("--start", type=_count, default=0, metavar="N", help="start at schedule N of the seed (default 0)")
     command.add_argument("--seed", type=_integer, default=0, metavar="N", help="the campaign's seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug")

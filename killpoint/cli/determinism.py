@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 from argparse import Namespace
+from pathlib import Path
 
 from ..explore.catalog import with_faults
 from ..explore.determinism.compare import DeterminismWorkerError, check_determinism
-from ..explore.determinism.report import divergence_lines
+from ..explore.determinism.report import describe_replays, divergence_lines
+from ..run import read, reference_from
 from .arguments import FAILED, INTERRUPTED, VALID, UsageError
 from .console import ProgressLog, print_json, progress_bar, show
 from .interrupt import Interruptible
@@ -14,9 +16,18 @@ from .scenarios import load_valid_scenario
 
 __all__ = ["run"]
 
+_SCHEDULES = 100
+_REPLAYS = 2
+"""The runs of a saved schedule in each process.  The second one meets the state that the first has left."""
+
 
 def run(options: Namespace) -> int:
     """Compare the runs.  Return 0 if every digest is the same in both processes."""
+    saved = Path(options.scenario) if _is_schedule_file(options.scenario) else None
+    if saved is not None:
+        _adopt_schedule(options, saved)
+    elif options.seeds is None:
+        options.seeds = _SCHEDULES
     if options.seeds < 1:
         raise UsageError("--seeds 0 leaves nothing to compare: give the number of schedules, at least 1")
     if options.python is not None and not options.python.is_file():
@@ -40,6 +51,7 @@ def run(options: Namespace) -> int:
                 mutant=options.mutant,
                 faults=options.faults,
                 python=options.python,
+                saved=saved,
                 each=show_progress,
                 stop=interrupt,
             )
@@ -55,8 +67,24 @@ def run(options: Namespace) -> int:
                 "report": report,
             }
         )
+    elif saved is not None:
+        show(describe_replays(str(saved), report, interrupted=bool(interrupt)))
     else:
         show(divergence_lines(options.scenario, report, interrupted=bool(interrupt)))
     if report.divergence is not None:
         return FAILED
     return INTERRUPTED if interrupt else VALID
+
+
+def _is_schedule_file(argument: str) -> bool:
+    return argument.lower().endswith(".json")
+
+
+def _adopt_schedule(options: Namespace, path: Path) -> None:
+    """Set the options that a saved schedule determines.  Raise `UsageError` if the user has set one too."""
+    for name, default in (("seeds", None), ("start", 0), ("seed", 0), ("faults", None), ("mutant", None)):
+        if getattr(options, name) != default:
+            raise UsageError(f"--{name} does not apply to the saved schedule {path}: leave it out, or name the scenario instead")
+    schedule = read(path)[0].schedule
+    options.scenario = reference_from(schedule.scenario, path)
+    options.seeds, options.seed, options.mutant = _REPLAYS, schedule.seed, schedule.mutant

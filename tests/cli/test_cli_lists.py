@@ -15,6 +15,8 @@ from killpoint import __version__
 from killpoint.cli import determinism
 from killpoint.explore.determinism.compare import check_determinism
 from killpoint.model.civictrust.scenario import CivicTrust
+from killpoint.sim import codec
+from killpoint.sim.schedule import Schedule
 
 LINEARIZABLE = """\
 {:process 0, :type :invoke, :f :write, :value 1}
@@ -343,3 +345,16 @@ def test_help_imports_nothing_that_is_slow() -> None:
     heavy = ("trio", "hypothesis", "networkx", "rich", "msgspec")
     code = f"import sys; from killpoint.cli import main; main(['--help']); sys.exit(any(m in sys.modules for m in {heavy!r}))"
     assert subprocess.run([sys.executable, "-c", code], stdout=subprocess.DEVNULL, check=False).returncode == 0
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(("value", "code", "text"), [("1", 0, "0 differing digests"), ("hash('a')", 1, "The run depends on the hash seed")])
+def test_determinism_checks_a_saved_schedule(killpoint: Killpoint, value: str, code: int, text: str) -> None:
+    Path(f"saved{code}.py").write_text(
+        f"from killpoint import Scenario\nasync def node(host): host.observe(value={value})\nclass One(Scenario): hosts = {{'n1': node}}\n"
+    )
+    codec.write(Path("one.json"), Schedule(f"saved{code}.py:One", 0, ()))
+    ended = killpoint("determinism", "one.json")
+    assert ended.code == code
+    assert text in ended.out
+    assert "--seeds does not apply" in killpoint("determinism", "one.json", "--seeds", 5).err
