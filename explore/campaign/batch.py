@@ -14,8 +14,9 @@ import msgspec
 
 from ...properties._support.interruption import check_watcher
 from ...report.campaigns.stats import Tally
+from ...sim.base.user_errors import AuthorError
 from ...sim.record import Record
-from ...sim.scenario import Scenario
+from ...sim.scenario import Scenario, ScenarioError
 from ..catalog import find_scenario, with_faults, with_persistence
 from ..storage.schedule_files import encode_run
 from ..support.sources import LoadedSources, ModuleSource
@@ -124,7 +125,10 @@ def run_for_parent(campaign: Campaign, first: int, examples: int) -> Batch:
     with monitor_checks(patience), sample_main_thread(patience.enforce_limit, sampler.record_sample):
         code = _code_digest(campaign.scenario, campaign.faults, campaign.mutant)
         loaded.update()  # now, since the files may be edited while the batch runs
-        batch = run_batch(campaign, first, examples)
+        try:
+            batch = run_batch(campaign, first, examples)
+        except ScenarioError as error:
+            raise AuthorError(str(error)) from error  # its message then reaches the parent in full
     batch.found, batch.sources, batch.code = dict(sampler.found), loaded.update(), code
     if not gc.get_freeze_count():
         gc.collect()

@@ -29,7 +29,18 @@ from typing import Any, Self, TypeAlias, TypeVar
 from ...properties._support.interruption import check_watcher
 from ...sim.base.user_errors import AuthorError, describe_user_error
 
-__all__ = ["ForkError", "Job", "Worker", "WorkerDiedError", "WorkerError", "WorkerPool", "answer_calls", "messages", "wait_for_any"]
+__all__ = [
+    "ForkError",
+    "Job",
+    "Worker",
+    "WorkerAuthorError",
+    "WorkerDiedError",
+    "WorkerError",
+    "WorkerPool",
+    "answer_calls",
+    "messages",
+    "wait_for_any",
+]
 
 T = TypeVar("T")
 Job: TypeAlias = Callable[[Connection], None]
@@ -50,6 +61,10 @@ class ForkError(Exception):
 
 class WorkerError(RuntimeError):
     """A job raised an exception, or its process died."""
+
+
+class WorkerAuthorError(WorkerError):
+    """A job raised an `AuthorError`, so its message is written for the user, and the worker is not at fault."""
 
 
 class WorkerDiedError(WorkerError):
@@ -323,4 +338,6 @@ def _run_job(job: Job, parent: Connection) -> None:
 
 def _make_portable(error: Exception) -> WorkerError:
     """Return an exception as text, because the parent may be unable to import its class."""
-    return WorkerError(str(error) if isinstance(error, AuthorError) else describe_user_error(error))
+    if isinstance(error, AuthorError):
+        return WorkerAuthorError(str(error))
+    return WorkerError(describe_user_error(error))

@@ -18,6 +18,7 @@ from typing import TypeAlias
 
 from ..explore.campaign.batch import Batch, Campaign
 from ..explore.campaign.executors import Pool, processes
+from ..explore.support.workers import WorkerAuthorError
 from ..report.campaigns.stats import Tally
 from ..report.formatting import clean
 from .console import tell
@@ -74,6 +75,8 @@ def tallies_of(
     for due, (start, batch) in zip(count(first, BATCH_SIZE), batches(pool, campaign, rows, stop, in_order=True)):
         if start != due:  # an earlier batch was stopped without a result, and a resumed campaign must not skip it
             return False
+        if isinstance(batch, WorkerAuthorError):  # the caller's own run raises and reports it
+            return True
         if isinstance(batch, BaseException):
             tell(f"The search continues in one process, because a worker failed: {clean(str(batch), 300)}")
             return True

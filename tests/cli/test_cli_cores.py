@@ -137,3 +137,26 @@ def test_the_strictest_quota_limits_the_cores(tmp_path: Path, groups: str, files
 def test_the_workers_of_xdist_share_the_cores(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, workers: str, expected: int) -> None:
     monkeypatch.setenv("PYTEST_XDIST_WORKER_COUNT", workers)
     assert count_usable_cores(tmp_path) == expected
+
+
+MISCONFIGURED = """
+from killpoint import Failed, Scenario, app, operation
+
+class Broken(Scenario):
+    hosts = {"web": app("complain.py")}
+
+    @operation()
+    def ask(self, client):
+        raise Failed("down")
+"""
+
+
+@pytest.mark.slow
+def test_an_error_of_the_first_run_is_reported_once_with_workers(killpoint: Killpoint) -> None:
+    Path("complain.py").write_text("import time\nprint('ERROR: no database')\ntime.sleep(1000)\n")
+    Path("misconfigured.py").write_text(MISCONFIGURED)
+    ended = killpoint("explore", "misconfigured.py:Broken", "--examples", 8, "--jobs", 2)
+    assert ended.code == 3
+    assert ended.err.count("served no client") == 1
+    assert "ERROR: no database" in ended.err
+    assert "worker failed" not in ended.err
