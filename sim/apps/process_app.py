@@ -96,7 +96,7 @@ class ProcessApp(ProcessProgram):
         """Give the host `name` a zygote with this preload.  Hosts and scenarios share equal zygotes."""
         key = self.command.identify(), loop, msgspec.json.encode(preload), *preload.read_states()
         self._zygotes[name] = partial(self._find_zygote, key, loop, preload)
-        self._zygotes[name](())
+        self._zygotes[name](self.prepared_ids)
         self._obstacles[name] = preload.describe_obstacles()
 
     def _find_zygote(self, key: Hashable, loop: str, preload: Preload, repeatable_ids: tuple[str, ...]) -> ForkServer:

@@ -28,6 +28,8 @@ class ProcessProgram(ABC):
     """The signal that the first process gets when its host gets SIGTERM."""
     patience = 0.8
     """The real time that one turn may take, as a multiple of the watchdog's limit."""
+    prepared_ids: tuple[str, ...] = ()
+    """The `repeatable_ids` for which an app prepares its zygote.  A run with others has to start its own."""
 
     @property
     def has_steps(self) -> bool:
@@ -89,7 +91,10 @@ def find_process_hosts(scenario: Scenario | type[Scenario]) -> list[tuple[str, P
 
 def prepare_process_hosts(scenario: Scenario | type[Scenario], without: Collection[ProcessProgram] = ()) -> None:
     """Prepare the hosts with real processes, the servers first, except the programs `without`.  See `ProcessProgram.prepare_among`."""
-    hosts = [(name, program) for name, program in find_process_hosts(scenario) if program not in without]
+    hosts = find_process_hosts(scenario)
+    for _, program in hosts:
+        program.prepared_ids = tuple(scenario.repeatable_ids)
+    hosts = [(name, program) for name, program in hosts if program not in without]
     if hosts:
         programs = {**scenario.hosts, **scenario.outsiders, **scenario.spares}
         for name, program in sorted(hosts, key=lambda host: host[1].is_app):

@@ -102,7 +102,7 @@ def test_a_wide_line_is_noticed_in_code_and_commands_but_not_in_output():
 
 def test_the_list_of_environment_variables_is_complete():
     page = (ROOT / "docs/reference/environment.md").read_text(encoding="utf-8")
-    internal = {"KILLPOINT_LEARNS", "KILLPOINT_REPEATABLE_IDS"}  # Killpoint sets it for the processes of an app
+    internal = {"KILLPOINT_LEARNS", "KILLPOINT_REPEATABLE_IDS"}  # Killpoint sets them for the processes of an app
     assert set(re.findall(r"^\| `(KILLPOINT_\w+)`", page, re.MULTILINE)) == search_source(r'"(KILLPOINT_[A-Z_]+)"') - internal
 
 
