@@ -9,7 +9,7 @@ from math import inf
 from urllib.parse import unquote
 
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
-from .text import abbreviate, hide_passwords
+from .text import abbreviate, hide_passwords, reveal_value
 
 __all__ = ["HttpRequest", "read_http_requests"]
 
@@ -77,16 +77,20 @@ class HttpRequest:
         """The status and the body of the response, or "" if none was sent."""
         return self.response.read(_RESPONSE)
 
-    def describe(self) -> str:
-        """Return a phrase about the sender: `sends web POST /pay -> 200 OK`."""
+    def describe(self, values: Sequence[str] = ()) -> str:
+        """Return a phrase about the sender: `sends web POST /pay -> 200 OK`.  For `values`, see `Story`."""
         again = f" again (attempt {self.attempt})" if self.attempt > 1 else ""
-        text = f"sends {self.sent.detail['to']} {abbreviate(self.text, _WIDTH)}{again}"
+        text = f"sends {self.sent.detail['to']} {_shorten(self.text, values)}{again}"
         if not self.has_arrived:
             return f"{text}, which does not arrive"
         if not self.result:
             return f"{text}, and gets no response"
         lost = "" if self.answered is not None else " (the response does not arrive)"
-        return f"{text} -> {abbreviate(self.result, _WIDTH)}{lost}"
+        return f"{text} -> {_shorten(self.result, values)}{lost}"
+
+
+def _shorten(text: str, values: Sequence[str]) -> str:
+    return reveal_value(abbreviate(text, _WIDTH), text, values, _WIDTH)
 
 
 def read_http_requests(events: Sequence[TraceEvent]) -> list[HttpRequest]:

@@ -14,9 +14,11 @@ from killpoint import Scenario, faults, operation
 from killpoint.explore.explain.failure import explain_failure
 from killpoint.properties import NoDuplicates
 from killpoint.report.failures.statements import statement_report_lines
+from killpoint.report.wire import read_http_requests
 from killpoint.report.wire.postgres_values import format_value
 from killpoint.report.wire.sql import format_sql, shorten_sql
 from killpoint.run import Run
+from killpoint.sim.recording.trace import TracedSegment
 from killpoint.sim.schedule import Call, Inject, Schedule
 from killpoint.sim.session import run
 
@@ -378,6 +380,14 @@ def test_a_shortened_statement_shows_the_value_of_the_violation(place):
     assert "'v16'" in row.text
     assert row.text.endswith("WHERE id = 1")
     assert row.mark == "related"
+
+
+def test_a_shortened_http_request_shows_the_value_of_the_violation():
+    wire, data = Wire("http"), b"POST /add HTTP/1.1\r\n\r\n" + b"a=b&" * 20 + b"name=v16" + b"&c=d" * 20
+    wire.emit("send", "a", to="web", segment=TracedSegment("data", 1, 80, 0, len(data), data))
+    (request,) = read_http_requests(wire.events)
+    assert "v16" not in request.describe()
+    assert "name=v16" in request.describe(["v16"])
 
 
 def test_failed_connections_are_shown_and_counted():

@@ -7,6 +7,7 @@ from collections.abc import Hashable, Iterator
 
 from ....report.failures.story import StoryRow
 from .selection import ITEM, RARE, Candidate, Context
+from .statements import list_shown_values
 
 __all__ = ["propose_requests"]
 
@@ -15,6 +16,7 @@ def propose_requests(context: Context) -> Iterator[Candidate]:
     """Yield a row for each request with its response.  Those that were sent more than once weigh most."""
     calls = {call.invoked: call for call in context.record.history.operations}
     counts = Counter(request.text for request in context.requests)
+    values = list_shown_values(context)
     for request in context.requests:
         sent = request.sent
         call = None if request.call is None else calls.get(request.call)
@@ -27,5 +29,5 @@ def propose_requests(context: Context) -> Iterator[Candidate]:
             topics["resent", is_related, request.has_arrived] = ITEM * 4 if is_related else ITEM * 2 / request.attempt
         stack = context.find_stack(sent.index)
         yield Candidate(
-            StoryRow(sent.time, sent.index, str(sent.host), "request", "", request.describe(), stack, (*request.events,)), topics
+            StoryRow(sent.time, sent.index, str(sent.host), "request", "", request.describe(values), stack, (*request.events,)), topics
         )
