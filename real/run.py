@@ -80,7 +80,7 @@ def run_for_real(
     stop: Callable[[], bool] = lambda: False,
     judge: bool = True,
 ) -> Record:
-    """Execute a schedule on real processes on this machine.
+    """Execute a schedule as a real run on this machine.
 
     Args:
         schedule: The actions to execute.  Their times are real seconds.  A simulated run first decides when triggered faults strike.
@@ -104,15 +104,15 @@ def run_for_real(
     if problem is not None:
         raise ScenarioError(problem)
     if kind.shared_localhost is True:
-        raise ScenarioError(f"{kind.label()} cannot run on real processes: `shared_localhost` works only in the simulator")
+        raise ScenarioError(f"{kind.label()} does not support real runs: `shared_localhost` works only in the simulator")
     if kind._set_ups:
         raise ScenarioError(f"{kind.label()} has a set-up ({', '.join(kind._set_ups)}), which runs only in the simulator: leave out --real")
     if servers := find_process_hosts(kind):
         name, program = servers[0]
-        raise ScenarioError(f"{kind.label()} cannot run on real processes: {name} is {program}, which runs only in the simulator")
+        raise ScenarioError(f"{kind.label()} does not support real runs: {name} is {program}, which runs only in the simulator")
     for entry in list_programs(kind):
         if isinstance(entry, App) and entry.restarts:
-            raise ScenarioError(f"{kind.label()} cannot run on real processes: the restart policy of {entry} works only in the simulator")
+            raise ScenarioError(f"{kind.label()} does not support real runs: the restart policy of {entry} works only in the simulator")
     if any(isinstance(action, Inject) and isinstance(action.boundary, Trigger) for action in schedule.actions):
         schedule = simulate(schedule, scenario, judge=False).pinned or schedule
     try:
@@ -423,7 +423,7 @@ class _RealRun:
         await self._sleep_until(self.world.now + min(self.scenario.calm, LINGER))  # reads may have changed the hosts' states
 
     async def _await_programs(self) -> None:
-        """Wait for the programs that are to return.  A real process that is stuck looks like a slow one, so there is a limit."""
+        """Wait for the programs that are to return.  A process that is stuck looks like a slow one, so there is a limit."""
         system = [machine for machine in self.world.machines.values() if machine.role == "system"]
         with trio.move_on_after(LONGEST_PROGRAM):
             while any(machine.running for machine in system if machine.name not in self.schedule.servers):

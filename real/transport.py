@@ -1,4 +1,4 @@
-"""Message transport between real processes, with one loopback TCP connection per ordered pair of hosts.
+"""Message transport of real runs, with one loopback TCP connection per ordered pair of hosts.
 
 `send` queues a message and returns.  As the `Host` protocol allows, a message is lost if its link is cut at either end, the receiver is
 down, or the queue is full.  Cuts are applied here because kernel packet filtering needs root and would affect other programs.

@@ -38,7 +38,7 @@ def frame(value: object) -> bytes:
         body = pickle.dumps(value, protocol=5)
     except Exception as error:
         hint = f"{error}: define its class at the top of a module"
-        raise FrameError(f"cannot send this between real processes: {hint}") from error
+        raise FrameError(f"cannot send this between the hosts of a real run: {hint}") from error
     if len(body) > LONGEST:
         raise FrameError(f"a frame of {len(body):,} bytes is longer than {LONGEST:,}")
     return _length.pack(len(body)) + body

@@ -185,12 +185,12 @@ def _drop(detail: Mapping[str, Value]) -> str:
 
 
 def process_name(number: int) -> str:
-    """Name a real process by its number within its host: `child 2`."""
+    """Name a process by its number within its host: `child 2`."""
     return f"child {number}" if number else "the main process"
 
 
 def step_text(call: str, path: str) -> str:
-    """Describe a step of a real process: `writes /srv/host/count`."""
+    """Describe a step of a process host: `writes /srv/host/count`."""
     return f"{_STEP_VERBS.get(call, f'{call}s')} {path}".rstrip()
 
 

@@ -78,7 +78,7 @@ def describe_refusals(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
 
 
 def describe_differences(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return a sentence for each difference from Linux that real processes have met."""
+    """Return a sentence for each difference from Linux that process hosts have met."""
     return [f"{clean(label, 300)}." for label in sorted(errors.get(Handling.DIFFERS, {}))]
 
 

@@ -76,7 +76,7 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     registry: ClassVar[dict[str, type[Fault]]] = {}
 
     for_real: ClassVar[bool] = False
-    """True if the fault also works on real processes.  Its `strike` may then use only the methods of `RealWorld`."""
+    """True if the fault also works in a real run.  Its `strike` may then use only the methods of `RealWorld`."""
 
     tags: ClassVar[Collection[str]] = ()
     """How nemeses use this kind.  `crash`: stops a host, which restarts when the fault ends.  `restart`: includes a restart among other

@@ -2,7 +2,7 @@
 
 A node is an ordinary trio program, `async def main(host: Host) -> None`.  It uses trio for time and tasks, and `host` for messages, files,
 its identity and random numbers.  After a kill the program restarts from the top and finds only its disk.  The simulator and the
-real-process runner both implement this protocol.
+runner of real runs both implement this protocol.
 
 - **Sending never blocks and never fails.**  Like a datagram, a message may be lost, delayed, duplicated or reordered.
 - **Every disk operation is a trio checkpoint.**  Data is durable only after `fsync`.  A new, renamed or removed name is durable only after

@@ -66,7 +66,7 @@ class _Network(Links, Protocol):
 
 
 class RealServer(Protocol):
-    """The real files of a host with real processes (see `processes/`).  `version` is "" for an app."""
+    """The real files of a process host (see `processes/`).  `version` is "" for an app."""
 
     version: str
     is_used: bool
@@ -85,7 +85,7 @@ class RealServer(Protocol):
 
 
 class RealProcesses(Engine, Protocol):
-    """The engine of a host with real processes.  A program asks for one by having a method `create_engine`."""
+    """The engine of a process host.  A program asks for one by having a method `create_engine`."""
 
     kill_sites: dict[int | None, tuple[str, ...]]
     """The lines at which children were killed, by the index of the fault's event.  It is complete only in a traced run."""
@@ -186,7 +186,7 @@ class Machine:
         self.stack: NetworkStack | None = None
         self.server: RealServer | None = None
         self.processes: RealProcesses | None = None
-        """The engine of the latest incarnation, if that has real processes."""
+        """The engine of the latest incarnation, if that has a process host."""
         self.powered = True
         self.trio_variables: Mapping[RunVar[Any], Any] = {}
         """The initial run variables of a trio engine, which point trio's sockets at the simulated ones."""
@@ -229,7 +229,7 @@ class Machine:
         """True while a program runs here, paused or not."""
         return self.handle is not None
 
-    coming_up = False  # only real processes take time to load their program
+    coming_up = False  # only in a real run does a host take time to load its program
 
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""

@@ -141,7 +141,7 @@ class NoiseSource:
         self.collections: dict[tuple[object, ...], CollectionNoise] = {}
         """The garbage collections, by key."""
         self.steps: dict[tuple[object, ...], StepNoise] = {}
-        """The delays of real processes, by key."""
+        """The delays of process hosts, by key."""
         for override in overrides:
             match override:
                 case CollectionNoise():

@@ -101,7 +101,7 @@ def pytest_collection() -> Generator[None, object, object]:
 
 @pytest.hookimpl(tryfirst=True)  # before `-m` selects by marker
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """Mark the tests of real processes as slow.  Run the explorations first, so that no worker is left with a long test at the end."""
+    """Mark the `real_processes` tests as slow.  Run the explorations first, so that no worker is left with a long test at the end."""
     for item in items:
         if item.get_closest_marker("real_processes") is not None:
             item.add_marker(pytest.mark.slow)
@@ -132,7 +132,7 @@ def pytest_xdist_make_scheduler(config: pytest.Config, log: Producer) -> WorkSte
 
 @pytest.fixture(scope="session")
 def preloaded_library() -> None:
-    """Build the library of real processes.  Skip without a C compiler, or fail if KILLPOINT_REQUIRE_SERVERS is 1."""
+    """Build the library of process hosts.  Skip without a C compiler, or fail if KILLPOINT_REQUIRE_SERVERS is 1."""
     from killpoint.sim.base.user_errors import AuthorError
     from killpoint.sim.processes.fork_server import build_preload
 

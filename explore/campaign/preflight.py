@@ -17,7 +17,7 @@ ALONE = {
 
 
 def list_guard_warnings(scenario: type[Scenario]) -> tuple[str, ...]:
-    """Return a warning for each guard that the kernel lacks, if the scenario has an app with real processes."""
+    """Return a warning for each guard that the kernel lacks, if one of the scenario's apps is a process host."""
     if any(program.is_app for _, program in find_process_hosts(scenario)):
         return list_missing_guards()
     return ()
@@ -33,7 +33,7 @@ def preflight_warnings(scenario: type[Scenario]) -> list[str]:
     servers = [name for name, _ in find_process_hosts(scenario) if name in scenario.hosts]
     refused = list_refused_kinds(scenario.faults)
     if servers and refused:
-        why = "the disk and the memory of real processes are not simulated; use kill or power-loss to test their recovery"
+        why = "the disk and the memory of process hosts are not simulated; use kill or power-loss to test their recovery"
         lines.append(f"{', '.join(refused)} cannot be injected into {', '.join(dict.fromkeys(servers))}: {why}")
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     operations = scenario.operations()

@@ -1,6 +1,6 @@
 """A small sampling profiler that explains a slow campaign.
 
-Ten times a second, it attributes the main thread to a function of the system under test, to real processes, to checking, to the simulator or
+Ten times a second, it attributes the main thread to a function of the system under test, to process hosts, to checking, to the simulator or
 to exploration.
 """
 

@@ -2,7 +2,7 @@
 
 A drill applies steady load, injects one fault, and expects a degraded mode followed by recovery.  `drill.py` defines drills, and
 `expectations.py` detects the degraded mode.  `plan.py` builds the schedule, `evaluate.py` builds the report, and `runner.py` runs several
-drills.  The caller supplies the function that runs a schedule, in the simulator or on real processes.
+drills.  The caller supplies the function that runs a schedule, in the simulator or as a real run.
 """
 
 from .drill import Drill, DrillError, drills_of, node_crash, partition

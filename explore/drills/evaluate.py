@@ -1,4 +1,4 @@
-"""Build the report of a drill from the record of its run, whether simulated or on real processes.
+"""Build the report of a drill from the record of its run, whether simulated or real.
 
 The timeline comes from the history:
 

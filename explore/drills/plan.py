@@ -5,7 +5,7 @@ injected.  The rest arrive while the system is degraded or recovering.  There ar
 
 A fault that targets a role is injected just before the first response to the burst is sent, so clients retry work that is already done.  A
 dry run without the fault counts the messages that the target sends up to that response.  The fault then waits for that many sends, which
-marks about the same point on real processes, although they are slower.
+marks about the same point in a real run, although it is slower.
 """
 
 from __future__ import annotations

@@ -24,7 +24,7 @@ class StoppedError(Exception):
 
 
 Runner = Callable[[Drill, Schedule], Record]
-"""A function that runs a drill's schedule, in the simulator or on real processes."""
+"""A function that runs a drill's schedule, in the simulator or as a real run."""
 
 
 class Ended(msgspec.Struct, frozen=True):

@@ -71,7 +71,7 @@ def check_on_ext4(record: Record, scenario: type[Scenario], stop: Callable[[], b
     """
     replaced = {(host, strike.time) for strike in record.strikes if strike.fault in _REPLACING for host in strike.hosts}
     losses = (event for event in record.history if isinstance(event, Incident) and event.kind == "power-loss")
-    # The files of real processes lose sectors in the same way under every persistence model.
+    # The files of process hosts lose sectors in the same way under every persistence model.
     incidents = (event for event in losses if event.detail.get("unit") != "sector")
     if record.failure is None or all((event.host, event.time) in replaced for event in incidents):
         return None

@@ -49,7 +49,7 @@ class ObservedDiskOperation:
         length: The size of that file before the operation.
         replaced: The bytes from `offset` on that it overwrote or cut off, or None if they are not known.
         change: The change of names that it made.
-        is_step: Whether a real process made the call, so that its source line and its data are not known.
+        is_step: Whether a process host made the call, so that its source line and its data are not known.
         by_sqlite: Whether SQLite made the call, so that the program cannot add a sync itself.
     """
 
@@ -248,7 +248,7 @@ class CrashObserver(Observer):
 
 
 def _describe_step(machine: Machine, event: TraceEvent) -> ObservedDiskOperation:
-    """Return the disk operation that a real process is about to make."""
+    """Return the disk operation that a process host is about to make."""
     name, path = str(event.detail["operation"]), str(event.detail["path"]).removeprefix("/")
     call = DiskCall("open(O_CREAT)" if name == "create" else _CALLS.get(name, name), path, None)
     operation = ObservedDiskOperation(name, call, event.index, machine.disk_operations, machine.incarnation, replaced=None, is_step=True)

@@ -1,4 +1,4 @@
-"""Check whether a failure is caused by state that real processes would not share.
+"""Check whether a failure is caused by state that separate processes would not share.
 
 The schedule runs again with that state separated.  First the apps reload the stateful packages that the schedule does not name.  Then each
 start of each host gets its own content of the shared objects that runs have changed.  The state is the cause if the failure disappears.

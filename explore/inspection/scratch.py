@@ -1,4 +1,4 @@
-"""Find the disk operations of real processes at which a fault would be wasted.
+"""Find the disk operations of process hosts at which a fault would be wasted.
 
 Many applications keep their data in a server, and use their disk only to prepare themselves.  A fault that waits for such an operation is
 never injected, or tests nothing.

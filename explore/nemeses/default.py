@@ -44,7 +44,7 @@ def _if_selected(key: str, nemesis: Nemesis) -> Nemesis:
 
 
 def _needs_bursts(ctx: Context) -> bool:
-    """Return True for the usual share of the schedules, and for those that interleave real processes which use files."""
+    """Return True for the usual share of the schedules, and for those that interleave the file operations of process hosts."""
     if ctx.selects("burst", ONE_IN["burst"]):
         return True
     return bool(ctx.header.noise.step_time) and ctx.swarm.uses_disk

@@ -1,4 +1,4 @@
-"""Limit the crashes in a schedule of an application, because each one costs a start of real processes."""
+"""Limit the crashes in a schedule of an application, because each one costs the start of a process host."""
 
 from __future__ import annotations
 

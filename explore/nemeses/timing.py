@@ -1,4 +1,4 @@
-"""Draw the noise that makes timers late, makes timeouts expire, lets jobs take time and delays real processes."""
+"""Draw the noise that makes timers late, makes timeouts expire, lets jobs take time and delays the steps of process hosts."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ WITH_CLIENTS = 0.3
 
 
 def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random) -> Schedule:
-    """Return the schedule with delays at the steps of real processes.  A schedule without noise stays without."""
+    """Return the schedule with delays at the steps of process hosts.  A schedule without noise stays without."""
     if not schedule.noise or not scenario.preemption:
         return schedule
     programs = [program for _, program in find_process_hosts(scenario) if program.has_steps]

@@ -44,7 +44,7 @@ def build_parser() -> argparse.ArgumentParser:
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", parser_class=_Parser)
     _add_explore_options(commands.add_parser("explore", help="run random schedules until a property fails", epilog=_CODES))
     _add_campaign_options(commands.add_parser("campaign", help="show the results of a campaign", epilog=_CODES))
-    _add_run_options(commands.add_parser("run", help="run one schedule, simulated or on real processes", epilog=_CODES))
+    _add_run_options(commands.add_parser("run", help="run one schedule, simulated or as a real run", epilog=_CODES))
     _add_drill_options(commands.add_parser("drill", help="run planned failures and report on each", epilog=_CODES))
     _add_crashes_options(commands.add_parser("crashes", help="try a crash at every injection point of a run", epilog=_CODES))
     _add_states_options(commands.add_parser("states", help="visit every state of a small system", epilog=_CODES))
@@ -119,7 +119,7 @@ def _add_campaign_options(command: argparse.ArgumentParser) -> None:
 
 def _add_run_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("scenario", metavar="SCENARIO", help=f"{_SCENARIO}, or the file of a schedule, ending in .json")
-    command.add_argument("--real", type=Path, metavar="DIR", help="run on real processes, with their files in DIR")
+    command.add_argument("--real", type=Path, metavar="DIR", help="run without the simulator, with the hosts' files in DIR")
     command.add_argument("--seed", type=_integer, metavar="N", help="the campaign's seed (default 0)")
     command.add_argument("--number", type=_count, metavar="N", help="run schedule N of the seed (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
@@ -142,7 +142,7 @@ def _add_drill_options(command: argparse.ArgumentParser) -> None:
     command.add_argument("--nodes", type=_count, metavar="N", help="number of hosts in the system (default: the scenario's)")
     command.add_argument("--seed", type=_integer, metavar="N", help="the seed of the run (default 0)")
     command.add_argument("--mutant", metavar="NAME", help="plant a bug (see `killpoint mutants`)")
-    command.add_argument("--real", type=Path, metavar="DIR", help="run on real processes, with their files in DIR")
+    command.add_argument("--real", type=Path, metavar="DIR", help="run without the simulator, with the hosts' files in DIR")
     command.add_argument("--report", type=Path, metavar="DIR", help="write each drill's Markdown, HTML, journal and schedule to DIR")
 
 

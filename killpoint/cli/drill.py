@@ -1,4 +1,4 @@
-"""`killpoint drill SCENARIO [DRILL ...]`: run planned failures, simulated or on real processes, and report on each."""
+"""`killpoint drill SCENARIO [DRILL ...]`: run planned failures, simulated or as real runs, and report on each."""
 
 from __future__ import annotations
 

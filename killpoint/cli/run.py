@@ -83,14 +83,14 @@ def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Sc
     pulse = ProgressLog(quiet=options.json)
     interrupt = Interruptible()
     with interrupt, progress_bar(quiet=options.json) as progress:
-        task = progress.add_task("seconds on real processes", total=length, told="")
+        task = progress.add_task("seconds of the real run", total=length, told="")
 
         def each(seconds: float, what: str) -> None:
             done = min(seconds, length)
             progress.update(task, completed=done)
             if what:
                 progress.update(task, told=what)
-            pulse.tell("seconds on real processes", round(done), round(length), what)
+            pulse.tell("seconds of the real run", round(done), round(length), what)
 
         record = run_for_real(schedule, scenario, folder, reference=schedule.scenario, each=each, stop=interrupt)
     write_history(record.history, folder / HISTORY)

@@ -111,4 +111,4 @@ def _describe_unknown(name: str, known: set[str]) -> str:
     message = f"no change of a variable or file {name!r} was recorded"
     if nearest := get_close_matches(name, known, n=5) or get_close_matches(name, known, n=5, cutoff=0):
         message += f"; the nearest names are {', '.join(map(repr, nearest))}"
-    return f"{message}.  Temporary local variables and the variables of real processes are not recorded"
+    return f"{message}.  Temporary local variables and the variables of process hosts are not recorded"

@@ -463,7 +463,7 @@ def break_at_row(record: Record, scenario: type[Scenario], row: StoryRow, host: 
     The prompt is post-mortem at the row's event if the row has no source line, or if `host` is not the row's host.
 
     Raises:
-        NoStopError: the host is a real process, or has no task at that moment.
+        NoStopError: the host is a process host, or has no task at that moment.
         DebuggerQuit: the user quit the debugger.
     """
     _refuse_server(scenario, host or row.host)

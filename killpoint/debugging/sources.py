@@ -32,7 +32,7 @@ class RunEvent(TraceEvent, frozen=True, dict=True):
 
     @property
     def source(self) -> SourceLine | None:
-        """The innermost frame of `stack`.  None for the simulator's own events, such as deliveries, and for real processes."""
+        """The innermost frame of `stack`.  None for the simulator's own events, such as deliveries, and for process hosts."""
         return next(iter(self.stack), None)
 
     def __eq__(self, other: object) -> bool:

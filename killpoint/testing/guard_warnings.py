@@ -1,4 +1,4 @@
-"""Warn in a test if the kernel cannot confine the real processes of its apps."""
+"""Warn in a test if the kernel cannot confine the apps that are process hosts."""
 
 from __future__ import annotations
 

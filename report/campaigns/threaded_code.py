@@ -11,7 +11,7 @@ __all__ = ["describe_unpreempted"]
 
 _SHOWN = 8
 _ONLY_AT_CALLS = (
-    "Races in shared memory or between two lines were not explored on {}: real processes and threads switch only at system calls."
+    "Races in shared memory or between two lines were not explored on {}, whose processes and threads switch only at system calls."
 )
 
 
@@ -23,7 +23,7 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (uses.get(CodeUse.EXCLUDED, {}), "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}."),
         (uses.get(CodeUse.OPTED_OUT, {}), "The threads of {} were not preempted, because `preemption` is False."),
         (uses.get(CodeUse.TRIO_WORKERS, {}), "The worker threads of trio on {} were not preempted: they switch only when they block."),
-        (uses.get(CodeUse.PROCESSES, {}), "The real processes of {} get no memory faults, and no disk faults except power losses."),
+        (uses.get(CodeUse.PROCESSES, {}), "Process hosts ({}) get no memory faults, and no disk faults except power losses."),
         (uses.get(CodeUse.CONCURRENT_PROCESSES, {}), _ONLY_AT_CALLS),
         (uses.get(CodeUse.UNSEEN_FILES, {}), "A program on {} changed files without the C library, so they all counted as synced."),
         (uses.get(CodeUse.UNWATCHED_PYTHON, {}), "The exceptions of a Python on {} were not judged: it had -E, -I or -S, or was too old."),

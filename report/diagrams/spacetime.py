@@ -135,7 +135,7 @@ def _facts(record: Record) -> str:
     counts, schedule = record.statistics, record.schedule
     messages = f"{counts.events} events, {counts.messages_sent} messages ({counts.messages_dropped} dropped)"
     if not record.digest:
-        return f"{record.ended:.3f} seconds on real processes, {messages}; {schedule.budget}"
+        return f"{record.ended:.3f} seconds of a real run, {messages}; {schedule.budget}"
     conditions = f"{settings_text(record)}{noise_text(schedule.noise, counts.servers.values())}; {schedule.budget}"
     simulated = f"{counts.disk_operations} disk operations; {conditions}; digest {record.digest[:16]}"
     return f"{record.ended:.3f} virtual seconds, {messages}, {simulated}"

@@ -1,4 +1,4 @@
-"""Describe the state that hosts share although real processes would not."""
+"""Describe the state that hosts share although separate processes would not."""
 
 from __future__ import annotations
 
@@ -47,4 +47,4 @@ def shared_cause_lines(cause: SharedStateCause | None) -> list[str]:
     if cause.packages:
         packages = ", ".join(f'"{clean(package, 60)}"' for package in cause.packages)
         return [*lines, f"This schedule does not reload it.  Explore again, or pass reload=[{packages}] to killpoint.app."]
-    return [*lines, f"Real processes do not share it.  {_ADVICE}"]
+    return [*lines, f"Separate processes do not share it.  {_ADVICE}"]

@@ -32,7 +32,7 @@ class StatementRow(msgspec.Struct, frozen=True):
         server: The server, or "" if the row is about no connection.
         mark: `fault` for the start of a fault, `role` for a change of role, and `related` for a statement that has a key or value of
             the violation.
-        process: The id of the real process that sent the statement, or None.
+        process: The id of the process that sent the statement, or None.
         overlaps: The clients whose statements were in progress together with this one, because noise suspended either.
     """
 

@@ -53,7 +53,7 @@ class Exchange:
         in_transaction: Whether a transaction is open afterwards.
         holds_locks: Whether the connection may hold locks beforehand.
         client: The name of the connection, such as `web1` or `web1#2`.
-        process: The id of the real process that sent the request, if that is known.
+        process: The id of the process that sent the request, if that is known.
         sent: The send of the request's last byte.
         arrived: The delivery that completed the request.
         started: The event after which the server could execute it: `arrived`, or the reply to the previous statement.

@@ -110,7 +110,7 @@ class Command:
         return {**_DEFAULTS, **of_host, **inherited, **self.env}
 
     def build_environment(self) -> dict[str, str]:
-        """Return the environment variables of real processes.  Each host adds its `HOSTNAME`."""
+        """Return the environment variables of a process host.  Each host adds its `HOSTNAME`."""
         env = {"HOME": HOME, "TZ": "UTC", "PATH": f"{Path(sys.executable).parent}:{_DEFAULTS['PATH']}"}
         env |= {"TMPDIR": "/var/tmp", "PYTHONHASHSEED": "0", "PYTHONUNBUFFERED": "1"}  # noqa: S108  # the host's own
         env |= {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": "1"}  # their pools start at import, and wait in busy loops
@@ -119,13 +119,13 @@ class Command:
         return self.merge_environment(env) | {"PYTHONDONTWRITEBYTECODE": "1", "PYTHONPATH": ":".join([str(GUEST), *self.module_path])}
 
     def create_project(self) -> ProjectFiles:
-        """Return the real files that one start sees without real processes."""
+        """Return the real files that one start of an in-process app sees."""
         project = ProjectFiles(self.hide)
         project.add_working(self._find_start_folder())
         return project
 
     def list_visible(self) -> dict[str, Path]:
-        """Return the real entries that the working directory and its parent show to real processes, by relative path."""
+        """Return the real entries that the working directory and its parent show to a process host, by relative path."""
         found: dict[str, Path] = {}
         above = Path(self.folders[-1]).parent
         if any((above / name).exists() for name in _ABOVE_PROJECT):

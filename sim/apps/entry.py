@@ -56,7 +56,7 @@ def app(
     Your modules are executed again at each start, so their globals do not survive a kill and are not shared between hosts.  So are the
     installed packages whose state hosts change.  The standard library and the other packages are imported once and shared.
 
-    With `process=True` the host is a tree of real processes in virtual time instead.  They can fork, and share nothing with other hosts.
+    With `process=True` it is a process host instead: its processes run in virtual time, can fork, and share nothing with other hosts.
 
     Args:
         target: `"package.module:function"` to call a function without arguments, `"package.module"` to run a module like `python -m`, or
@@ -71,7 +71,7 @@ def app(
             `/` is an empty directory.
         reload: More installed top-level packages to execute again at each start.  The package of the target always is.
         hide: Names or glob patterns of real files and folders of the project that the app must not see, such as data from a real run.
-        process: Run the app as real processes.  This needs Linux with glibc, and a C compiler.
+        process: Run the app as a process host.  This needs Linux with glibc, and a C compiler.
         preload: With `process`, import installed modules once for all starts.  With False, each start imports everything, which is slower.
         restart: When the app starts again after it has ended: `"no"`, `"on-failure"`, `"on-failure:N"`, `"always"` or `"unless-stopped"`.
             A failed assertion and a crash loop still fail the run.
@@ -238,7 +238,7 @@ class App:
         return self._command.restart.on_failure
 
     def to_command(self) -> Command:
-        """Return the command that runs this app as real processes, without its initial files."""
+        """Return the command that runs this app as a process host, without its initial files."""
         return replace(self._command, files={})
 
     def source_files(self) -> set[Path]:

@@ -48,7 +48,7 @@ _learners: dict[Hashable, TracedApp] = {}
 
 
 class ProcessApp(ProcessProgram):
-    """An app with real processes."""
+    """An app that is a process host."""
 
     is_app = True
     patience = 3.0  # a new interpreter imports everything in one turn

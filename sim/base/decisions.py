@@ -31,8 +31,8 @@ class Noise(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fiel
         jobs: The probability that a job in an executor or a worker thread takes some virtual time.
         threads: How often threads are preempted at random within lines, in operations and in marked tests.
         mocks: The probability that a call of an `AsyncMock` suspends its task, in a marked test.
-        steps: The probability that a real process is delayed before a step, such as a read of a file or a fork.
-        step_time: The milliseconds that concurrent real processes take before each change, lock or signal.
+        steps: The probability that a process of a process host is delayed before a step, such as a read of a file or a fork.
+        step_time: The milliseconds that the concurrent processes of a host take before each change, lock or signal.
     """
 
     latency: float = 0.0
@@ -119,13 +119,13 @@ class CodeUse(StrEnum):
     TRIO_WORKERS = "trio workers"
     """A host started a worker thread of trio while another one was blocked.  Such threads are never preempted."""
     PROCESSES = "processes"
-    """A host was an app with real processes, which gets no memory faults, and no disk faults except power losses."""
+    """An app was a process host, which gets no memory faults, and no disk faults except power losses."""
     CONCURRENT_PROCESSES = "concurrent processes"
     """Such a host had several processes or threads, which switch only at steps and when they block."""
     UNSEEN_FILES = "unseen files"
-    """A real process changed files without the C library, so all files of its host counted as synced at that time."""
+    """A process host changed files without the C library, so all its files counted as synced at that time."""
     UNWATCHED_PYTHON = "unwatched python"
-    """A real process ran Python without the hooks that report its exceptions."""
+    """A process host ran Python without the hooks that report its exceptions."""
     SLOW_IMPORT = "slow import"
     """One module kept many others out of an app's zygote.  A description takes the place of the name."""
     UVLOOP = "uvloop"
@@ -300,7 +300,7 @@ class DelayNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="delay", om
 
 
 class StepNoise(msgspec.Struct, frozen=True, tag_field="noise", tag="step", omit_defaults=True, forbid_unknown_fields=True):
-    """A real process waits for `seconds` before one step.
+    """One process of a process host waits for `seconds` before one step.
 
     Attributes:
         process: 0 for the host's first process.  Later processes and threads are numbered in the order of their starts.

@@ -48,7 +48,7 @@ _PYTHON = Path(os.__file__).parent.as_posix() + "/"
 
 @cache
 def is_program(filename: str) -> bool:
-    """Return True unless the file belongs to the simulator, the runners of real processes and scripts, trio, `outcome` or Python itself."""
+    """Return True unless the file belongs to the simulator, the code for real runs and scripts, trio, `outcome` or Python itself."""
     name = filename.replace("\\", "/")
     if name.startswith(_PYTHON) and "/site-packages/" not in name:
         return False

@@ -1,4 +1,4 @@
-"""Learn which modules the apps with real processes import while they serve the scenario's operations.
+"""Learn which modules the apps with `process=True` import while they serve the scenario's operations.
 
 The **learning run** has no faults, no noise and a fixed seed.  It does not depend on the schedule that needs it, so a search and a replay
 get the same zygotes.  Its result is kept on disk.  An app that it does not start learns its imports alone (`apps/process_app.py`).
@@ -66,7 +66,7 @@ _learnt: WeakKeyDictionary[type[Scenario], _Learnt] = WeakKeyDictionary()
 
 
 def prepare_hosts(scenario: Scenario, open_session: Callable[..., _Session]) -> None:
-    """Prepare the hosts with real processes for a run.  Only the first call for a scenario is slow."""
+    """Prepare the process hosts for a run.  Only the first call for a scenario is slow."""
     apps = _list_apps(scenario)
     if not apps or not scenario.operations():
         prepare_process_hosts(scenario)

@@ -92,7 +92,7 @@ class PowerLoss(_Stop, frozen=True):
 class KillChild(Fault, frozen=True):
     """One child process of a host dies at once, as when the out-of-memory killer chooses a worker.  The first process continues.
 
-    It applies to hosts with real processes.  `child` selects among the live children, the oldest first, and wraps around.  The parent
+    It applies to process hosts.  `child` selects among the live children, the oldest first, and wraps around.  The parent
     should replace the child, and work that was acknowledged must not be lost.  The host does not count as impaired.
 
     With `running`, a child that has reached the fault's injection point is the one that dies, before its step.

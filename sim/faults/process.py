@@ -194,7 +194,7 @@ class OutOfMemory(Fault, frozen=True):
     def _kill(self, world: World, machine: Machine, left: int, over: list[bool]) -> None:
         if over:  # the recovery phase has started
             return
-        if machine.coming_up:  # a real process is still loading its program
+        if machine.coming_up:  # the host of a real run is still loading its program
             world.schedule_timer(world.now + self.uptime, machine, lambda: self._kill(world, machine, left, over))
         elif machine.alive and affords(world, [machine.name]):
             world.kill(machine, cause=world.strike_index)

@@ -14,7 +14,7 @@ ANY = "any"
 """A wildcard.  As a boundary's host it matches every system host.  As a fault's target it means the host that hit the boundary."""
 
 STEP = "child:step"
-"""A boundary event that matches any step of a real process, except those of the host's first process."""
+"""A boundary event that matches any step of a process host, except those of its first process."""
 
 UNSYNCED = "disk:unsynced"
 """A boundary event that matches any boundary at which the host's disk holds unsynced changes.
@@ -163,7 +163,7 @@ class Targeting(Generic[_Machine]):
     def has_unsynced(self, machine: _Machine) -> bool:
         """Return True if a power loss could lose data.  Always False for servers and under `--real`.
 
-        Cost: linear in the pending changes, and in the files that real processes have opened for writing.
+        Cost: linear in the pending changes, and in the files that process hosts have opened for writing.
         """
         if getattr(machine.disk, "pending", False):
             return True

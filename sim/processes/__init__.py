@@ -1,4 +1,4 @@
-"""Hosts that are trees of real processes, in virtual time.  PostgreSQL, Redis and `app(..., process=True)` are such hosts.
+"""Process hosts: trees of operating-system processes in virtual time, such as PostgreSQL, Redis and `app(..., process=True)`.
 
 | module | job |
 | --- | --- |

@@ -1,4 +1,4 @@
-"""The `Engine` of a host with real processes."""
+"""The `Engine` of a process host."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ _FIRST_PID, _PID_RANGE = 100, 30_000
 
 
 class LockstepEngine:
-    """One incarnation of a host with real processes.  They start in its first slice, when the program calls `launch`.
+    """One incarnation of a process host.  Its processes start in its first slice, when the program calls `launch`.
 
     The program has no Python tasks or threads in the simulator, so the methods of `Engine` that serve those are never called.
     """
@@ -240,7 +240,7 @@ class LockstepEngine:
                 self.instance.stop()
 
     def _refuse(self, *_: object, **__: object) -> NoReturn:
-        raise RuntimeError(f"{self._machine.name} has real processes, and no tasks or threads in the simulator")
+        raise RuntimeError(f"{self._machine.name} has a process host, and no tasks or threads in the simulator")
 
     interrupt_main = call = call_at_once = create_waiter = create_limiter = create_timeout = checkpoint = halt = is_alone = _refuse
 
@@ -379,7 +379,7 @@ class LockstepEngine:
 
 
 def find_work(frame: FrameType | None) -> str:
-    """Return what real processes do if the innermost frame of a stack waits for them, and otherwise ""."""
+    """Return what a process host does if the innermost frame of a stack waits for it, and otherwise ""."""
     if frame is not None and frame.f_back is not None and frame.f_back.f_code is TurnWatch.await_message.__code__:
         frame = frame.f_back  # the wait is inside the interposed `poll`
     if frame is None or not frame.f_code.co_filename.endswith(("/lockstep.py", "/protocol.py", "/stuck.py", "/fork_server.py")):

@@ -1,4 +1,4 @@
-"""The errors of hosts with real processes."""
+"""The errors of process hosts."""
 
 from __future__ import annotations
 

@@ -73,7 +73,7 @@ class _ErrorType(NamedTuple):
 
 
 class GuestError(msgspec.Struct, frozen=True):
-    """An exception in a real process.  `key` names its task or job, and `members` has one entry unless it is a group."""
+    """An exception in a process host.  `key` names its task or job, and `members` has one entry unless it is a group."""
 
     origin: _Origin
     key: str

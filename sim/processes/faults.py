@@ -1,4 +1,4 @@
-"""The faults that cannot apply to a host with real processes, because they use real files and real memory."""
+"""The faults that cannot apply to a process host, because it uses real files and real memory."""
 
 from __future__ import annotations
 
@@ -48,6 +48,6 @@ def find_refusal(fault: Fault, world: World) -> str | None:
 
 
 def list_refused_kinds(mix: FaultMix) -> list[str]:
-    """Return the kinds of a mix that are never injected into a host with real processes."""
+    """Return the kinds of a mix that are never injected into a process host."""
     refused = {kind.kind() for kind in _REFUSED}
     return [name for name in dict.fromkeys(mix.names()) if name in refused]

@@ -1,4 +1,4 @@
-"""The private folders of hosts with real processes, and snapshots of their files.
+"""The private folders of process hosts, and snapshots of their files.
 
 All folders of a process are inside one temporary folder.  A small shell process removes it when its standard input closes, so that also
 happens after SIGKILL.  Folders are reused, and restoring a snapshot writes only the files that differ.

@@ -41,7 +41,7 @@ _MOST_KEPT = 16
 @cache
 def build_preload() -> Path:
     """Return the path of the preloaded library."""
-    return build_library(Path(__file__).with_name("library"), "a host with real processes")
+    return build_library(Path(__file__).with_name("library"), "a process host")
 
 
 def _arm_lifeline(lifeline: int, group: int) -> None:

@@ -1,4 +1,4 @@
-"""Copy data between a socket of the real processes and its simulated socket.
+"""Copy data between a socket of a process host and its simulated socket.
 
 Data moves only while the receiver has room, so a peer that does not read blocks the sender, as on a real network.
 """

@@ -1,4 +1,4 @@
-"""Run the threads of a host's real processes one at a time.  `library/turns.c` is the other side.
+"""Run the threads of a process host one at a time.  `library/turns.c` is the other side.
 
 A parked thread becomes runnable when its deadline passes, when a descriptor in its poller is ready, or when another thread wakes or signals
 it.  It then runs until it would wait again.  Only one thread runs, so the kernel's state between two turns depends on nothing else.

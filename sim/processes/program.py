@@ -1,4 +1,4 @@
-"""The base class of host programs that run as real processes."""
+"""The base class of host programs that run as process hosts."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ __all__ = ["ProcessProgram", "describe_status", "find_process_hosts", "prepare_p
 
 
 class ProcessProgram(ABC):
-    """A host program that runs as real processes.  It holds no state of a run, so any number of hosts and runs can share it."""
+    """A host program that runs as a process host.  It holds no state of a run, so any number of hosts and runs can share it."""
 
     is_app: ClassVar[bool] = False
     stop_signal: ClassVar[int] = signal.SIGTERM
@@ -59,7 +59,7 @@ class ProcessProgram(ABC):
     def __call__(self, host: object) -> None:
         """Refuse to run, because only a machine can start this program."""
         if not isinstance(host, SimHost):
-            raise ServerError(f"{self} runs only in the simulator, and not on real processes")
+            raise ServerError(f"{self} runs only in the simulator, and not in a real run")
         advice = "put it directly into the scenario's `hosts` or `outsiders`"
         host._machine.world.drive.abort(ServerError(f"the program of {host.name} calls {self}, which cannot be wrapped: {advice}"))
 
@@ -84,13 +84,13 @@ def describe_status(status: int) -> str:
 
 
 def find_process_hosts(scenario: Scenario | type[Scenario]) -> list[tuple[str, ProcessProgram]]:
-    """Return the name and the program of each host with real processes, in any version of the scenario."""
+    """Return the name and the program of each process host, in any version of the scenario."""
     groups = (scenario.hosts, scenario.outsiders, scenario.spares, scenario._list_set_ups(), *scenario.versions.values())
     return [(name, program) for group in groups for name, program in group.items() if isinstance(program, ProcessProgram)]
 
 
 def prepare_process_hosts(scenario: Scenario | type[Scenario], without: Collection[ProcessProgram] = ()) -> None:
-    """Prepare the hosts with real processes, the servers first, except the programs `without`.  See `ProcessProgram.prepare_among`."""
+    """Prepare the process hosts, the servers first, except the programs `without`.  See `ProcessProgram.prepare_among`."""
     hosts = find_process_hosts(scenario)
     for _, program in hosts:
         program.prepared_ids = tuple(scenario.repeatable_ids)

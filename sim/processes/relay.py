@@ -1,4 +1,4 @@
-"""Make the socket calls of real processes on simulated sockets.  `library/sockets.c` is the other side, and `links.py` moves the data."""
+"""Make the socket calls of process hosts on simulated sockets.  `library/sockets.c` is the other side, and `links.py` moves the data."""
 
 from __future__ import annotations
 

@@ -60,7 +60,7 @@ class Shadow:
 
     @property
     def is_current(self) -> bool:
-        """False if the machine's disk belongs to a version of the program that runs without real processes."""
+        """False if the machine's disk belongs to a version of the program that is not a process host."""
         return self._machine.disk is self.disk and not self.disk.root.system
 
     def begin_operation(self) -> None:

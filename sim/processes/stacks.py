@@ -1,4 +1,4 @@
-"""Describe the stacks that `faulthandler` writes in a real process."""
+"""Describe the stacks that `faulthandler` writes in a process host."""
 
 from __future__ import annotations
 

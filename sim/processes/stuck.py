@@ -1,4 +1,4 @@
-"""Notice a real process that does not end its turn.  Like the watchdog, this depends on the speed of the machine."""
+"""Notice a process that does not end its turn.  Like the watchdog, this depends on the speed of the machine."""
 
 from __future__ import annotations
 

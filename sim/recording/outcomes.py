@@ -14,7 +14,7 @@ __all__ = ["CancelledAwait", "Contact", "HandledError", "Handling", "LogLine", "
 class UnsyncedLoss(msgspec.Struct, frozen=True):
     """The effect of a power loss on one disk, which `kept` some of its `unsynced` units.
 
-    A `unit` is a `change` on a simulated disk, and a `sector` of 512 bytes in the files of real processes.
+    A `unit` is a `change` on a simulated disk, and a `sector` of 512 bytes in the files of process hosts.
     """
 
     kept: int
@@ -135,7 +135,7 @@ class Handling(StrEnum):
     RESTARTED = "restarted"
     """An app ended, and its restart policy applied.  The host and the cause take the place of the type."""
     DIFFERS = "differs"
-    """Not an exception: a call of a real process did not behave as on Linux.  The difference takes the place of the type."""
+    """Not an exception: a call in a process host did not behave as on Linux.  The difference takes the place of the type."""
 
 
 class HandledError(msgspec.Struct, frozen=True):

@@ -1,6 +1,6 @@
 """Real PostgreSQL, PgBouncer and Redis servers as hosts, in virtual time.
 
-A server is the unmodified executable, and a special case of a host with real processes (see `processes/`).  Each run starts from a snapshot
+A server is the unmodified executable, and a special case of a process host (see `processes/`).  Each run starts from a snapshot
 of its files, which `templates.py` builds.  `schemas.py` and the modules named after a server have all that is specific to one.
 """
 

@@ -86,7 +86,7 @@ def _apply_schema(schema: str | Path | Callable[[Any], object], database: Databa
             return _run_command(schema.command, database)
         if isinstance(schema, App):
             if not schema.has_files:
-                with suppress(ServerError):  # only real processes show all that they read, but an app may need a simulated disk
+                with suppress(ServerError):  # only a process host shows all that it reads, but an app may need a simulated disk
                     return _run_command(schema.to_command(), database)
             return _run_app(schema, database)
         url = f"postgresql://postgres:postgres@{host}:{port}/postgres"
@@ -119,7 +119,7 @@ def _run_psql(path: Path, content: bytes, database: Database) -> Snapshot:
 
 
 def _run_command(command: Command, database: Database, kind: type[TracedApp] = TracedApp) -> Snapshot:
-    """Run a command as real processes, unless its result is on disk and nothing that it has read has changed."""
+    """Run a command as a process host, unless its result is on disk and nothing that it has read has changed."""
     cache = command.open_cache(("schema", database.host, database.identity))
     empty = database.empty.files
     entry = cache.load()

@@ -16,7 +16,7 @@ DIFFERENT = {}
 """Programs that show an intended difference, each with its result in a host."""
 
 WITH_PROCESSES = {}
-"""Programs that start processes or call C, which only a host with real processes can do."""
+"""Programs that start processes or call C, which only a process host can do."""
 
 
 def with_processes(program):

@@ -1,4 +1,4 @@
-"""Fixtures for tests of apps with real processes.  They skip without a C compiler, and fail instead if KILLPOINT_REQUIRE_SERVERS is 1."""
+"""Fixtures for tests of apps that are process hosts.  They skip without a C compiler, and fail instead if KILLPOINT_REQUIRE_SERVERS is 1."""
 
 import textwrap
 

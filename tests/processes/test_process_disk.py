@@ -1,4 +1,4 @@
-"""Apps with real processes have the disk model of other apps: the same file times, and the same states after a power loss."""
+"""Process hosts have the disk model of in-process apps: the same file times, and the same states after a power loss."""
 
 import shutil
 import subprocess

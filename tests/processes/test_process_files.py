@@ -1,4 +1,4 @@
-"""The folder of a host with real processes: restarts, power losses, and the project's files."""
+"""The folder of a process host: restarts, power losses, and the project's files."""
 
 import pytest
 from process_runs import play, printed

@@ -1,4 +1,4 @@
-"""Real processes cannot reach files, sockets or processes outside their host.  Each target here is one that the test has made."""
+"""A process host cannot reach files, sockets or processes outside itself.  Each target here is one that the test has made."""
 
 import os
 import signal

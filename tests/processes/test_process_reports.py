@@ -1,4 +1,4 @@
-"""What a report shows of real processes: output, errors, crashes, hangs and calls that cannot be simulated."""
+"""What a report shows of process hosts: output, errors, crashes, hangs and calls that cannot be simulated."""
 
 import socket
 
@@ -108,6 +108,6 @@ def test_the_summary_names_uvloop_and_what_such_a_host_lacks(script, tmp_path, m
     tally = Tally()
     tally.add(record)
     assert tally.unpreempted == [
-        "The real processes of a get no memory faults, and no disk faults except power losses.",
+        "Process hosts (a) get no memory faults, and no disk faults except power losses.",
         "uvloop was replaced by asyncio's loop on a.",
     ]

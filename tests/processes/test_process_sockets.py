@@ -1,4 +1,4 @@
-"""The sockets of real processes are on the simulated network."""
+"""The sockets of process hosts are on the simulated network."""
 
 import socket
 import time

@@ -1,4 +1,4 @@
-"""Real processes overlap at their steps, and faults strike there."""
+"""The processes of a host overlap at their steps, and faults strike there."""
 
 import socket
 

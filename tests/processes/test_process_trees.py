@@ -1,4 +1,4 @@
-"""Forks, programs, signals, threads and locks of real processes, in virtual time."""
+"""Forks, programs, signals, threads and locks of process hosts, in virtual time."""
 
 import textwrap
 

@@ -60,7 +60,7 @@ SHARED = ("model.raft", "model.transparency", "model.wal")
 
 
 def is_for_operators(name: str) -> bool:
-    """Return True for a module of a system's command line or drills.  These start real processes, and no run imports them."""
+    """Return True for a module of a system's command line or drills.  These start processes, and no run imports them."""
     parts = name.split("/")
     return parts[0] == "model" and len(parts) > 3 and parts[2] in ("command", "drills")
 
@@ -145,7 +145,7 @@ def test_the_search_knows_no_system() -> None:
 
 
 def test_real_processes_are_the_simulators_sibling() -> None:
-    # Real processes load their scenario like other workers, and their crashes are checked as in the simulator.
+    # The hosts of a real run load their scenario like other workers, and their crashes are checked as in the simulator.
     shared = {"explore.catalog", "explore.determinism.confirm", "properties.invariants.safety", "properties.history", "properties.verdict"}
     for name, target in arrows("real"):
         if ours(target) and not is_in(target, "real", "sim"):

@@ -1,4 +1,4 @@
-"""Scenarios that the tests run both in the simulator and on real processes."""
+"""Scenarios that the tests use both in the simulator and in real runs."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""`killpoint.app` behaves on real processes as in a simulation, and its files stay in the host's folder.
+"""`killpoint.app` behaves in a real run as in a simulation, and its files stay in the host's folder.
 
 The apps use only absolute paths below `tmp_path`, so that a failing test cannot write anywhere else.
 """
@@ -139,7 +139,7 @@ serve(json.dumps(seen))
 
 
 def run_both_ways(reference, actions, folder):
-    """Return the results of the operations in a simulation and on real processes."""
+    """Return the results of the operations in a simulation and in a real run."""
     schedule, scenario = Schedule(reference, 1, actions, budget="unlimited"), find_scenario(reference)
     records = run(schedule, scenario), run_for_real(schedule, scenario, folder, reference=reference)
     assert [crashes(record) for record in records] == [{}, {}]

@@ -1,4 +1,4 @@
-"""The tutorial's order service runs on real processes."""
+"""The tutorial's order service works in a real run."""
 
 from __future__ import annotations
 

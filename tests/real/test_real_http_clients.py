@@ -1,4 +1,4 @@
-"""Clients with shared memory make overlapping HTTP requests to a real process."""
+"""Clients with shared memory make overlapping HTTP requests in a real run."""
 
 import subprocess
 import sys

@@ -1,4 +1,4 @@
-"""Programs on real processes are killed, paused and partitioned, and checked by the same properties as in the simulator."""
+"""Programs in a real run are killed, paused and partitioned, and checked by the same properties as in the simulator."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Graceful stops, and partitions from outsiders and clients, have the same results on real processes as in the simulator."""
+"""Graceful stops, and partitions from outsiders and clients, have the same results in a real run as in the simulator."""
 
 import sys
 from pathlib import Path

@@ -1,4 +1,4 @@
-"""Plain and asyncio programs give the same results on real processes as in the simulator."""
+"""Plain and asyncio programs give the same results in a real run as in the simulator."""
 
 from __future__ import annotations
 

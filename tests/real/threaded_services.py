@@ -1,4 +1,4 @@
-"""Scenarios whose programs are not plain trio functions, which the tests run on real processes."""
+"""Scenarios whose programs are not plain trio functions, for the tests of real runs."""
 
 import asyncio
 import signal

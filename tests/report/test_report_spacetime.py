@@ -349,7 +349,7 @@ def test_a_valid_run_and_an_empty_trace_have_pictures_too() -> None:
 def test_a_real_run_shows_real_seconds_and_no_simulator_statistics() -> None:
     page = spacetime_html(msgspec.structs.replace(RECORD, digest=""))
     words = told(fragment(page, "<header", "</header>"))
-    assert " seconds on real processes, " in words
+    assert " seconds of a real run, " in words
     for absent in ("virtual", "disk operations", "digest"):
         assert absent not in words
         assert absent in told(fragment(PAGE, "<header", "</header>"))

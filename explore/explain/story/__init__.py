@@ -6,7 +6,7 @@
 | `selection.py` | the `Candidate` rows, and the choice among them |
 | `events.py` | candidates from the trace: faults, calls, roles and messages |
 | `steps.py`, `details.py` | candidates from what the hosts' code changed, decided, wrote and sent |
-| `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the steps of real processes |
+| `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the steps of process hosts |
 | `amnesia.py` | find a forgotten variable with which the run passes |
 | `build.py` | make the runs, and list the `SOURCES` of candidates |
 """

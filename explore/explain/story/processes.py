@@ -1,4 +1,4 @@
-"""Propose rows for the steps of real processes: forks, signals, exits, locks and changes of files."""
+"""Propose rows for the steps of process hosts: forks, signals, exits, locks and changes of files."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Passes that reduce a race between real processes to one delay before one step.
+"""Passes that reduce a race between a host's processes to one delay before one step.
 
 A delay is addressed by its process and visit, and both change when actions or noise are removed.  So these passes trace the simpler
 schedule, and look there for the step that has the same steps before and after it.

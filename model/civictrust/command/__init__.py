@@ -1,4 +1,4 @@
-"""The `civictrust` command, which runs and operates a cluster of real processes.
+"""The `civictrust` command, which runs and operates a cluster outside the simulator.
 
 Each subcommand has its own module, which is imported on demand.  Results go to standard output and errors to standard error.  With
 `--json`, standard output is one JSON document.  The errors listed in `errors.py` are printed without a traceback.

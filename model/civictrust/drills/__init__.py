@@ -1,7 +1,7 @@
 """CivicTrust's drills, as Python classes and as a list for `killpoint drill`.
 
 `NodeCrashDrill`, `PartitionDrill` and `KeyCompromiseRunbook` are planned phase by phase.  `RestoreValidator` rebuilds a cluster from a
-checkpoint.  `ChaosMatrix` runs eight kinds of failure.  Pass `real=DIR` to any of them to use real processes.
+checkpoint.  `ChaosMatrix` runs eight kinds of failure.  Pass `real=DIR` to any of them for a real run.
 """
 
 from .key_compromise import KEY_COMPROMISE, KeyCompromiseResult, KeyCompromiseRunbook

@@ -173,7 +173,7 @@ class ChaosMatrix:
         nodes: The number of nodes in the cluster.
         documents: The number of requests in each row's workload.
         seed: The seed of the runs.
-        real: A folder for the files of real processes, or None to simulate.
+        real: A folder for the files of real runs, or None to simulate.
         drills: The rows to run, which may include your own.
     """
 

@@ -1,7 +1,7 @@
 """The base class of the drills that are planned one phase at a time.
 
 The phase methods only record a plan.  `wait_and_verify` turns the plan into a schedule, runs it and checks the run.  A drill is therefore
-the same in simulation and on real processes, and the schedule in its result can be replayed.
+the same in simulation and in a real run, and the schedule in its result can be replayed.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ class PhasedDrill:
         nodes: The number of nodes in the cluster.
         seed: The seed of the run.
         mutant: The name of a bug to plant, if any.
-        real: A folder for the files of real processes, or None to simulate.  It must not already hold a run of this drill.
+        real: A folder for the files of real runs, or None to simulate.  It must not already hold a run of this drill.
     """
 
     def __init__(self, nodes: int = 3, *, seed: int = 0, mutant: str | None = None, real: Path | None = None) -> None:

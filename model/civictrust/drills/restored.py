@@ -1,6 +1,6 @@
 """The scenario of a cluster that starts from a checkpoint on empty disks.
 
-The checkpoint is a setting of the schedule, so one file replays the run and every real process can read it.
+The checkpoint is a setting of the schedule, so one file replays the run and every host of a real run can read it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""Execution of drill schedules in the simulator or on real processes."""
+"""Execution of drill schedules in the simulator or as real runs."""
 
 from __future__ import annotations
 
@@ -16,14 +16,14 @@ __all__ = ["run_on", "runner"]
 
 
 def runner(real: Path | None) -> Runner:
-    """Return a runner that simulates drills, or runs each on real processes in its own folder under `real`."""
+    """Return a runner that simulates drills, or makes a real run of each in its own folder under `real`."""
     return lambda drill, schedule: run_on(
         schedule, resolve_drill_scenario(drill, DrilledCivicTrust), None if real is None else real / drill.name
     )
 
 
 def run_on(schedule: Schedule, scenario: type[Scenario], folder: Path | None) -> Record:
-    """Run a schedule and return its unchecked record.  Simulate it if `folder` is None, else use real processes with files there."""
+    """Run a schedule and return its unchecked record.  Simulate it if `folder` is None, else make a real run with its files there."""
     if folder is None:
         return simulated(schedule, scenario)
     return run_for_real(schedule, scenario, folder, reference=schedule.scenario, judge=False)

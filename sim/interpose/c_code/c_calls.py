@@ -85,7 +85,7 @@ _Function = ctypes.CFUNCTYPE(ctypes.c_ssize_t, *[ctypes.c_ssize_t] * 6, use_errn
 """The type of every hook.  All guarded functions take at most six integers or pointers, which are passed in registers."""
 
 _ADVICE = "use a pure-Python alternative or a stand-in, or give the library bytes instead of a path"
-_GEVENT_ADVICE = "gevent's event loop is C code, which needs real processes; run the program with killpoint.app(..., process=True)"
+_GEVENT_ADVICE = "gevent's event loop is C code, which needs a process host; run the program with killpoint.app(..., process=True)"
 _SQLITE_ADVICE = "call `sqlite3.connect` inside the host's program and without `vfs=`, or run the module through `killpoint.app`"
 
 

@@ -57,7 +57,7 @@ class _FailedJob(NamedTuple):
 
 
 class _RemoteErrors(Protocol):
-    """The exceptions of a host with real processes."""
+    """The exceptions of a process host."""
 
     def begin_recovery(self) -> None: ...
 
@@ -75,7 +75,7 @@ class Unretrieved:
         self._remote: dict[_RemoteErrors, None] = {}
 
     def include(self, errors: _RemoteErrors) -> None:
-        """Pass the calls of `begin_recovery` and `check` on to a host with real processes."""
+        """Pass the calls of `begin_recovery` and `check` on to a process host."""
         self._remote[errors] = None
 
     def _list_failed_tasks(self) -> Iterator[tuple[_Owner, int, Any]]:

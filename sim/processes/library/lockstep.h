@@ -1,4 +1,4 @@
-/* The library that is preloaded into the real processes of a host.  It gives them virtual time, logical process ids, seeded entropy and
+/* The library that is preloaded into the processes of a process host.  It gives them virtual time, logical process ids, seeded entropy and
  * simulated sockets, and lets only one of their threads run at a time.
  *
  * Each thread has a channel to lockstep.py.  A call that would wait reports its deadline there, and parks until it gets its next turn.

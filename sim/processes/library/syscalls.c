@@ -15,7 +15,7 @@ long call_kernel(long number, long a, long b, long c, long d, long e, long f) {
     __asm__ volatile("svc 0" : "+r"(x0) : "r"(x8), "r"(x1), "r"(x2), "r"(x3), "r"(x4), "r"(x5) : "memory");
     long result = x0;
 #else
-#error "real processes need an x86-64 or ARM64 processor"
+#error "process hosts need an x86-64 or ARM64 processor"
 #endif
     return result < 0 && result > -4096 ? fail(-result) : result;
 }

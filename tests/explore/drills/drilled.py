@@ -130,6 +130,6 @@ class Roleless(Store):
 
 
 class Brief(Store):
-    """A scenario with a short crash drill, for tests on real processes."""
+    """A scenario with a short crash drill, for tests of real runs."""
 
     drills = (Drill("node-crash", faults.Kill(target="primary", duration=0.6), sign=observes("others", role="primary")),)

@@ -1,4 +1,4 @@
-"""Test the output, the files and the exit codes of `killpoint drill`, in the simulator and on real processes."""
+"""Test the output, the files and the exit codes of `killpoint drill`, in the simulator and in a real run."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Test clusters of real processes.  Every process is stopped by its id at the end."""
+"""Test clusters outside the simulator.  Every process is stopped by its id at the end."""
 
 from __future__ import annotations
 
@@ -56,7 +56,7 @@ def until(condition: Callable[[], Any], what: str) -> Any:
 
 
 class RealCluster:
-    """A cluster of real processes, with its files in one folder."""
+    """A cluster outside the simulator, with its files in one folder."""
 
     def __init__(self, folder: Path, network: Relays | None = None) -> None:
         self.folder = folder

@@ -1,4 +1,4 @@
-"""Share one cluster of real processes among all tests, because starting it takes longer than most of them."""
+"""Share one running cluster among all tests, because starting it takes longer than most of them."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""A network of real processes that can be partitioned.  Each directed link has its own relay.
+"""A loopback network that can be partitioned.  Each directed link has its own relay.
 
 A cut relay accepts bytes but delivers none, like a network that drops packets.  The pending bytes arrive when it is healed.
 """

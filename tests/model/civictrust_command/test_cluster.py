@@ -1,4 +1,4 @@
-"""End-to-end tests on real processes: documents survive kills, and all nodes agree."""
+"""End-to-end tests outside the simulator: documents survive kills, and all nodes agree."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Start and stop daemons as real processes on loopback, for tests."""
+"""Start and stop daemon processes on loopback, for tests."""
 
 from __future__ import annotations
 

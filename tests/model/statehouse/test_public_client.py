@@ -1,4 +1,4 @@
-"""The unmodified public client works with a daemon in a real process."""
+"""The unmodified public client works with a daemon in its own process."""
 
 from __future__ import annotations
 
