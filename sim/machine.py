@@ -39,9 +39,9 @@ from .noise import keyed_integer
 from .recording.outcomes import UnsyncedLoss
 from .recording.payload import PLAIN, REPLY, REQUEST, SEGMENT
 from .runtime.delays import DelaySource, create_delay_source
-from .runtime.engine import TIMED_OUT, AppProcess, Engine, Waiter
+from .runtime.engine import TIMED_OUT, AppState, Engine, InProcessEngine, Waiter
 from .runtime.process_state import state_of
-from .runtime.trio_driver import ProcessEngine, TrioEngine
+from .runtime.trio_driver import TrioAppEngine, TrioEngine
 from .threaded.engine import ThreadEngine
 
 if TYPE_CHECKING:
@@ -65,8 +65,8 @@ class _Network(Links, Protocol):
     def send(self, machine: Machine, to: str, body: Value, form: int, request: int) -> None: ...
 
 
-class RealServer(Protocol):
-    """The real files of a process host (see `processes/`).  `version` is "" for an app."""
+class ProcessHostInstance(Protocol):
+    """The real files of a process host, which outlast its incarnations (see `processes/`).  `version` is "" for an app."""
 
     version: str
     is_used: bool
@@ -84,7 +84,7 @@ class RealServer(Protocol):
         """End the processes and free the files."""
 
 
-class RealProcesses(Engine, Protocol):
+class ProcessHostEngine(Engine, Protocol):
     """The engine of a process host.  A program asks for one by having a method `create_engine`."""
 
     kill_sites: dict[int | None, tuple[str, ...]]
@@ -182,11 +182,11 @@ class Machine:
         self.signals: Any = None
         self._threads: ThreadEngine | None = None
         """The thread engine of this incarnation, while it runs or waits for the end of `trio.run`."""
-        self._process: AppProcess | None = None
+        self._app_state: AppState | None = None
         self.stack: NetworkStack | None = None
-        self.server: RealServer | None = None
-        self.processes: RealProcesses | None = None
-        """The engine of the latest incarnation, if that has a process host."""
+        self.instance: ProcessHostInstance | None = None
+        self.processes: ProcessHostEngine | None = None
+        """The engine of the latest incarnation, if this is a process host."""
         self.powered = True
         self.trio_variables: Mapping[RunVar[Any], Any] = {}
         """The initial run variables of a trio engine, which point trio's sockets at the simulated ones."""
@@ -234,7 +234,7 @@ class Machine:
     def boot(self) -> None:
         """Create a new incarnation of the program.  It starts running in the machine's next slice."""
         self.incarnation += 1
-        self._threads = self._process = self.processes = None
+        self._threads = self._app_state = self.processes = None
         self.delays = create_delay_source(self)
         self.batches = 0
         self.bound = -inf
@@ -245,23 +245,22 @@ class Machine:
         self.powered = True
         main = partial(self.program, handle)
         if hasattr(self.program, "create_engine"):
-            self.processes = self.program.create_engine(self)
-            self._use(self.processes)
+            self.engine = self.processes = self.program.create_engine(self)
         elif self.world.loop == "trio" and inspect.iscoroutinefunction(self.program):
             self._start_trio(main)
         else:
             self._threads = ThreadEngine(self, main, self.world.loop)
             self._use(self._threads)
 
-    def _use(self, engine: Engine) -> None:
+    def _use(self, engine: InProcessEngine) -> None:
         assert self.handle is not None
         self.engine = self.handle.engine = engine
 
     def _start_trio(self, main: Callable[[], Any]) -> None:
-        if self._process is None:
+        if self._app_state is None:
             self._use(TrioEngine(self, main, self.trio_variables))
         else:
-            self._use(ProcessEngine(self, main, self.trio_variables, self._process))
+            self._use(TrioAppEngine(self, main, self.trio_variables, self._app_state))
 
     def switch_engine(self) -> bool:
         """Replace the finished engine with its successor.  Return False if it has none, because the program has ended.
@@ -286,7 +285,7 @@ class Machine:
         async def main() -> None:
             await start()
 
-        self._process = threads.process
+        self._app_state = threads.app_state
         self._start_trio(main)
         return True
 
@@ -297,7 +296,7 @@ class Machine:
             if not state_of(self).exit_hooks:
                 return False
             self._threads = ThreadEngine(self, lambda: None, self.world.loop)
-            self._threads.process = self._process
+            self._threads.app_state = self._app_state
         self.world.retire(self, finished)
         self._threads.end_trio_run()
         self._use(self._threads)
@@ -314,10 +313,10 @@ class Machine:
 
     def forget(self) -> None:
         """Drop all objects that the machine's programs created.  Call this only after the run."""
-        if self.server is not None:
-            self.server.close()
+        if self.instance is not None:
+            self.instance.close()
         self.handle = self.files = self.loggers = self.signals = self.stack = self.processes = None
-        self.stopping = self._threads = self._process = self.delays = self.cancellations = None
+        self.stopping = self._threads = self._app_state = self.delays = self.cancellations = None
         self.held.clear()
         self.armed.clear()
 
@@ -405,7 +404,8 @@ class SimHost:
 
     __slots__ = ("_inbox", "_machine", "_receivers", "_replies", "_requests", "disk", "engine", "incarnation", "name", "peers", "world")
 
-    engine: Engine
+    engine: InProcessEngine
+    """Not set for a process host, whose program never gets the handle."""
 
     def __init__(self, machine: Machine) -> None:
         self._machine = machine
@@ -488,10 +488,9 @@ class SimHost:
             reply = self._replies.pop(message.request, None)
             return reply is not None and reply.give(message.body)
         receivers = self._receivers
-        if self.engine.hands_over:
-            while receivers:
-                if receivers.popleft().give(message):
-                    return True
+        while receivers and self.engine.hands_over:
+            if receivers.popleft().give(message):
+                return True
         self._inbox.append(message)
         # Wake all receivers.  If only the first were woken, its cancellation would leave the message unread.
         waited = bool(receivers)

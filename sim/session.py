@@ -801,7 +801,7 @@ class Session:
             boundaries["disk"] += machine.disk_operations
             for name, number in machine.hits.items():
                 boundaries[name] = boundaries.get(name, 0) + number
-        servers = {name: each.server for name, each in world.machines.items() if each.server is not None and each.server.version}
+        servers = {name: each.instance for name, each in world.machines.items() if each.instance is not None and each.instance.version}
         network = world.network
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)
         history = History.simulated(world.event_log.history)

@@ -572,7 +572,7 @@ class World:
             self.event_log.emit("kill", machine.name, cause, {"mode": "process", "kept": ""})
             self._stop(machine)
             return ""
-        sectors = None if machine.server is None else machine.server.lose_power(keep)
+        sectors = None if machine.instance is None else machine.instance.lose_power(keep)
         loss = UnsyncedLoss(*machine.disk.power_loss(self._choose_keep(machine, keep)))
         unit = {}
         if sectors is not None:

@@ -59,7 +59,7 @@ def fork_is_safe() -> bool:
 
     That needs Linux and one thread.  A child would never release SQLite's locks, and would share a running real server with its parent.
     """
-    if any(machine.server is not None for world in open_worlds for machine in world.machines.values()):
+    if any(machine.instance is not None for world in open_worlds for machine in world.machines.values()):
         return False
     return sys.platform == "linux" and len(sys._current_frames()) == 1 and not within_sqlite()
 

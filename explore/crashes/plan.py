@@ -84,7 +84,7 @@ class CrashChooser:
         """Return the crashes at this point that lead to a new post-crash state, and the number skipped as duplicates."""
         if machine.role != "system" and (self._together or not machine.disk_operations):
             return [], 0  # an outsider without files has nothing to lose
-        if machine.server is not None:
+        if machine.instance is not None:
             return [Crash(point, keep, self._together) for keep in self._choose_for_real_files(point, machine)], 0
         disk = self._remains.disk(machine)
         every = [KILL] if KILL in self._wanted else []
@@ -98,13 +98,13 @@ class CrashChooser:
 
         The states of a server's files and of mapped files cannot be listed.  A server gets only the power loss that keeps nothing.
         """
-        assert machine.server is not None
+        assert machine.instance is not None
         keeps = [KILL] if KILL in self._wanted else []
         if POWER_LOSS not in self._wanted:
             return keeps
-        if not machine.server.version and not machine.server.has_stores():
+        if not machine.instance.version and not machine.instance.has_stores():
             return keeps + self._choose_disk_states(point, self._remains.disk(machine))
-        losses = ["none"] if machine.server.version else ["none", "zeros:1", f"subset:{machine.disk_operations}"]
+        losses = ["none"] if machine.instance.version else ["none", "zeros:1", f"subset:{machine.disk_operations}"]
         self.coverage.sampled += 1
         self.coverage.covered += len(losses)
         self.coverage.possible = COUNTLESS

@@ -13,7 +13,7 @@ from ...properties.history import Incident, Operation
 from ...sim.base.frames import is_installed
 from ...sim.base.user_errors import AuthorError
 from ...sim.execution import describe_call
-from ...sim.machine import RealProcesses
+from ...sim.machine import ProcessHostEngine
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer, look_before, rerun
@@ -64,7 +64,7 @@ class _StackObserver(Observer):
         self.sites: defaultdict[int | None, dict[str, tuple[str, ...]]] = defaultdict(dict)
         self.call_stack: list[str] = []
         self._hung = hung
-        self._engines: dict[RealProcesses, str] = {}
+        self._engines: dict[ProcessHostEngine, str] = {}
 
     def event(self, world: World, event: TraceEvent) -> None:
         hung = self._hung

@@ -117,8 +117,8 @@ class _MarkedHooks(ScenarioHooks[MarkedTest]):
         with world.drive:
             world.end_faults()
             _run_briefly(world)
-            if machine.engine is not None and not world.stopped:
-                machine.engine.interrupt_main(run.abandon)
+            if machine.handle is not None and not world.stopped:
+                machine.handle.engine.interrupt_main(run.abandon)
                 world.run(machine)
                 _run_briefly(world)
 

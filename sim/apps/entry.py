@@ -26,7 +26,7 @@ from ..threaded.context import as_real_thread
 from ..threaded.engine import ThreadEngine
 from .command import Command
 from .env_file import read_env_files
-from .process import Process
+from .interpreter_state import InterpreterState
 from .process_app import ProcessApp
 from .sources import find_sources
 
@@ -187,7 +187,7 @@ class Launch(NamedTuple):
         packages: Installed top-level packages that are executed anew, like the user's modules.
         files: The content of each initial file by its path from the root.  A directory has None.
         digest: Identifies the app across restarts, even if each start calls `app` again.
-        project: The real files that the process sees.
+        project: The real files that the app sees.
     """
 
     argv: tuple[str, ...]
@@ -250,7 +250,7 @@ class App:
         """Start the app on `host`.  Return the coroutine of an `async def` entry point."""
         runner: AppRunner | None = getattr(host, "app_runner", None)
         engine = host._machine.engine if isinstance(host, SimHost) else None
-        if isinstance(engine, ThreadEngine) and engine.process is None:
+        if isinstance(engine, ThreadEngine) and engine.app_state is None:
             self._start_simulated(engine, self._launch(host.name))
         elif runner is not None and not runner.started:
             if self.restarts:
@@ -279,8 +279,10 @@ class App:
         files.is_app = True
         if files.project is None:  # an app that applies a schema has one already
             files.project = launch.project
-        engine.process = Process(machine.world, launch.argv, launch.env, [*launch.path, *sys.path], launch.packages, files.project)
-        engine.process.enter()  # the engine calls `leave` when this thread first waits
+        engine.app_state = InterpreterState(
+            machine.world, launch.argv, launch.env, [*launch.path, *sys.path], launch.packages, files.project
+        )
+        engine.app_state.enter()  # the engine calls `leave` when this thread first waits
 
     def _write_files(self, machine: Machine) -> None:
         """Put the initial files on the disk.  This passes no injection point, as they were there before the program started."""

@@ -137,9 +137,9 @@ class ProcessApp(ProcessProgram):
     def _launch(self, machine: Machine, engine: LockstepEngine, zygote: ForkServer, flags: Flag | None) -> Instance:
         command = self.command
         machine.world.supervisor.watch(machine, command.restart)
-        if machine.server is None:
-            machine.server = Instance("app", "", Snapshot(), command.module_path)
-        instance = machine.server
+        if machine.instance is None:
+            machine.instance = Instance("app", "", Snapshot(), command.module_path)
+        instance = machine.instance
         assert isinstance(instance, Instance)
         shadow = instance.shadow = instance.shadow or Shadow(machine, instance.folder.root)
         shadow.restore()

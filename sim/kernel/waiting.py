@@ -30,13 +30,13 @@ class SocketWaiters:
             trio.BusyResourceError: Another task already waits for that direction.
             trio.ClosedResourceError: The socket was closed during the wait.
         """
-        other, engine = self._waiters.get(direction), self._machine.engine
+        other, host = self._waiters.get(direction), self._machine.handle
         if other is not None and other.is_waiting():
             raise trio.BusyResourceError(f"another task is already waiting to {direction} this socket")
-        if engine is None:  # the host was killed earlier in this step
+        if host is None:  # the host was killed earlier in this step
             await trio.sleep_forever()
         self._waiters.pop(direction, None)  # the waiter of a cancelled task
-        waiter = self._waiters[direction] = engine.create_waiter()
+        waiter = self._waiters[direction] = host.engine.create_waiter()
         if not await waiter.wait():
             raise trio.ClosedResourceError("another task closed this socket")
 

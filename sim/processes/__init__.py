@@ -16,7 +16,7 @@
 | `setup.py`, `tracing.py`, `file_states.py`, `read_cache.py` | run a command before the runs, and keep its result |
 | `guest/` | runs inside the Python processes of an app |
 
-The rest of the simulator uses only the names below, `Machine.processes` and `Machine.server`.
+The rest of the simulator uses only the names below, `Machine.processes` and `Machine.instance`.
 """
 
 from .engine import find_work

@@ -9,7 +9,7 @@ from functools import partial
 from math import ceil, inf
 from pathlib import Path
 from types import FrameType
-from typing import TYPE_CHECKING, Any, NoReturn
+from typing import TYPE_CHECKING, Any
 
 from ...properties.verdict import Status, Verdict
 from ..base.decisions import CodeUse
@@ -45,13 +45,7 @@ _FIRST_PID, _PID_RANGE = 100, 30_000
 
 
 class LockstepEngine:
-    """One incarnation of a process host.  Its processes start in its first slice, when the program calls `launch`.
-
-    The program has no Python tasks or threads in the simulator, so the methods of `Engine` that serve those are never called.
-    """
-
-    hands_over = False
-    timeout_type: type[Exception] = TimeoutError
+    """One incarnation of a process host.  Its processes start in its first slice, when the program calls `launch`."""
 
     lockstep: Lockstep
     relay: Relay
@@ -238,11 +232,6 @@ class LockstepEngine:
         if self._group is not None:
             with outside():
                 self.instance.stop()
-
-    def _refuse(self, *_: object, **__: object) -> NoReturn:
-        raise RuntimeError(f"{self._machine.name} has a process host, and no tasks or threads in the simulator")
-
-    interrupt_main = call = call_at_once = create_waiter = create_limiter = create_timeout = checkpoint = halt = is_alone = _refuse
 
     # -- for faults and reports -------------------------------------------------------------------
 

@@ -38,12 +38,12 @@ def find_refusal(fault: Fault, world: World) -> str | None:
             continue
         if not isinstance(fault, faults.PowerLoss):
             return f"{machine.name} has real processes, whose disk and memory are not simulated"
-        if not isinstance(machine.server, Instance):
+        if not isinstance(machine.instance, Instance):
             continue
-        if machine.server.shadow is not None and machine.server.shadow.oversized:
+        if machine.instance.shadow is not None and machine.instance.shadow.oversized:
             return f"{machine.name} has had a file of more than {CAPACITY >> 20} MiB, whose syncs are not modelled"
-        if machine.server.unmodelled_sync:
-            return f"{machine.name} has synced with {machine.server.unmodelled_sync}, which is not modelled, so the loss could be false"
+        if machine.instance.unmodelled_sync:
+            return f"{machine.name} has synced with {machine.instance.unmodelled_sync}, which is not modelled, so the loss could be false"
     return None
 
 

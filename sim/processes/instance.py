@@ -18,7 +18,7 @@ _LOG_LINES = 8
 
 
 class Instance:
-    """A folder, and the processes that run in it.  It is stored in `Machine.server`.
+    """A folder, and the processes that run in it.  It is stored in `Machine.instance`.
 
     A killed host's processes stay parked until the next start or the end of the run.  Nothing can distinguish that from dead ones.
 

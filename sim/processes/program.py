@@ -50,7 +50,7 @@ class ProcessProgram(ABC):
 
     @abstractmethod
     def start(self, machine: Machine, engine: LockstepEngine) -> None:
-        """Set `machine.server` if this is the first incarnation, and call `engine.launch`."""
+        """Set `machine.instance` if this is the first incarnation, and call `engine.launch`."""
 
     def create_engine(self, machine: Machine) -> LockstepEngine:
         """Return the engine for a new incarnation."""

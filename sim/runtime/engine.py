@@ -1,7 +1,7 @@
 """The interface of an engine, which runs one incarnation of a host's program, and what an engine needs from its surroundings.
 
-`trio_driver.TrioEngine` and `threaded.engine.ThreadEngine` implement it.  The host interface and the client loop are written once, as
-coroutines that wait only through an engine.
+`LockstepEngine` implements `Engine`.  `TrioEngine` and `ThreadEngine` implement `InProcessEngine`.  The host interface and the client loop
+are written once, as coroutines that wait only through that protocol.
 """
 
 # ruff: noqa: D102  # the classes that implement these protocols document their members
@@ -29,11 +29,12 @@ if TYPE_CHECKING:
 
 __all__ = [
     "TIMED_OUT",
-    "AppProcess",
+    "AppState",
     "Driver",
     "Engine",
     "EngineHost",
     "EngineWorld",
+    "InProcessEngine",
     "LivelockError",
     "TimeLimiter",
     "Waiter",
@@ -83,23 +84,17 @@ class Watched(Protocol):
 
 
 class Engine(Protocol):
-    """The tasks or threads of one incarnation.
+    """The tasks, threads or processes of one incarnation, as the world sees them.
 
     Attributes:
         halted: Whether the host was stopped during its slice.
         poisoned: Whether that stop is permanent.
         finished: Whether the program has ended, or continues on another engine.
-        hands_over: Whether a woken waiter is certain to get its value.  An asyncio task can still be cancelled.
-        timeout_type: The exception that a timeout raises.
     """
 
     halted: bool
     poisoned: bool
     finished: bool
-    hands_over: bool
-    timeout_type: type[Exception]
-
-    # -- for the world
 
     def slice(self) -> float | None:
         """Run the host until nothing is runnable.  Return a lower bound on `next_deadline`, or None if it is `halted` or `finished`.
@@ -116,9 +111,6 @@ class Engine(Protocol):
 
     def poison(self) -> None:
         """End the current slice, and never run the program again."""
-
-    def interrupt_main(self, handler: Callable[[], None]) -> None:
-        """Call a signal handler in the main thread, in the next slice."""
 
     def error(self) -> BaseException | None:
         """Return the uncaught exception that ended the program, or None."""
@@ -138,7 +130,20 @@ class Engine(Protocol):
     def tear_down(self) -> None:
         """Free the program's frames.  This runs their cleanup code, so the caller must first fence the host and silence warnings."""
 
-    # -- for code that the program calls
+
+class InProcessEngine(Engine, Protocol):
+    """An engine whose tasks or threads run in this interpreter.  The host's own calls reach it through the host's handle.
+
+    Attributes:
+        hands_over: Whether a woken waiter is certain to get its value.  An asyncio task can still be cancelled.
+        timeout_type: The exception that a timeout raises.
+    """
+
+    hands_over: bool
+    timeout_type: type[Exception]
+
+    def interrupt_main(self, handler: Callable[[], None]) -> None:
+        """Call a signal handler in the main thread, in the next slice."""
 
     def call(self, coroutine: Coroutine[Any, Any, _T]) -> Coroutine[Any, Any, _T]:
         """Return the coroutine to a task, which awaits it.  In a plain thread, run it and return its result."""
@@ -165,8 +170,8 @@ class Engine(Protocol):
         """Return True if nothing else is runnable, so that yielding would change nothing."""
 
 
-class AppProcess(Protocol):
-    """The interpreter state of a `killpoint.app`, which an engine swaps in while the host runs.  See `apps/process.py`."""
+class AppState(Protocol):
+    """The interpreter state of an in-process app, which an engine swaps in while the host runs.  See `apps/interpreter_state.py`."""
 
     def enter(self) -> None:
         """Swap the state in."""
@@ -235,6 +240,10 @@ class EngineWorld(Protocol):
     def crash(self, machine: Any, error: str, message: str, where: str, lines: Sequence[str]) -> None: ...
 
 
+class _Handle(Protocol):
+    engine: InProcessEngine
+
+
 class EngineHost(Protocol):
     """The members of `Machine` that engines use.  `Machine` documents them."""
 
@@ -250,6 +259,8 @@ class EngineHost(Protocol):
 
     @property
     def world(self) -> EngineWorld: ...
+    @property
+    def handle(self) -> _Handle | None: ...
     @property
     def alive(self) -> bool: ...
     def is_normal_end(self, error: BaseException | None) -> bool: ...

@@ -176,8 +176,8 @@ async def wait_until_ready(ready: Callable[[], bool], several: Iterable[Watched]
     """Wait in a trio task until `ready()` is true, for at most `seconds`.  It is rechecked after each event on one of `several`."""
     machine = running.machine()
     assert machine is not None
-    assert machine.engine is not None
-    engine, lists = machine.engine, [watched.watches for watched in several]
+    assert machine.handle is not None
+    engine, lists = machine.handle.engine, [watched.watches for watched in several]
     with trio.move_on_after(inf if seconds is None else seconds):
         while not ready():
             waiter = engine.create_waiter()

@@ -41,7 +41,7 @@ from trio.lowlevel import RunVar
 
 from ..base.frames import await_chain, innermost_location
 from ..cpython.objects import keep_forever
-from .engine import AppProcess, EngineHost, LivelockError
+from .engine import AppState, EngineHost, LivelockError
 from .finalizers import abandon
 from .host_threads import frames_awaited_by
 from .stacks import TaskStack, list_program_entries, list_running_frames
@@ -67,7 +67,7 @@ from .wait_cycles import report_cycle
 from .waits import Wait
 from .watchdog import call_and_interrupt
 
-__all__ = ["HostClock", "LivelockError", "ProcessEngine", "TaskTrap", "TrioEngine", "close_coroutine", "driving"]
+__all__ = ["HostClock", "LivelockError", "TaskTrap", "TrioAppEngine", "TrioEngine", "close_coroutine", "driving"]
 
 Batch = list[Task]
 _Hook = Callable[[AsyncGenerator[object, object]], None]
@@ -167,7 +167,7 @@ _FEW = range(100)
 
 
 class TrioEngine:
-    """The `Engine` of a trio program: one trio runner.
+    """The `InProcessEngine` of a trio program: one trio runner.
 
     Args:
         machine: The host.
@@ -515,32 +515,32 @@ class TrioEngine:
         wakeup.begin = None
 
 
-class ProcessEngine(TrioEngine):
-    """The trio engine of an app, whose interpreter state is swapped in whenever its code can run."""
+class TrioAppEngine(TrioEngine):
+    """The trio engine of an in-process app, whose interpreter state is swapped in whenever its code can run."""
 
-    __slots__ = ("_process",)
+    __slots__ = ("_app_state",)
 
     def __init__(
-        self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any], process: AppProcess
+        self, machine: EngineHost, program: Callable[[], Awaitable[None]], variables: Mapping[RunVar[Any], Any], app_state: AppState
     ) -> None:
         super().__init__(machine, program, variables)
-        self._process = process
+        self._app_state = app_state
 
     def slice(self) -> float | None:
         """Run a slice with the app's state in place."""
-        self._process.enter()
+        self._app_state.enter()
         try:
             return super().slice()
         finally:
-            self._process.leave()
+            self._app_state.leave()
 
     def tear_down(self) -> None:
         """Close the tasks with the app's state in place, because their cleanup code may change it."""
-        self._process.enter()
+        self._app_state.enter()
         try:
             super().tear_down()
         finally:
-            self._process.leave()
+            self._app_state.leave()
 
 
 def _outcome_of(error: BaseException) -> outcome.Outcome[object]:

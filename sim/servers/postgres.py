@@ -168,14 +168,14 @@ class Postgres(ServerProgram):
     def run(self, machine: Machine, executable: Path, version: str, template: Snapshot) -> None:
         """Start one incarnation on `machine`."""
         super().run(machine, executable, version, template)
-        assert isinstance(machine.server, Instance)
+        assert isinstance(machine.instance, Instance)
         # With fsync=off a power loss would empty these, which prevents a start.
-        machine.server.stale_files = (
+        machine.instance.stale_files = (
             "postmaster.pid",
             f".s.PGSQL.{self.port}.lock",
         )
         if self.replica_of is not None:
-            machine.server.accounts_changed = True  # its primary may change them at any time
+            machine.instance.accounts_changed = True  # its primary may change them at any time
 
     def create_handshake(self, server: Lockstep, instance: Instance) -> Handshake:
         """Return a filter that lets an unknown user log in.  A role that has ever existed is not unknown."""

@@ -160,9 +160,9 @@ class ServerProgram(ProcessProgram):
         assert isinstance(engine, LockstepEngine)
         command, template = self.adapt(machine, self.build_command(executable), template)
         try:
-            if machine.server is None:
-                machine.server = Instance(type(self).__name__, version, template)
-            instance = machine.server
+            if machine.instance is None:
+                machine.instance = Instance(type(self).__name__, version, template)
+            instance = machine.instance
             assert isinstance(instance, Instance)
             server = find_fork_server((*command, executable.stat().st_mtime_ns), partial(ForkServer, command, {}))
             if server.early_output is not None:
@@ -184,7 +184,7 @@ class ServerProgram(ProcessProgram):
 
     def read_line(self, machine: Machine, level: str, line: str) -> None:  # noqa: ARG002
         """Keep the last lines of the output, and report the server's role if it is replicated."""
-        instance = machine.server
+        instance = machine.instance
         assert isinstance(instance, Instance)
         instance.last_lines.append(line)
         role = self.find_role(line)
@@ -197,7 +197,7 @@ class ServerProgram(ProcessProgram):
         Raises:
             ServerError: It has never started.
         """
-        instance = machine.server
+        instance = machine.instance
         assert isinstance(instance, Instance)
         lines = list(instance.last_lines)
         if not instance.has_started:

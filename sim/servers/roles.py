@@ -48,7 +48,7 @@ def report_role(machine: Machine, instance: Instance, role: str) -> None:
     before, term = instance.role
     is_promoted = before == "replica" and role == "primary"
     if is_promoted:
-        term = 1 + max(other.server.role[1] for other in machine.world.machines.values() if isinstance(other.server, Instance))
+        term = 1 + max(other.instance.role[1] for other in machine.world.machines.values() if isinstance(other.instance, Instance))
     instance.role = role, term
     machine.handle.observe(role=role, term=term)
     if is_promoted or role == "replica":

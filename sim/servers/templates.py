@@ -62,10 +62,10 @@ def run_setup(
         with world.drive:
             world.terminate(server)
         setup.await_end(server, f"the shutdown after {purpose}")
-        assert isinstance(server.server, Instance)
+        assert isinstance(server.instance, Instance)
         if used is not None:
             used.update({(path, kind == "list"): None for kind, path in notes if kind in ("path", "list") and _is_real(path)})
-        return server.server.take_snapshot()
+        return server.instance.take_snapshot()
 
 
 def _is_real(path: str) -> bool:

@@ -16,7 +16,7 @@ from typing import TYPE_CHECKING, Any
 from weakref import WeakSet, WeakValueDictionary
 
 from ..base.frames import is_program, list_frames
-from ..runtime.engine import AppProcess, LivelockError, TimeLimiter
+from ..runtime.engine import AppState, LivelockError, TimeLimiter
 from ..runtime.process_state import state_of
 from ..runtime.stacks import TaskStack, list_program_entries, list_running_frames
 from ..runtime.trio_driver import close_coroutine
@@ -44,7 +44,7 @@ _abandoned: list[object] = []
 
 
 class ThreadEngine:
-    """The `Engine` of a threaded program: the threads of one host's process.
+    """The `InProcessEngine` of a threaded program: the threads of one host's process.
 
     Args:
         machine: The host.
@@ -56,7 +56,7 @@ class ThreadEngine:
         may_be_trio: Whether the program may still turn out to be a wrapper such as `lambda host: serve(host, 1)`.
         trio_main: The main task of such a program.  The machine continues it on the trio engine.
         in_trio_run: Whether the main thread waits in `trio.run` for that task.
-        process: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
+        app_state: The arguments, environment and modules of a `killpoint.app`, which are swapped in while a thread runs.
         held: The locks that are held.  They belong to the incarnation, so a kill frees even those that modules created.
         own_locks: The locks that the incarnation has created.  Other hosts do not use them.
         waiters: The threads that wait for a queue, by that queue.
@@ -69,7 +69,7 @@ class ThreadEngine:
         self.timeout_type: type[Exception] = TimeoutError
         self.may_be_trio = loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
-        self.process: AppProcess | None = None
+        self.app_state: AppState | None = None
         self.runnable: deque[SimThread] = deque()
         self.timers: list[tuple[float, int, SimThread, int]] = []
         self.timer_count = 0
@@ -113,8 +113,8 @@ class ThreadEngine:
     def exit(self, error: BaseException | None) -> None:
         """End the process because of an uncaught exception, unless `error` is None."""
         if error is not None and not self.finished and not self.poisoned:
-            if self.process is not None:
-                self.process.suggest_reload(error)
+            if self.app_state is not None:
+                self.app_state.suggest_reload(error)
             self._error = error
             self.has_failed_thread = self.current is not self.main
             self.finish()
@@ -134,7 +134,7 @@ class ThreadEngine:
     @property
     def may_run_trio(self) -> bool:
         """Whether a trio loop may still get the locks that the program creates now."""
-        return self.may_be_trio or (self.process is not None and self.world.loop == "trio" and len(self.threads) == 1)
+        return self.may_be_trio or (self.app_state is not None and self.world.loop == "trio" and len(self.threads) == 1)
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Run a signal handler in the main thread, interrupting its wait.
@@ -246,8 +246,8 @@ class ThreadEngine:
         if noise.observer is not None:
             noise.observer.on_switch(self)
         self.current = thread
-        if self.process is not None:
-            self.process.enter()
+        if self.app_state is not None:
+            self.app_state.enter()
         try:
             if ((noise.preempts and len(self.threads) > 1) or noise.collects) and not self.poisoned:
                 self._preemptor = self._preemptor or Preemptor(self)
@@ -255,8 +255,8 @@ class ThreadEngine:
             else:
                 carrier.enter()
         finally:
-            if self.process is not None:
-                self.process.leave()
+            if self.app_state is not None:
+                self.app_state.leave()
         self.current = None
         if thread.done:
             self._forget(thread)
@@ -380,7 +380,7 @@ class ThreadEngine:
                 close_coroutine(coroutine)
         for table in (self.runnable, self.timers, self.held, self.waiters):
             table.clear()
-        self._error = self.trio_main = self.process = self.current = None
+        self._error = self.trio_main = self.app_state = self.current = None
 
 
 async def _await(awaitable: Awaitable[object]) -> None:

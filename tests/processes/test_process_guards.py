@@ -141,7 +141,7 @@ class Spinning(Scenario):
 
 session = Session(Spinning)
 session.advance_to(0.1)
-print(session.world.machines["a"].server.folder.root, flush=True)
+print(session.world.machines["a"].instance.folder.root, flush=True)
 session.advance_to(100)
 """
 

@@ -26,7 +26,7 @@ class Spinning(Scenario):
 
 session = Session(Spinning)
 session.advance_to(0.0001)
-print(session.world.machines["db"].server.folder.path, flush=True)
+print(session.world.machines["db"].instance.folder.path, flush=True)
 session.finish()
 """
 

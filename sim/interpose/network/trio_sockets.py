@@ -125,8 +125,8 @@ class TrioSocket(_SocketType):
     async def _yield_to_others(self) -> None:
         """Yield to other runnable tasks, if there are any, without checking for cancellation."""
         core = self._handle.core
-        machine = core.machine
-        if machine.engine is None or core.fenced or not machine.engine.is_alone():
+        host = core.machine.handle
+        if host is None or core.fenced or not host.engine.is_alone():
             await cancel_shielded_checkpoint()
 
     async def accept(self) -> tuple[TrioSocket, Any]:

@@ -172,9 +172,9 @@ def _handle_in_main_thread(machine: Machine, number: int) -> None:
             _call_handler(machine, number)
 
     def interrupt() -> None:
-        if not pending or machine.handle is not handle or machine.engine is None:
+        if not pending or machine.handle is not handle or handle is None:
             return
-        machine.engine.interrupt_main(call_once)
+        handle.engine.interrupt_main(call_once)
         world.run(machine)
         if pending:
             world.schedule_timer(world.now + _RETRY_SECONDS, machine, interrupt)

@@ -49,12 +49,12 @@ class _Turn:
 
     async def wait(self, seconds: float) -> None:
         """Wait until the lock is granted, for at most `seconds`."""
-        engine = self._machine.engine
+        host = self._machine.handle
         with trio.move_on_after(seconds):
-            if self.come or engine is None:
+            if self.come or host is None:
                 await checkpoint()
                 return
-            self._waiter = engine.create_waiter()
+            self._waiter = host.engine.create_waiter()
             await self._waiter.wait()
 
 

@@ -25,7 +25,7 @@ from ..threaded.context import here
 from .imports import HostModules, Swap
 from .probe import active_probe
 
-__all__ = ["Process"]
+__all__ = ["InterpreterState"]
 
 if TYPE_CHECKING:
     from ..machine import MachineWorld
@@ -62,7 +62,7 @@ def _exchange(swaps: list[Swap]) -> None:
         namespace[name] = value
 
 
-class Process:
+class InterpreterState:
     """The state of one incarnation.  Calls of `enter` and `leave` alternate.
 
     Args:
@@ -71,7 +71,7 @@ class Process:
         env: The initial `os.environ`.
         path: The initial `sys.path`.
         packages: Installed top-level packages that are executed anew, like the user's modules and those in `world.reloaded`.
-        project: The real files that the process sees.
+        project: The real files that the app sees.
     """
 
     def __init__(
