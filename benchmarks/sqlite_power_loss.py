@@ -145,12 +145,21 @@ def holds(said: str, count: Count) -> bool:
     return count.lost + count.corrupt > 0
 
 
+def format_range(values: list[int]) -> str:
+    """Return `3 to 7`, or one number if all values are equal."""
+    low, high = min(values), max(values)
+    return str(low) if low == high else f"{low} to {high}"
+
+
 def page(options: argparse.Namespace, counts: dict[tuple[str, str], Count]) -> str:
     """Return the Markdown page with the results."""
-    rows = [
-        f"| `{mode[0]}` | `{mode[1]}` | {DOCUMENTED[mode]} | {count.lost} | {count.corrupt} | {count.transactions} |"
-        for mode, count in counts.items()
-    ]
+    rows = []
+    for guarantee in (SAFE, WHOLE, RARELY, UNSAFE):
+        modes = [mode for mode in counts if DOCUMENTED[mode] == guarantee]
+        names = ", ".join(f"`{journal}/{synchronous}`" for journal, synchronous in modes)
+        lost = format_range([counts[mode].lost for mode in modes])
+        corrupt = format_range([counts[mode].corrupt for mode in modes])
+        rows.append(f"| {guarantee} | {names} | {lost} | {corrupt} |")
     return "\n".join(
         [
             "# SQLite under power loss",
@@ -162,10 +171,10 @@ def page(options: argparse.Namespace, counts: dict[tuple[str, str], Count]) -> s
             f"    python benchmarks/sqlite_power_loss.py --losses {options.losses} --transactions {options.transactions}",
             "",
             f"Of the {options.losses} power losses per mode, *lost* counts those that removed an acknowledged transaction.",
-            "*Corrupt* counts those after which SQLite's integrity check failed.",
+            "*Corrupt* counts those after which SQLite's integrity check failed. The command prints each mode separately.",
             "",
-            "| journal | synchronous | documented | lost | corrupt | transactions lost |",
-            "| --- | --- | --- | --- | --- | --- |",
+            "| documented | `journal_mode/synchronous` | lost | corrupt |",
+            "| --- | --- | --- | --- |",
             *rows,
             "",
             "`DELETE` with `FULL` commits by removing a file, and does not sync the directory: the journal may come back, and undo the",

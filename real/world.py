@@ -38,7 +38,7 @@ BOOT_TIMEOUT = 30.0
 FLUSH_INTERVAL = 0.01
 """The seconds between attempts to flush queued messages to the processes."""
 
-_NOT_FOR_REAL = FaultOutcome("nothing", detail="cannot be done to real processes")
+_NOT_FOR_REAL = FaultOutcome("nothing", detail="cannot be injected in a real run")
 _CLIENT_SOCKETS = "cuts the messages of clients, but not sockets that they open themselves"
 
 

@@ -36,7 +36,7 @@ def find_refusal(fault: Fault, world: World) -> str | None:
     for machine in hosts:
         if machine.name not in names:
             continue
-        if not isinstance(fault, faults.PowerLoss):
+        if not isinstance(fault, faults.PowerLoss):  # the text is part of the digest
             return f"{machine.name} has real processes, whose disk and memory are not simulated"
         if not isinstance(machine.instance, Instance):
             continue

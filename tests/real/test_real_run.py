@@ -257,7 +257,7 @@ def test_files_are_damaged_alike_both_ways_and_only_the_one_that_is_named(tmp_pa
 def test_a_simulator_only_fault_reports_no_effect(tmp_path):
     schedule = Schedule(KEPT, 1, (Inject(0.1, DiskFull(target="n1", duration=0.1)),))
     (strike,) = run_for_real(schedule, find_scenario(KEPT), tmp_path, reference=KEPT).strikes
-    assert (strike.effect, strike.detail) == ("nothing", "cannot be done to real processes")
+    assert (strike.effect, strike.detail) == ("nothing", "cannot be injected in a real run")
 
 
 def test_a_stopped_run_is_checked_on_its_partial_history(tmp_path):
