@@ -10,10 +10,9 @@ Example:
 
 from __future__ import annotations
 
-from .sim.servers import ServerError, ServerProgram
+from .sim.servers import ServerError, ServerProgram, Setting
 from .sim.servers.pgbouncer import PgBouncer
 from .sim.servers.postgres import Postgres, Schema
-from .sim.servers.program import Setting
 from .sim.servers.redis import Redis, Sentinel
 
 __all__ = ["ServerError", "pgbouncer", "postgres", "redis", "sentinel"]

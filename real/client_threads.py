@@ -13,14 +13,13 @@ from math import inf
 
 import trio
 
-from ..properties.history import INFO, OK, Outcome, Value
-from ..sim.execution.operations import _EXPECTED, _classify, execute_operation
+from ..properties.history import INFO, Value
+from ..sim.execution.operations import Ended, call_operation, execute_operation
 from ..sim.scenario import OperationSpec, Scenario
 from .bridge import wait_until_done
 
 __all__ = ["ClientThreads", "needs_threads"]
 
-_Ended = tuple[Outcome, Value, str | None]
 
 _CLOSE_TIMEOUT = 2.0
 """The seconds that a client's asyncio tasks get to end after the run."""
@@ -38,16 +37,16 @@ class ClientThreads:
         self._loop: asyncio.AbstractEventLoop | None = None
         self._thread: threading.Thread | None = None
 
-    async def execute(self, scenario: Scenario, spec: OperationSpec, client: object, arguments: Mapping[str, Value]) -> _Ended:
+    async def execute(self, scenario: Scenario, spec: OperationSpec, client: object, arguments: Mapping[str, Value]) -> Ended:
         """Run an operation, and return its outcome, result and error text.  A plain operation runs on after its timeout."""
-        future: Future[_Ended]
+        future: Future[Ended]
         if inspect.iscoroutinefunction(spec.function):
             running = execute_operation(scenario, spec, client, arguments, asyncio.timeout, TimeoutError)
             future = asyncio.run_coroutine_threadsafe(running, self._start_loop())
             timeout = inf  # the loop applies the timeout
         else:
             future, timeout = Future(), spec.timeout
-            call = partial(spec.function, scenario, client, **arguments)
+            call = partial(call_operation, scenario, spec, client, arguments)
             threading.Thread(target=_call_plain_function, args=(call, future), name=f"killpoint operation {spec.name}", daemon=True).start()
         with trio.move_on_after(timeout):
             await wait_until_done(future)
@@ -75,10 +74,8 @@ def _run_loop(loop: asyncio.AbstractEventLoop) -> None:
         loop.run_forever()
 
 
-def _call_plain_function(call: Callable[[], Value], future: Future[_Ended]) -> None:
+def _call_plain_function(call: Callable[[], Ended], future: Future[Ended]) -> None:
     try:
-        future.set_result((OK, call(), None))
-    except _EXPECTED as error:
-        future.set_result(_classify(error))
+        future.set_result(call())
     except BaseException as error:  # noqa: BLE001  # reported as a crash of the client
         future.set_exception(error)

@@ -16,19 +16,31 @@ The package has these parts, lowest first.  A part imports only from earlier one
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
 
-Other packages import only the following modules.  A name with a slash includes the modules inside the package.  From any other package
-they import only what its `__init__.py` exports.
+Other packages import only the following modules, and from each only the names that it exports.  The name of a package means its
+`__init__.py` alone.
 
-- To declare a system: `host`, `scenario`, `fault`, `faults/`, `budget`, `apps.entry`, `servers/`, `sqlite`, `sqlite.connecting`.
-- To describe a run: `schedule`, `noise`, `record`, `recording.trace`, `codec`.
+- To declare a system: `host`, `scenario`, `fault`, `faults`, `faults.disk`, `budget`, `apps.entry`, `sqlite.connecting`, `servers`,
+  `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
+- To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
 - To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
-- To look inside it: `disk/`, `recording`, `state`, `runtime`, `runtime.debugging`, `runtime.stacks`, `runtime.host_threads`, `threaded`,
-  `threaded.blocking`, `interpose/`, `injecting.message_kinds`.
-- Helpers: `base/`, `cpython/`.
-- Only for real/, which does not simulate: `apps.imports`, `devices.memory`, `execution/`, `fs.filesystem`, `fs.paths`, `injecting/`,
-  `recording.payload`, `sqlite.library`, `threaded.waiter`, `threaded.wrappers`.
+- To report errors: `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
+- To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
+- To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `threaded`, `base.thread_observer`,
+  `interpose.current`, `interpose.inspection`.
+- To read its bytecode and frames: `cpython.bytecode`, `cpython.line_accesses`, `cpython.opcodes`, `cpython.operands`,
+  `cpython.switch_points`, `cpython.tracing`.
 
-They change a world, its machines and their engines only by calling methods.
+A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
+
+- For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.operations`, `execution.read_back`,
+  `execution.shared_clients`, `execution.written_keys`.
+- For faults: `devices.memory`, `disk.errors`, `execution.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
+- For hosts: `base.exit_status`, `execution.reloading`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
+  `threaded.wrappers`.
+- For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
+  `interpose.filesystem.project_files`, `sqlite.library`.
+
+Other packages change a world, its machines and their engines only by calling methods.
 
 In `tests/project/`, `test_layers.py` checks the order, and `test_sim_interface.py` the interface.
 """

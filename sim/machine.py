@@ -52,7 +52,7 @@ if TYPE_CHECKING:
     from .runtime.host_errors import Crash
     from .runtime.supervisor import Supervisor
 
-__all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "SimDisk", "SimHost", "UnknownHost"]
+__all__ = ["SEGMENT", "Delivery", "Machine", "MachineWorld", "ProcessHostEngine", "SimDisk", "SimHost", "UnknownHost"]
 
 GROWING = ("write", "append", "truncate")  # operations that may need more room
 

@@ -14,18 +14,15 @@ import sys
 from collections.abc import Callable
 from contextlib import suppress
 from multiprocessing.connection import Connection, Pipe
-from types import FrameType
 from typing import NoReturn
 
-from ...sim import sqlite
 from ...sim.base.user_errors import describe_user_error
+from ...sim.interpose.inspection import within_sqlite
 from ...sim.threaded import ThreadEngine
 from ...sim.world import open_worlds
 from ..support.workers import ForkError, Worker, WorkerDiedError, wait_for_any
 
 __all__ = ["ForkPool", "fork_is_safe", "within_sqlite"]
-
-_SQLITE = os.path.dirname(sqlite.__file__)  # noqa: PTH120  # compared as text at every boundary
 
 PATIENCE = 30
 """The time limit of a child, in seconds of real time.  An alarm enforces it, because the watchdog thread cannot be forked."""
@@ -62,16 +59,6 @@ def fork_is_safe() -> bool:
     if any(machine.instance is not None for world in open_worlds for machine in world.machines.values()):
         return False
     return sys.platform == "linux" and len(sys._current_frames()) == 1 and not within_sqlite()
-
-
-def within_sqlite() -> bool:
-    """Return True if the current stack includes a call into the simulator's SQLite support."""
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None:
-        if frame.f_code.co_filename.startswith(_SQLITE):
-            return True
-        frame = frame.f_back
-    return False
 
 
 class ForkPool:

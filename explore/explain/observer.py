@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, NamedTuple, cast
 from ...report.failures.crash_report import DiskCall, SourceLine
 from ...sim.disk import DiskImage, Inode, JournalEntry, Node, Pending, put
 from ...sim.faults import DiskLoss, DiskSwap
-from ...sim.interpose.filesystem.host_files import HostFiles
+from ...sim.interpose.inspection import opens_file
 from ...sim.machine import SimDisk
 from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer
@@ -167,7 +167,7 @@ class CrashObserver(Observer):
         arguments, disk = frame.f_locals, machine.disk
         name, path, offset, node = arguments["operation"], arguments["path"], arguments["offset"], arguments.get("file")
         call = _CALLS.get(name, name)
-        if any(frame.f_code is HostFiles.open_path.__code__ for frame in frames):
+        if any(map(opens_file, frames)):
             call = "open(O_CREAT)" if name == "create" else "open(O_TRUNC)"
         if node is not None and not (disk.exists(path) and disk.file(path) is node):  # renamed since it was opened
             path = next((each for each, inode in disk.named().items() if inode is node), path)

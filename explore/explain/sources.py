@@ -17,7 +17,7 @@ from ...report.failures.crash_report import SourceLine
 from ...sim.base.frames import is_program
 from ...sim.runtime import TrioEngine
 from ...sim.runtime.stacks import running_stack
-from ...sim.threaded import blocking as threads
+from ...sim.threaded import find_host_thread
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
@@ -63,7 +63,7 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
 
 def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
     """Return the frames of the task that waits for this thread.  Some threads, such as `trio.Path`'s, run no line of the program."""
-    if threads.current() is None or not isinstance(machine.engine, TrioEngine):
+    if find_host_thread() is None or not isinstance(machine.engine, TrioEngine):
         return []
     # Until the thread first blocks, its task is still on the stack of the thread that drives the world.
     driving = (frame for frame, _ in traceback.walk_stack(sys._current_frames()[driver]))

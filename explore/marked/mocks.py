@@ -19,8 +19,8 @@ import trio
 
 from ...sim.base.frames import await_chain
 from ...sim.interpose import current as running
-from ...sim.interpose.threaded.asyncio_delays import is_main_task
 from ...sim.runtime import locate_caller
+from ...sim.threaded import is_main_task
 
 __all__ = ["suspending_mocks"]
 

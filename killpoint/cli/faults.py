@@ -11,7 +11,6 @@ import msgspec
 from ..sim import faults
 from ..sim.fault import Fault
 from ..sim.faults.disk import Scar
-from ..sim.faults.installed import INSTALLED
 from .arguments import VALID, UsageError
 from .console import print_json, show
 from .plugins import load_and_warn
@@ -24,7 +23,7 @@ def run(options: Namespace) -> int:
     """List all fault kinds, or describe one."""
     kinds = {name: kind for name, kind in sorted(Fault.registry.items()) if kind.__module__.startswith(faults.__package__ or "")}
     del kinds[Scar.kind()]  # a base class
-    kinds |= load_and_warn(INSTALLED)
+    kinds |= load_and_warn(faults.INSTALLED)
     if options.kind is not None:
         if options.kind not in kinds:
             near = difflib.get_close_matches(options.kind, kinds, n=1)

@@ -14,12 +14,11 @@ from ..runtime.engine import TIMED_OUT, TimeLimiter
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
 from ..threaded.waiter import calling_thread
 
-__all__ = ["Ended", "execute_in_thread", "execute_operation"]
+__all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation"]
 
 Ended = tuple[Outcome, Value, str | None]
 """The outcome of an operation, its result, and the reason if it is not `ok`."""
 
-_EXPECTED = (Failed, Unknown, TimeoutError)
 _ABANDONED: Ended = (INFO, None, "a handler was cancelled")
 
 
@@ -66,9 +65,7 @@ async def execute_in_thread(
 
     def call() -> None:
         try:
-            waiter.give((OK, spec.function(scenario, client, **arguments), None))
-        except _EXPECTED as error:
-            waiter.give(_classify(error))
+            waiter.give(call_operation(scenario, spec, client, arguments))
         except Exception:
             if not is_abandoned():
                 raise
@@ -79,6 +76,14 @@ async def execute_in_thread(
     if ended is TIMED_OUT:
         return INFO, None, "timed out"
     return _ABANDONED if is_abandoned() else ended
+
+
+def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, arguments: Mapping[str, Value]) -> Ended:
+    """Run a plain operation in this thread, without a timeout.  An unexpected exception propagates."""
+    try:
+        return OK, spec.function(scenario, client, **arguments), None
+    except (Failed, Unknown, TimeoutError) as error:
+        return _classify(error)
 
 
 def _classify(error: Exception) -> Ended:

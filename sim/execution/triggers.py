@@ -18,11 +18,11 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
-from ..injecting.message_kinds import classify_message
 from ..injecting.targeting import ANY
 from ..noise import keyed_integer
 from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger
 from .following_calls import FollowingCalls
+from .message_kinds import classify_message
 
 if TYPE_CHECKING:
     from ..machine import Machine

@@ -39,7 +39,8 @@ from .disk import (
     slow_disks,
     truncated_files,
 )
-from .installed import INSTALLED, installed_mix
+from .installed import INSTALLED as INSTALLED
+from .installed import installed_mix
 from .keys import CompromiseKey, key_compromise
 from .membership import AddHost, RemoveHost, RollingRestart, additions, reconfigurations, removals, rolling_restarts
 from .packet import (

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["BitRot", "DiskFull", "FsyncError", "LostFsync", "MisdirectedWrite", "ReadError", "SlowDisk", "TruncatedFile", "WriteError"]
+__all__ += ["Scar"]
 __all__ += ["bit_rot", "disk_errors", "fsync_errors", "full_disks", "lost_fsyncs", "misdirected_writes", "slow_disks", "truncated_files"]
 
 

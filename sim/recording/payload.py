@@ -15,7 +15,7 @@ import msgspec
 
 from ...properties.history import Value
 
-__all__ = ["copy_values", "encode", "encode_observed", "encode_recorded"]
+__all__ = ["PLAIN", "REPLY", "REQUEST", "copy_values", "encode", "encode_observed", "encode_recorded"]
 
 _FIT = "None, numbers, strings, bytes, tuples, enums, frozen dataclasses or frozen msgspec structs"
 _SCALARS = frozenset({str, int, float, bool, bytes, type(None)})

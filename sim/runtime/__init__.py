@@ -7,8 +7,8 @@ require_platform()
 # ruff: noqa: E402  # these modules import only on a supported platform
 from .deadlines import locate_caller
 from .host_errors import NO_REFUSAL, locate
-from .trio_delays import DelayedDeadlines
+from .host_threads import HostThread
 from .trio_driver import TrioEngine
 from .waits import Wait
 
-__all__ = ["NO_REFUSAL", "DelayedDeadlines", "TrioEngine", "Wait", "locate", "locate_caller"]
+__all__ = ["NO_REFUSAL", "HostThread", "TrioEngine", "Wait", "locate", "locate_caller"]

@@ -5,7 +5,7 @@ of its files, which `templates.py` builds.  `schemas.py` and the modules named a
 """
 
 from ..processes.errors import ServerError
-from .program import ServerProgram, find_servers
+from .program import ServerProgram, Setting, find_servers
 from .roles import FAILOVER
 
-__all__ = ["FAILOVER", "ServerError", "ServerProgram", "find_servers"]
+__all__ = ["FAILOVER", "ServerError", "ServerProgram", "Setting", "find_servers"]

@@ -12,6 +12,7 @@ from ..base.platform import require_platform
 require_platform()
 
 # ruff: noqa: E402  # these modules import only on a supported platform
+from .blocking import current as find_host_thread
 from .carriers import RealCarrier
 from .code_files import classify
 from .context import as_real_thread, here
@@ -19,8 +20,9 @@ from .engine import ThreadEngine
 from .future_owners import list_queued
 from .garbage import Collector
 from .preemption import HAS_GIL, list_held_locks
+from .task_waits import is_main_task
 from .thread import SimThread
 from .waiter import calling_thread, run_to_end
 
 __all__ = ["HAS_GIL", "Collector", "RealCarrier", "SimThread", "ThreadEngine", "as_real_thread", "calling_thread", "classify", "here"]
-__all__ += ["list_held_locks", "list_queued", "run_to_end"]
+__all__ += ["find_host_thread", "is_main_task", "list_held_locks", "list_queued", "run_to_end"]

@@ -18,7 +18,7 @@ from .future_owners import FutureOwners, Owners, find_running_loop, is_in_callba
 if TYPE_CHECKING:
     from .thread import SimThread
 
-__all__ = ["PATCHES", "describe_tasks"]
+__all__ = ["PATCHES", "describe_tasks", "is_main_task"]
 
 _acquire = asyncio.Lock.acquire
 _ASYNCIO_FUTURE = FUTURE._replace(kind="asyncio.Future")
@@ -143,3 +143,8 @@ def _list_timed(waits: Mapping[Any, Wait]) -> list[Any]:
                 found[child] = None
                 reached.append(child)
     return reached + woken
+
+
+def is_main_task(task: Any) -> bool:
+    """Return True for a task that `run_until_complete` waits for."""
+    return any(getattr(callback, "__name__", "") == "_run_until_complete_cb" for callback, _context in task._callbacks or ())

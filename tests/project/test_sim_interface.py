@@ -2,45 +2,103 @@
 
 import ast
 import re
+from collections import defaultdict
+from functools import cache
 
 import pytest
 from project_files import ROOT, imports, is_in, modules, syntax_tree
 
 
-def read_interface(*, for_real: bool) -> list[str]:
-    """Return the modules that the docstring lists.  A package whose own modules are included ends in a slash."""
+def read_interface() -> list[set[str]]:
+    """Return the docstring's two lists of modules: for all packages, and for `real/` only."""
     docstring = ast.get_docstring(syntax_tree(ROOT / "sim" / "__init__.py"))
-    items = re.findall(r"(?m)^- (.*(?:\n  .*)*)", docstring)
-    return [name for item in items if for_real or not item.startswith("Only for real/") for name in re.findall(r"`(.*?)`", item)]
+    lists = [paragraph for paragraph in docstring.split("\n\n") if paragraph.startswith("- ")]
+    return [{f"sim.{name}" for name in re.findall(r"`(.*?)`", paragraph)} for paragraph in lists]
 
 
-def covers(name: str, target: str) -> bool:
-    return is_in(target, f"sim.{name[:-1]}") if name.endswith("/") else target == f"sim.{name}"
+@cache
+def read_exports(module: str) -> set[str]:
+    """Return the names that a module has in `__all__`, or imports as `name as name`."""
+    path = ROOT / module.replace(".", "/")
+    if not path.with_suffix(".py").exists():
+        path /= "__init__"
+    names = set()
+    for node in syntax_tree(path.with_suffix(".py")).body:
+        match node:
+            case ast.Assign(targets=[ast.Name("__all__")]) | ast.AugAssign(target=ast.Name("__all__")):
+                names.update(ast.literal_eval(node.value))
+            case ast.ImportFrom():
+                names.update(alias.name for alias in node.names if alias.asname == alias.name)
+    return names
 
 
-def find_internal_imports(path: str, tree: ast.Module) -> list[str]:
-    """Return the modules of `sim/` that a file imports although they are not listed for it."""
-    listed = read_interface(for_real=path.startswith("real/"))
-    return [target for target in imports(path, tree) if is_in(target, "sim") and not any(covers(name, target) for name in listed)]
+def find_used_names(path: str, tree: ast.Module) -> dict[str, set[str]]:
+    """Return the modules of `sim/` that a file imports, each with the names that the file takes from it."""
+    used = defaultdict(set)
+    for node in ast.walk(tree):
+        if not isinstance(node, ast.ImportFrom):
+            continue
+        for alias, module in zip(node.names, imports(path, ast.Module([node], [])), strict=True):
+            if not is_in(module, "sim"):
+                continue
+            if node.module and module.endswith(node.module):
+                used[module].add(alias.name)
+            else:
+                used[module].update(find_attributes(tree, alias.asname or alias.name))
+    return used
 
 
-def test_other_packages_import_only_the_listed_modules():
-    for path, tree in modules("explore", "killpoint", "model", "real", "report").items():
-        if not path.startswith("killpoint/_retired"):  # these keep the internal names of a release working
-            assert find_internal_imports(path, tree) == [], path
+def find_attributes(tree: ast.Module, variable: str) -> set[str]:
+    """Return the attributes of a variable that a file uses, except special ones such as `__file__`."""
+    found = {node.attr for node in ast.walk(tree) if isinstance(node, ast.Attribute) and getattr(node.value, "id", "") == variable}
+    return {name for name in found if not name.startswith("__")}
 
 
-def test_an_internal_import_is_found():
-    lines = ["from ..sim.threaded import SimThread", "from ..sim.base.frames import is_program", "from ..sim.threaded import engine"]
-    tree = ast.parse("\n".join([*lines, "def f():\n    from ..sim.fs.paths import fail"]))
-    assert find_internal_imports("explore/generate.py", tree) == ["sim.threaded.engine", "sim.fs.paths"]
-    assert find_internal_imports("real/run.py", tree) == ["sim.threaded.engine"]
+def find_internals(path: str, used: dict[str, set[str]]) -> list[str]:
+    """Return the modules and names in `used` that the file at `path` must not use."""
+    listed, for_real = read_interface()
+    if path.startswith("real/"):
+        listed |= for_real
+    found = used.keys() - listed
+    for module in used.keys() & listed:
+        found.update(f"{module}:{name}" for name in used[module] - read_exports(module))
+    return sorted(found)
 
 
-def test_every_listed_module_exists():
-    for name in read_interface(for_real=True):
-        path = ROOT / "sim" / name.replace(".", "/")
-        assert path.is_dir() or path.with_suffix(".py").is_file(), name
+@pytest.fixture(scope="module")
+def used_by_file():
+    files = modules("explore", "killpoint", "model", "real", "report")
+    # The retired modules keep the internal names of a release working.
+    return {path: find_used_names(path, tree) for path, tree in files.items() if not path.startswith("killpoint/_retired")}
+
+
+def test_other_packages_use_only_the_exports_of_the_listed_modules(used_by_file):
+    assert [(path, name) for path, used in used_by_file.items() for name in find_internals(path, used)] == []
+
+
+def test_every_listed_module_is_needed(used_by_file):
+    for_all, for_real = read_interface()
+    by_real = {module for path, used in used_by_file.items() if path.startswith("real/") for module in used}
+    by_others = {module for path, used in used_by_file.items() if not path.startswith("real/") for module in used}
+    assert for_all == by_others
+    assert for_real == by_real - by_others
+
+
+@pytest.mark.parametrize(
+    ("folder", "source", "internals"),
+    [
+        ("explore", "from ..sim.threaded import SimThread", []),
+        ("explore", "from ..sim.threaded import engine", ["sim.threaded.engine"]),
+        ("explore", "from ..sim.base.frames import _OURS, is_program", ["sim.base.frames:_OURS"]),
+        ("explore", "from ..sim.base import frames as f\nf.is_program(f.Path)", ["sim.base.frames:Path"]),
+        ("explore", "def f():\n    from ..sim.fs.paths import fail", ["sim.fs.paths"]),
+        ("real", "from ..sim.fs.paths import fail", []),
+        ("real", "from ..sim.threaded import engine", ["sim.threaded.engine"]),
+    ],
+)
+def test_a_use_of_internals_is_found(folder, source, internals):
+    path = f"{folder}/example.py"
+    assert find_internals(path, find_used_names(path, ast.parse(source))) == internals
 
 
 PARTS_OF_A_RUN = {"world", "machine", "machines", "engine", "event_log", "noise", "targeting", "network", "delays", "files_of"}

@@ -3,22 +3,17 @@
 from __future__ import annotations
 
 import asyncio
-from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from types import CoroutineType, FrameType
 
 import trio
 
 from ....sim.cpython.operands import read_slot
-from ....sim.interpose.threaded import asyncio_api
-from ....sim.runtime import host_threads
-from ....sim.threaded import SimThread, here
+from ....sim.threaded import SimThread, find_host_thread, here
 from ...objects.identities import Identities
 from .files import is_observed
 from .timeline import Actor, Timeline
 
 __all__ = ["Actors"]
-
-_CONSTRUCTORS = {id(vars(kind)["__init__"].__code__) for kind in (SimThread, asyncio_api.Task, trio.lowlevel.Task)}
 
 
 class Actors:
@@ -30,20 +25,15 @@ class Actors:
         self._known: dict[int, Actor] = {}
         self._created: dict[int, tuple[Actor | None, int]] = {}
 
-    @staticmethod
-    def is_constructor(frame: FrameType) -> bool:
-        """Return True if a frame initializes a new thread or task."""
-        return id(frame.f_code) in _CONSTRUCTORS
-
     def record_creation(self, frame: FrameType) -> None:
-        """Record the actor that calls such a frame, and when."""
+        """Record the actor that creates a thread or task in this frame, and when."""
         self._created[self._identities.number(read_slot(frame, 0))] = self.find_running(), len(self._timeline.steps)
 
     def find_running(self) -> Actor | None:
         """Return the calling task, or else the calling thread.  Return None in trio's scheduler."""
         thread = here.thread
         if thread is None:
-            worker = host_threads.current()
+            worker = find_host_thread()
             if worker is not None:
                 return self.find(worker)
             return self.find(trio.lowlevel.current_task()) if trio.lowlevel.in_trio_task() else None

@@ -15,6 +15,7 @@ from ....sim.base.frames import is_simulator
 from ....sim.base.thread_observer import ThreadObserver
 from ....sim.cpython.bytecode import Instruction, describe_code
 from ....sim.cpython.switch_points import find_point_after
+from ....sim.interpose.inspection import creates_thread_or_task, handles_job
 from ....sim.recording.trace import TraceEvent
 from ....sim.rerun import Observer
 from ....sim.runtime.debugging import call_as_debugger
@@ -194,10 +195,10 @@ class RaceRecorder(Observer, ThreadObserver):
     def enter(self, frame: FrameType) -> None:
         """Count the start of a function as a point where the GIL can pass.  The simulator's functions stand for functions in C."""
         caller = frame.f_back
-        if Actors.is_constructor(frame) and (timeline := self._find_timeline()):
+        if creates_thread_or_task(frame) and (timeline := self._find_timeline()):
             self._actors[timeline].record_creation(frame)
         if is_simulator(frame.f_code.co_filename):
-            if self._jobs.concerns(frame) and (actor := self._find_actor()):
+            if handles_job(frame) and (actor := self._find_actor()):
                 self._jobs.enter(frame, actor)
         elif caller is not None and is_observed(caller.f_code.co_filename) and (actor := self._find_actor()):
             actor.switches += 1

@@ -8,7 +8,7 @@ module tests types with `type` and `issubclass`, and never with `isinstance`, wh
 from __future__ import annotations
 
 import gc
-from _thread import LockType, RLock, _local
+from _thread import _local
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable
@@ -30,14 +30,13 @@ from ....sim.base.frames import is_simulator
 from ....sim.cpython.bytecode import Instruction
 from ....sim.cpython.opcodes import FIRST_OF_CALL, TRUTH_TESTS
 from ....sim.cpython.operands import EMPTY, read_slot
-from ....sim.interpose.process.mutexes import HostLock
+from ....sim.interpose.inspection import is_lock
 from ...objects.identities import Identities
 from .timeline import LOCK, WHOLE, Variable
 
 __all__ = ["ObjectKey", "Use", "VariableFinder", "get_type_name"]
 
 _CONTAINERS = (dict, list, set, deque, bytearray)
-_LOCKS = (LockType, RLock, HostLock)
 _PLAIN_KEYS = (str, int, bytes, float, bool, type(None))
 _IMMUTABLE = (*_PLAIN_KEYS, tuple, frozenset)
 _VIEWS: tuple[Iterable[object], ...] = ({}, {}.values(), {}.items(), [], set(), deque(), OrderedDict())
@@ -147,7 +146,7 @@ class VariableFinder:
 
     def _find_entered(self, frame: FrameType, instruction: Instruction) -> list[Use]:
         manager = read_slot(frame, instruction.top - 1)
-        return [self._use(manager, LOCK, writes=True)] if issubclass(type(manager), _LOCKS) else []
+        return [self._use(manager, LOCK, writes=True)] if is_lock(manager) else []
 
     def _find_tested(self, frame: FrameType, instruction: Instruction) -> list[Use]:
         return self._read_whole(read_slot(frame, instruction.top - 1))
@@ -173,7 +172,7 @@ class VariableFinder:
             return self._read_whole(arguments[0]) if arguments else []
         if _is_one_of(type(function), (BuiltinFunctionType, MethodType)):
             arguments.insert(0, function.__self__)
-        if arguments and issubclass(type(arguments[0]), _LOCKS) and _is_lock_method(function):
+        if arguments and is_lock(arguments[0]) and _is_lock_method(function):
             return [self._use(arguments[0], LOCK, writes=True)]
         if not _is_one_of(type(function), (BuiltinFunctionType, MethodDescriptorType)):
             return []

@@ -33,6 +33,7 @@ __all__ = [
     "FIRST_DESCRIPTOR",
     "PATCHES",
     "PRESENT",
+    "TEMPORARY",
     "HostFile",
     "HostFiles",
     "as_bytes",

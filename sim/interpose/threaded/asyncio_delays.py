@@ -11,9 +11,10 @@ from typing import Any
 
 from ...runtime.deadlines import MAX_PENDING, Deadline, Kind, describe_deadline
 from ...runtime.delays import DelaySource
+from ...threaded.task_waits import is_main_task
 from ...threaded.thread import SimThread
 
-__all__ = ["adjust_next_poll", "describe_timer", "is_main_task", "list_loop_deadlines", "list_main_sleep", "wait_out"]
+__all__ = ["adjust_next_poll", "describe_timer", "list_loop_deadlines", "list_main_sleep", "wait_out"]
 
 _MILLISECOND, _ROUNDING_ERROR = 0.001, 1e-10
 _CANCELLING = ("_release_waiter", "cancel")
@@ -43,11 +44,6 @@ def _in_main_task(thread: SimThread) -> bool:
     if task is None or thread is not thread.engine.main:
         return False
     return is_main_task(task)
-
-
-def is_main_task(task: Any) -> bool:
-    """Return True for a task that `run_until_complete` waits for."""
-    return any(getattr(callback, "__name__", "") == "_run_until_complete_cb" for callback, _context in task._callbacks or ())
 
 
 def list_loop_deadlines(loop: Any) -> list[Deadline]:

@@ -1,0 +1,68 @@
+"""Recognize the frames and objects of the replacements, for tools that trace a host or read its stack."""
+
+from __future__ import annotations
+
+import sys
+from _thread import LockType, RLock
+from builtins import id  # noqa: A004  # the replacement for hosts is slower
+from pathlib import Path
+from types import FrameType
+
+import trio
+
+from ..cpython.operands import read_slot
+from ..runtime.trio_delays import DelayedDeadlines
+from ..threaded.thread import SimThread
+from .filesystem.host_files import HostFiles
+from .process.mutexes import HostLock
+from .threaded import asyncio_api, jobs
+
+__all__ = ["creates_thread_or_task", "handles_job", "is_lock", "opens_file", "read_job", "submits_job", "within_sqlite"]
+
+_SQLITE = str(Path(__file__).parents[1] / "sqlite")
+_LOCKS = (LockType, RLock, HostLock)
+_CONSTRUCTORS = {id(vars(kind)["__init__"].__code__) for kind in (SimThread, asyncio_api.Task, trio.lowlevel.Task)}
+_SUBMITTING = {id(jobs.slow_job.__code__): "function", id(DelayedDeadlines.slow_job.__code__): "call"}
+_JOBS = {**_SUBMITTING, id(jobs._run_job.__code__): "function", id(DelayedDeadlines._run_job.__code__): "call"}
+"""The functions that delay a job, by the address of their code, each with the parameter that holds the job's function."""
+
+
+def is_lock(value: object) -> bool:
+    """Return True for a real or simulated lock of `threading`, without calling the program's code."""
+    return issubclass(type(value), _LOCKS)
+
+
+def creates_thread_or_task(frame: FrameType) -> bool:
+    """Return True if a frame initializes a new thread or task, which is its first argument."""
+    return id(frame.f_code) in _CONSTRUCTORS
+
+
+def handles_job(frame: FrameType) -> bool:
+    """Return True if a frame submits or runs a job of a worker thread."""
+    return id(frame.f_code) in _JOBS
+
+
+def submits_job(frame: FrameType) -> bool:
+    """Return True if a frame submits a job."""
+    return id(frame.f_code) in _SUBMITTING
+
+
+def read_job(frame: FrameType) -> object:
+    """Return the function of the job that a frame submits or runs."""
+    code = frame.f_code
+    return read_slot(frame, code.co_varnames.index(_JOBS[id(code)]))
+
+
+def opens_file(frame: FrameType) -> bool:
+    """Return True if a frame opens a simulated file."""
+    return frame.f_code is HostFiles.open_path.__code__
+
+
+def within_sqlite() -> bool:
+    """Return True if the current stack includes a call into the simulator's SQLite support."""
+    frame: FrameType | None = sys._getframe(1)
+    while frame is not None:
+        if frame.f_code.co_filename.startswith(_SQLITE):
+            return True
+        frame = frame.f_back
+    return False
