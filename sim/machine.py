@@ -107,10 +107,6 @@ class MachineWorld(KernelWorld, Protocol):
     seed: int
     uptime: int
     wall_lead: float
-    persistence: str
-    may_lose_power: bool
-    reloaded: frozenset[str]
-    repeatable_ids: tuple[str, ...]
     settings: dict[str, Value]
     event_log: EventLog
     supervisor: Supervisor
@@ -161,13 +157,13 @@ class Machine:
         self.name = name
         self.index = index
         self.role = role
-        self.is_single_client = role == "client"
+        self.is_single_client = role == "client" and not world.config.clients_share_host
         """Whether this is a client host that runs one call at a time."""
         self.program = program
         self.version = ""
         self.began = 0.0  # when the current incarnation started, by its own wall clock
         self.handle_type: type[SimHost] = SimHost
-        self.disk: DiskImage = DiskImage(world.persistence)
+        self.disk: DiskImage = DiskImage(world.config.persistence)
         self.disk_troubles = ActiveDiskEffects()
         self.lost_durable_data = False  # whether a fault has destroyed data that was, or seemed, durable
         self.last_loss = UnsyncedLoss(0, 0)  # the effect of the latest power loss
@@ -246,10 +242,10 @@ class Machine:
         main = partial(self.program, handle)
         if hasattr(self.program, "create_engine"):
             self.engine = self.processes = self.program.create_engine(self)
-        elif self.world.loop == "trio" and inspect.iscoroutinefunction(self.program):
+        elif self.world.config.loop == "trio" and inspect.iscoroutinefunction(self.program):
             self._start_trio(main)
         else:
-            self._threads = ThreadEngine(self, main, self.world.loop)
+            self._threads = ThreadEngine(self, main)
             self._use(self._threads)
 
     def _use(self, engine: InProcessEngine) -> None:
@@ -295,7 +291,7 @@ class Machine:
         if self._threads is None:
             if not state_of(self).exit_hooks:
                 return False
-            self._threads = ThreadEngine(self, lambda: None, self.world.loop)
+            self._threads = ThreadEngine(self, lambda: None)
             self._threads.app_state = self._app_state
         self.world.retire(self, finished)
         self._threads.end_trio_run()

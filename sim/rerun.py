@@ -58,7 +58,7 @@ class _ObservedSession(Session):
     """A session that leaves the set-ups to `rerun`, so that the observer sees them."""
 
     def _begin(self) -> None:
-        self._start_clients()
+        self._clients.start()
 
 
 def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> Record:

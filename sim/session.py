@@ -11,37 +11,32 @@ see events during the run, and the first violation stops it.
 from __future__ import annotations
 
 import gc
-import inspect
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
 
 from msgspec.structs import asdict, replace
 
-from ..properties.history import INFO, OK, Complete, History, Invoke, Outcome, Value
+from ..properties.history import History, Outcome, Value
 from ..properties.invariants.safety import add_no_crash
 from ..properties.judged import Judged
 from ..properties.verdict import Property, Verdict
 from .base.decisions import PreemptionScope
-from .base.frames import defined_at
 from .budget import impaired
 from .devices.clock import UPTIME
 from .execution.call_targets import find_call_targets
-from .execution.cancelling import Canceller
+from .execution.clients import Clients
 from .execution.duration import check_returns, find_finished, is_standalone, list_clients
 from .execution.following_calls import FollowingCalls
 from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.key_use import count_key_use
-from .execution.keys import list_chosen_keys, list_readers
+from .execution.keys import list_readers
 from .execution.learning import prepare_hosts
-from .execution.operations import execute_in_thread, execute_operation
 from .execution.read_back import read_keys_back
 from .execution.reloading import choose_reload
 from .execution.set_ups import bind_set_ups, find_start_time, run_set_ups
-from .execution.shared_clients import serve_together
 from .execution.shared_state import shared_state_of
 from .execution.triggers import TriggerQueue
 from .execution.validation import first_scenario_problem
@@ -56,10 +51,10 @@ from .noise import NoiseSource
 from .record import ENDED, Record, Statistics, Strike
 from .recording.digest import Tag
 from .recording.monitoring import check_same_read, count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
-from .recording.payload import copy_values, encode_recorded
+from .recording.payload import copy_values
 from .recording.trace import TraceEvent
-from .runtime.engine import Waiter
-from .scenario import Client, OperationSpec, Scenario, ScenarioError
+from .runtime.world_config import WorldConfig
+from .scenario import Client, Scenario, ScenarioError
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger, follows_read_back
 from .state.resets import Resets
 from .world import World
@@ -69,25 +64,11 @@ __all__ = ["LINGER", "Session", "run", "run_with"]
 LINGER = 1.0
 """The virtual seconds between the last action and the recovery phase.  Armed faults can still be injected during this time."""
 
-_ENDED = {outcome: str(outcome) for outcome in Outcome}
-
 _OBSERVED = "observed"
 """A key in `Machine.armed` that makes the machine report its boundaries."""
 
 _holders = 0
 _collecting = True
-
-
-class _ClientState:
-    """The state of one client: its waiter, its open operation and its process name in the history."""
-
-    def __init__(self, name: str, machine: Machine) -> None:
-        self.name = name
-        self.machine = machine
-        self.processes = 1
-        self.process = name
-        self.waiter: Waiter | None = None  # set while the client waits for a call
-        self.open: Invoke | None = None
 
 
 class Session:
@@ -118,6 +99,8 @@ class Session:
         PropertyError: A property cannot start.  Later calls raise it too, if a property raises an exception.
     """
 
+    _may_lose_power = True
+
     def __init__(
         self,
         scenario: type[Scenario],
@@ -140,14 +123,34 @@ class Session:
         servers: tuple[str, ...] = (),
         reload: tuple[str, ...] | None = None,
     ) -> None:
-        kind = scenario.mutant(mutant).fitted(settings or {})
+        header = Schedule(
+            scenario=reference or "",
+            seed=seed,
+            noise=noise or Noise(),
+            overrides=tuple(overrides),
+            settings=settings or {},
+            mutant=mutant,
+            budget=budget,
+            uptime=uptime,
+            calm_at=calm_at,
+            persistence=scenario.persistence if persistence is None else persistence,
+            repeatable=repeatable,
+            until_return=until_return,
+            servers=servers,
+        )
+        self._open(header, scenario, reload, trace=trace, keep_noise=keep_noise, judge=judge)
+
+    def _open(
+        self, header: Schedule, scenario: type[Scenario], reload: tuple[str, ...] | None, *, trace: bool, keep_noise: bool, judge: bool
+    ) -> None:
+        """Fill in the header's defaults, and boot a world with its parameters."""
+        kind = scenario.mutant(header.mutant).fitted(header.settings)
         problem = first_scenario_problem(kind)
         if problem is not None:
             raise ScenarioError(problem)
         require_hash_seed(kind)
-        persistence = scenario.persistence if persistence is None else persistence
-        if persistence not in (*MODELS, LEGACY):
-            raise ScenarioError(f"persistence {persistence!r} is neither {' nor '.join(MODELS)}")
+        if header.persistence not in (*MODELS, LEGACY):
+            raise ScenarioError(f"persistence {header.persistence!r} is neither {' nor '.join(MODELS)}")
         reload = choose_reload(kind, reload, Session)
         self.scenario = kind()
         self._hooks = kind._private_hooks()
@@ -155,46 +158,25 @@ class Session:
         self._shared = shared_state_of(kind)
         self._resets = Resets()
         self.operations = kind.operations()
-        self._blocking = {name for name, spec in self.operations.items() if not inspect.iscoroutinefunction(spec.function)}
-        noise = noise or Noise()
         usual = {name: values[0] for name, values in kind.settings.items()}
-        chosen = copy_values(usual | dict(settings or {}))
-        self._header = Schedule(
-            scenario=reference or kind.label(),
-            seed=seed,
-            noise=noise,
-            overrides=tuple(overrides),
-            settings=chosen,
-            mutant=mutant,
-            budget=budget,
-            uptime=uptime,
-            calm_at=calm_at,
-            persistence=persistence,
-            repeatable=repeatable,
-            until_return=until_return,
-            servers=servers,
-            reload=reload,
+        chosen = copy_values(usual | dict(header.settings))
+        self._header = header = header.replace(
+            scenario=header.scenario or kind.label(), actions=(), overrides=tuple(header.overrides), settings=chosen, reload=reload
         )
-        clients = list_clients(kind, self._header)
+        self._clients = Clients(self.scenario, self.operations, header.scenario)
         self._changed = {name: value for name, value in chosen.items() if name not in usual or value != usual[name]}
         self._actions: list[Action] = []
         self._strikes: list[Strike] = []
         self._waiting: dict[int, Inject] = {}
         self._triggers: TriggerQueue | None = None
-        self._on_outcome: Callable[[str, Outcome], None] | None = None
-        self._canceller = Canceller()
-        self._operations = 0
         self._read_back_ids: list[int] = []
         self._unreadable = ""
-        self._busy = 0
         self._missed: dict[int, str] = {}
         self._calm = False
         self._lingers_from: float | None = None
         self._calmed: float | None = None
         self._survived = False
         """Whether no more hosts than the system tolerates have lasting damage; known when all faults have ended."""
-        self._last_unanswered = -1.0
-        """When an operation last ended without success."""
         self._waits: list[str] = []
         """The stacks of all hosts, if a call did not succeed after faults had ended."""
         self._unfinished: Verdict | None = None
@@ -202,62 +184,59 @@ class Session:
         self._record: Record | None = None
         self._cut_short: bool | None = None
         """Whether the run was stopped before teardown, which always sets `world.stopped`.  None until teardown."""
-        self._release = _hold_collector(self)
+        self._release = _hold_collector(self._clients)  # the world keeps its clients alive, but not its session
         self.world = World(
             self.scenario.hosts,
-            clients=dict.fromkeys(clients, self._client_program()),
+            clients=dict.fromkeys(list_clients(kind, header), self._clients.create_program()),
             outsiders=self.scenario.outsiders,
             spares={**self.scenario.spares, **bind_set_ups(self.scenario)},
-            seed=seed,
-            noise=NoiseSource(seed, noise, self._header.overrides, keep=keep_noise),
-            settings=chosen,
-            tolerates=kind.survives() if budget == QUORUM_SAFE else None,
-            uptime=uptime,
-            persistence=persistence,
-            trace=trace,
-            loop=kind.loop,
-            start=find_start_time(kind),
+            noise=NoiseSource(header.seed, header.noise, header.overrides, keep=keep_noise),
+            scenario=self.scenario,
+            client_type=Client,
+            on_death=self._clients.record_death,
+            config=self._build_config(trace=trace),
         )
-        self.world.scenario = self.scenario
-        scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, self._hooks.brief_preemptions)
-        self.world.preemption = scope if kind.preemption else None
-        self.world.event_log.repeatable = repeatable
-        self.world.exact_timers = self._hooks.exact_timers
-        self.world.reloaded = frozenset(reload)
-        self.world.repeatable_ids = tuple(kind.repeatable_ids)
-        if isinstance(kind.shared_localhost, bool):  # anything else is a member of the user's own
-            self.world.network.localhost.shared = kind.shared_localhost
-        self.world.errors.tolerated_refusals = kind.tolerated_refusals
+        self._clients.attach(self.world)
         if self._shared is not None:
             self._shared.begin_run()
-            self.world.drive.import_hook = self._shared.execute
-        self.world.on_death = self._died
-        self._clients: dict[str, _ClientState] = {}
-        for name in clients:
-            machine = self.world.machines[clients[0] if kind._clients_share_host else name]
-            machine.handle_type = Client
-            machine.is_single_client = not kind._clients_share_host
-            self._clients[name] = _ClientState(name, machine)
-        self.world.errors.tolerated = self.scenario.tolerated_errors
         self.properties: list[Property] = add_no_crash(self.scenario.properties)
-        if budget == QUORUM_SAFE:
+        if header.budget == QUORUM_SAFE:
             self.properties += self.scenario.liveness
         if not judge:
             self.properties = []
-        self.world.event_log.properties = self.properties
-        self.world.event_log.monitors = [start_monitor(prop) for prop in self.properties]
+        self.world.event_log.start_monitors(self.properties)
         self.world.boot()
         self._begin()
 
-    def _begin(self) -> None:
-        self._start_clients()
-        run_set_ups(self.world, self.scenario)
+    def _build_config(self, *, trace: bool) -> WorldConfig:
+        header, kind = self._header, type(self.scenario)
+        scope = PreemptionScope(kind.preempt_packages, kind.preempt_exclude, self._hooks.brief_preemptions)
+        return WorldConfig(
+            seed=header.seed,
+            settings=header.settings,
+            uptime=header.uptime,
+            persistence=header.persistence,
+            repeatable=header.repeatable,
+            reload=frozenset(header.reload),
+            loop=kind.loop,
+            repeatable_ids=tuple(kind.repeatable_ids),
+            # A value of another type is a member of the user's own.
+            shared_localhost=kind.shared_localhost if isinstance(kind.shared_localhost, bool) else None,
+            tolerated_errors=self.scenario.tolerated_errors,
+            tolerated_refusals=kind.tolerated_refusals,
+            exact_timers=self._hooks.exact_timers,
+            tolerates=kind.survives() if header.budget == QUORUM_SAFE else None,
+            trace=trace,
+            start=find_start_time(kind),
+            preemption=scope if kind.preemption else None,
+            clients_share_host=kind._clients_share_host,
+            may_lose_power=self._may_lose_power,
+            import_hook=None if self._shared is None else self._shared.execute,
+        )
 
-    def _start_clients(self) -> None:
-        """Let clients start, so that a call at time 0 finds its client ready."""
-        with self.world.drive:
-            for client in self._clients.values():
-                self.world.run_now(client.machine)
+    def _begin(self) -> None:
+        self._clients.start()
+        run_set_ups(self.world, self.scenario)
 
     @classmethod
     def under(
@@ -272,9 +251,14 @@ class Session:
     ) -> Session:
         """Create a session with the parameters of `schedule`, without applying its actions."""
         warm_up(schedule, scenario, run)
-        header = asdict(schedule)  # every other field is an argument of the same name
-        del header["scenario"], header["actions"]
-        return cls(scenario, **header, reference=reference or schedule.scenario, trace=trace, keep_noise=keep_noise, judge=judge)
+        reference = reference or schedule.scenario
+        if cls.__init__ is not Session.__init__:  # a subclass's constructor expects the keywords
+            keywords = asdict(schedule)
+            del keywords["scenario"], keywords["actions"]
+            return cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
+        session = cls.__new__(cls)
+        session._open(schedule.replace(scenario=reference), scenario, schedule.reload, trace=trace, keep_noise=keep_noise, judge=judge)
+        return session
 
     # -- applying ---------------------------------------------------------------------------------
 
@@ -309,11 +293,11 @@ class Session:
 
     def is_idle(self, client: str) -> bool:
         """Return True if the client can begin an operation now."""
-        state = self._clients[client]
+        state = self._clients.states[client]
         return state.waiter is not None and not state.machine.paused
 
     def _list_idle(self) -> list[str]:
-        return [name for name in self._clients if self.is_idle(name)]
+        return [name for name in self.world.clients if self.is_idle(name)]
 
     def end_faults_at(self, calm_at: float) -> None:
         """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
@@ -345,8 +329,8 @@ class Session:
         if world.stopped:
             self._missed[number] = ENDED
         elif isinstance(action, Call):
-            if not self._call(action):
-                self._missed[number] = self._skip_reason(self._clients[action.client])
+            if not self._clients.call(action):
+                self._missed[number] = self._clients.explain_skip(action.client)
         elif action.boundary is None:
             self._strike(number, action)
         elif isinstance(action.boundary, Trigger):
@@ -367,14 +351,16 @@ class Session:
         """
         world = self.world
         machines = [machine for name, machine in world.machines.items() if name not in world.clients]
-        world.targeting.observer, self._on_outcome = on_boundary, on_outcome
+        world.targeting.observer = on_boundary
+        self._clients.listeners.append(on_outcome)
         for machine in machines:
             machine.armed[_OBSERVED] = []
         try:
             with world.drive:
                 yield
         finally:
-            world.targeting.observer = self._on_outcome = None
+            world.targeting.observer = None
+            self._clients.listeners.remove(on_outcome)
             for machine in machines:
                 machine.armed.pop(_OBSERVED, None)
 
@@ -400,62 +386,10 @@ class Session:
         self.world.move_end(number, action.at + duration)
 
     def _create_trigger_queue(self) -> TriggerQueue:
-        def list_open() -> list[Invoke]:
-            return [client.open for client in self._clients.values() if client.open is not None]
-
-        calls = FollowingCalls(self.world, self.operations, self._list_idle, list_open, self._call)
-        return TriggerQueue(self.world, self._strike, calls)
-
-    def _call(self, action: Call) -> bool:
-        """Start an operation on a client.  Return False if the client is busy, paused or down."""
-        spec = self.operations.get(action.operation)
-        client = self._clients.get(action.client)
-        if spec is None or client is None:
-            what = f"operation {action.operation!r}" if spec is None else f"client {action.client!r}"
-            have = ", ".join(self.operations if spec is None else self._clients)
-            raise ScenarioError(f"{self._header.scenario} has no {what}; it has {have or 'none'}")
-        arguments = action.arguments
-        if (arguments or spec.arguments) and arguments.keys() != spec.arguments.keys():
-            raise ScenarioError(f"operation {spec.name} takes {', '.join(spec.arguments) or 'no arguments'}, not {arguments}")
-        machine = client.machine
-        if client.waiter is None or machine.paused:
-            self._busy += 1
-            return False
-        world = self.world
-        argument: Value = None
-        if arguments:
-            argument = tuple([arguments[name] for name in spec.arguments]) if len(arguments) > 1 else next(iter(arguments.values()))
-        self._operations += 1
-        log = world.event_log
-        log.index = index = log.index + 1
-        invoke = client.open = Invoke(index, world.now, client.process, self._operations, spec.name, argument)
-        try:
-            code = encode_recorded(argument, "operation %s is called with", "draw a tuple (of a strategy: .map(tuple))", spec.name)
-        except TypeError as error:
-            raise ScenarioError(f"{self._header.scenario}: {error}") from None
-        world.note((Tag.INVOKE, world.now, client.process, spec.name, code))
-        if log.trace is not None:
-            detail = {"process": client.process, "operation": invoke.operation, "function": spec.name, "argument": argument}
-            log.traced(index, "invoke", machine.name, None, detail)
-        log.record(invoke)
-        if self._canceller.waiting:
-            spec = self._canceller.wrap(spec, self.scenario.loop)
-        waiter, client.waiter = client.waiter, None
-        waiter.give((spec, action, invoke))
-        world.run(machine)
-        return True
-
-    @staticmethod
-    def _skip_reason(client: _ClientState) -> str:
-        """Return the reason why a client cannot start an operation now."""
-        machine = client.machine
-        if not machine.alive:
-            return f"{machine.name} was down"
-        if machine.paused:
-            return f"{machine.name} was paused"
-        if client.open is not None:
-            return f"{client.name} was busy"
-        return f"{machine.name} was starting"
+        calls = FollowingCalls(self.world, self.operations, self._list_idle, self._clients.list_open, self._clients.call)
+        triggers = TriggerQueue(self.world, self._strike, calls)
+        self._clients.listeners.append(triggers.count_outcome)
+        return triggers
 
     def _strike(self, number: int, action: Inject, delivered: FaultOutcome | None = None) -> None:
         """Inject a fault now and record its outcome.  A cancellation waits for its await, and then comes back as `delivered`."""
@@ -464,11 +398,11 @@ class Session:
         if isinstance(fault, Cancellation):
             if delivered is None:
                 self._waiting[number] = action
-                self._canceller.arm(fault, world, lambda outcome: self._strike(number, action, outcome))
+                self._clients.canceller.arm(fault, world, lambda outcome: self._strike(number, action, outcome))
                 return
             del self._waiting[number]
         target = str(getattr(fault, "target", getattr(fault, "issuer", "")))
-        client = self._clients.get(target)
+        client = self._clients.states.get(target)
         if client is not None and client.machine.name != target:
             host = client.machine.name
             raise ScenarioError(f"{self._header.scenario}: with shared_memory=True, {target} runs on {host}; aim the fault at {host}")
@@ -506,89 +440,6 @@ class Session:
         for machine in machines:
             machine.arm(armed)
 
-    # -- clients ----------------------------------------------------------------------------------
-
-    async def _serve(self, host: Client) -> None:
-        """Run a client host: wait for a call, execute it and record its outcome, forever.
-
-        One event loop serves all calls, so connection pools last.
-        """
-        client, engine = self._clients[host.name], host.engine
-        handle = client.machine.handle
-        limit = engine.create_limiter()
-        while True:
-            client.waiter = engine.create_waiter()
-            spec, action, invoke = await client.waiter.wait()
-            host.begin(invoke.time)
-            host.http.begin(spec.timeout)
-            arguments = copy_values(action.arguments)
-            is_abandoned = partial(self._canceller.has_abandoned, invoke.index)
-            if spec.name in self._blocking:
-                ended = await execute_in_thread(self.scenario, spec, host, arguments, is_abandoned)
-            else:
-                ended = await execute_operation(self.scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
-            if client.machine.handle is not handle:  # the client was killed
-                return
-            if not self._finish_call(client, spec, invoke, *ended):
-                await engine.create_waiter().wait()
-
-    async def _serve_all(self, host: Client) -> None:
-        """Serve all clients on the first client's host."""
-        first, *guests = self._clients
-        if host.name == first:
-            await serve_together(host, guests, self._serve)
-        else:
-            await host.engine.create_waiter().wait()
-
-    def _client_program(self) -> Callable[[Client], object]:
-        """Return the clients' program.  Blocking operations without asyncio need a plain function, which gets the thread engine."""
-        serve = self._serve_all if self.scenario._clients_share_host else self._serve
-        if self._blocking and self.scenario.loop == "trio":
-            return lambda host: host.engine.call(serve(host))
-        return serve
-
-    def _finish_call(
-        self, client: _ClientState, spec: OperationSpec, invoke: Invoke, ended: Outcome, result: Value, error: str | None
-    ) -> bool:
-        """Record the outcome of an operation.  Return False if its result cannot be recorded, which ends the run."""
-        try:
-            code = encode_recorded(result, "operation %s returned", "return a tuple", spec.name)
-        except TypeError as unfit:
-            # The operation has returned, so a traceback would not show it.  Report a crash at its definition.
-            self.world.crash(client.machine, "TypeError", str(unfit), defined_at(spec.function), ())
-            return False
-        self._complete(client, invoke, ended, result, error, code)
-        return True
-
-    def _complete(self, client: _ClientState, invoke: Invoke, ended: Outcome, result: Value, error: str | None, code: bytes) -> None:
-        world = self.world
-        log = world.event_log
-        log.index = index = log.index + 1
-        client.open = None
-        world.note((Tag.COMPLETE, world.now, invoke.operation, _ENDED[ended], code))
-        if log.trace is not None:
-            detail = {"process": invoke.process, "operation": invoke.operation, "outcome": str(ended), "result": result, "error": error}
-            log.traced(index, "complete", client.machine.name, invoke.index, detail)
-        if ended is not OK:
-            self._last_unanswered = world.now
-        elif self._triggers is not None:
-            self._triggers.count_success()
-        if self._on_outcome is not None:
-            self._on_outcome(client.name, ended)
-        if ended is INFO:
-            client.processes += 1
-            client.process = f"{client.name}.{client.processes}"
-        log.record(Complete(index, world.now, invoke.process, invoke.operation, ended, result, error))
-
-    def _died(self, machine: Machine) -> None:
-        """Complete the open operation of a killed client as `info`."""
-        for client in self._clients.values():
-            if client.machine is not machine:
-                continue
-            client.waiter = None
-            if client.open is not None:
-                self._complete(client, client.open, Outcome.INFO, None, "the client died", encode_recorded(None, "", ""))
-
     # -- ending -----------------------------------------------------------------------------------
 
     def finish(self) -> Record:
@@ -620,7 +471,7 @@ class Session:
     def _tear_down(self) -> None:
         if self._cut_short is None:
             self._cut_short = self.world.stopped
-        for client in self._clients.values():
+        for client in self._clients.states.values():
             client.waiter = None  # the task would keep its whole host alive
         if self._triggers is not None:
             self._triggers.close()
@@ -645,7 +496,7 @@ class Session:
             start = max(start, self._triggers.drain())
         earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
         with self.world.drive:
-            if self._actions or self._clients or earliest or self._header.until_return:
+            if self._actions or self.world.clients or earliest or self._header.until_return:
                 self.world.run_to(start + max(LINGER, earliest - start), last=True)
             self._hooks.prolong_phase(self.world)
 
@@ -659,7 +510,7 @@ class Session:
         failovers = [number for number, action in self._waiting.items() if follows_read_back(action) and list_readers(self.operations)]
         for number in [number for number in self._waiting if number not in failovers]:
             self._strikes.append(Strike(number, self._waiting.pop(number).fault.kind(), "never-reached", world.now, world.event_log.index))
-        self._canceller.disarm()
+        self._clients.canceller.disarm()
         if self._header.calm_at or (any(one.struck for one in self._strikes) and has_active_faults(world)):
             self._calmed = world.now
         for number in failovers:
@@ -677,17 +528,17 @@ class Session:
             self._unfinished = check_returns(world, self._header.servers, check_hangs=self.scenario.check_hangs)
         self._check_deadlocks()
         self._read_back()
-        client = next(iter(self._clients.values()), None)
+        client = next(iter(self._clients.states.values()), None)
         if client is not None and client.open is not None:
             # The final operations run on this client, so wait until it is idle.
             world.run_until(lambda: client.open is None, within=max(spec.timeout for spec in self.operations.values()))
         for spec in self.operations.values():
             if spec.final and client is not None and not self.stopped:
-                self._final(client, spec)
+                self._clients.call_final(spec)
                 self._check_deadlocks()
         world.supervisor.check_loops()
         world.unretrieved.check(world.machines)
-        if self._last_unanswered >= began or self._has_open_call():
+        if self._clients.last_unanswered >= began or self._clients.has_open_call():
             self._waits = describe_waits(world.machines.values(), fold_idle=True)
 
     def _end_faults(self) -> None:
@@ -712,16 +563,13 @@ class Session:
             self._strike(number, action)
             self.world.advance(action.fault.duration or LINGER)
 
-    def _has_open_call(self) -> bool:
-        return any(client.open is not None for client in self._clients.values())
-
     def _may_hang(self) -> bool:
         """Return True if a call did not succeed although no fault was injected and no message was lost."""
         if self.stopped or not self.properties or not self.scenario.check_hangs:
             return False
         if self.world.network.dropped or any(strike.struck for strike in self._strikes):
             return False
-        return self._last_unanswered >= 0.0 or self._has_open_call()
+        return self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
 
     def _check_hang(self, record: Record) -> Record:
         """Add an invalid verdict to a record if the system has stopped answering for good.  See `execution/hangs.py`."""
@@ -730,7 +578,7 @@ class Session:
         silence = find_silence(record.history)
         if silence is None:
             return record
-        verdict = Prober(self.world, self.operations, self._actions, self._call, self._has_open_call).check(silence)
+        verdict = Prober(self.world, self.operations, self._actions, self._clients.call, self._clients.has_open_call).check(silence)
         if verdict is None:
             return record
         return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(verdict)))
@@ -742,19 +590,15 @@ class Session:
 
     def _read_back(self, *, is_last: bool = True) -> None:
         if not self.stopped:
-            first = self._operations + 1
+            first = self._clients.started + 1
             calm = self.scenario.calm if is_last else 0.0
             # If no impaired host is tolerated, as for a single server, only unlimited runs have crashes.
             must_recover = self._header.budget == QUORUM_SAFE or self.scenario.survives_outages or not self.scenario.survives()
             expects_all = is_last and self._survived and must_recover
-            self._unreadable = read_keys_back(self.world, self.operations, self._list_idle, self._call, calm, expects_all=expects_all)
-            self._read_back_ids += range(first, self._operations + 1)
-
-    def _final(self, client: _ClientState, spec: OperationSpec) -> None:
-        if list_chosen_keys(spec):  # the read-back has called it
-            return
-        if self._call(Call(self.world.now, client.machine.name, spec.name)):
-            self.world.run_until(lambda: client.open is None, within=spec.timeout + 1.0)
+            self._unreadable = read_keys_back(
+                self.world, self.operations, self._list_idle, self._clients.call, calm, expects_all=expects_all
+            )
+            self._read_back_ids += range(first, self._clients.started + 1)
 
     def _owes_liveness(self) -> bool:
         """Return True if this is an unlimited run that must check liveness.  Quorum-safe runs monitor liveness from the start."""
@@ -818,7 +662,7 @@ class Session:
                 messages_delivered=network.delivered,
                 messages_dropped=network.dropped,
                 disk_operations=boundaries["disk"],
-                busy=self._busy,
+                busy=self._clients.skipped,
                 boundaries=boundaries,
                 conditions=dict(world.event_log.conditions),
                 servers={name: server.version for name, server in servers.items()},
@@ -850,15 +694,18 @@ class Session:
 class _BatchSession(Session):
     """The session of `run`, which starts the clients itself so that the whole run enters `world.drive` only once."""
 
+    def __init__(self, header: Schedule, scenario: type[Scenario], faults: Iterable[Fault], **options: bool) -> None:
+        warm_up(header, scenario, run)
+        self._may_lose_power = any(map(_may_cut_power, faults))
+        self._open(header, scenario, header.reload, **options)
+
     def _begin(self) -> None:
         pass
 
 
-def _may_cut_power(action: Action) -> bool:
+def _may_cut_power(fault: Fault) -> bool:
     """Return True for a power loss, and for a fault of the user's, which can do anything."""
-    if not isinstance(action, Inject):
-        return False
-    return isinstance(action.fault, PowerLoss) or not type(action.fault).__module__.startswith(f"{__package__}.faults.")
+    return isinstance(fault, PowerLoss) or not type(fault).__module__.startswith(f"{__package__}.faults.")
 
 
 def run(
@@ -883,8 +730,8 @@ def run(
     Returns:
         The record of the run.
     """
-    session = _BatchSession.under(schedule, scenario, trace=trace, keep_noise=keep_noise, judge=judge)
-    session.world.may_lose_power = any(map(_may_cut_power, schedule.actions))
+    faults = [action.fault for action in schedule.actions if isinstance(action, Inject)]
+    session = _BatchSession(schedule, scenario, faults, trace=trace, keep_noise=keep_noise, judge=judge)
     if trace_to is not None:
         session.world.event_log.trace_to(trace_to)
 
@@ -897,8 +744,7 @@ def run(
 
 def run_with(play: Callable[[Session], None], header: Schedule, scenario: type[Scenario], faults: Iterable[Fault]) -> Record:
     """Execute a run whose actions the function `play` applies.  `faults` has an example of each kind that it may inject."""
-    session = _BatchSession.under(header, scenario)
-    session.world.may_lose_power = any(_may_cut_power(Inject(0.0, fault)) for fault in faults)
+    session = _BatchSession(header, scenario, faults, trace=False, keep_noise=False, judge=True)
     return _play_to_end(session, play)
 
 
@@ -915,19 +761,19 @@ def _play_to_end(session: Session, play: Callable[[Session], None]) -> Record:
         session.close()
     session.world.dissolve()
     session._triggers = None
-    session._clients.clear()  # breaks the cycle through the clients' programs
+    session._clients.dissolve()
     del session.world
     return record
 
 
-def _hold_collector(session: Session) -> weakref.finalize[[], Session]:
-    """Disable automatic garbage collection while any session is open.  Return a finalizer that releases this session's hold."""
+def _hold_collector(holder: Clients) -> weakref.finalize[[], Clients]:
+    """Disable automatic garbage collection while any session is open.  Return a finalizer that releases this hold."""
     global _holders, _collecting  # noqa: PLW0603  # the collector is process-wide
     if _holders == 0:
         _collecting = gc.isenabled()
         gc.disable()
     _holders += 1
-    return weakref.finalize(session, _release_collector)
+    return weakref.finalize(holder, _release_collector)
 
 
 def _release_collector() -> None:

@@ -29,22 +29,22 @@ from heapq import heappop, heappush
 from math import inf
 from typing import Any
 
+from msgspec.structs import replace
+
 from ..properties.history import Value
-from .base.decisions import Noise, PreemptionScope
+from .base.decisions import Noise
 from .base.exit_status import ABORT_STATUSES, CLEAN_STATUSES, is_success
 from .control.activation import Drive
 from .control.cpu import stall_machine
 from .control.task_order import arrange
 from .control.teardown import collect, open_worlds, tear_down_programs
-from .devices.clock import UPTIME
-from .fs.models import POSIX
 from .injecting.fault_ends import Described, FaultEnds, bind_end
 from .injecting.membership import REMOVED, SPARE, Hooks, Roster
 from .injecting.targeting import Targeting
 from .interpose.network.trio_sockets import hooks
 from .interpose.process.host_signals import HostInterrupt, send_signal
 from .interpose.threaded.background_errors import Unretrieved
-from .machine import Delivery, Machine
+from .machine import Delivery, Machine, SimHost
 from .net.network import ARRIVAL, Network
 from .noise import NoiseSource
 from .recording.digest import BLOCK, Tag
@@ -58,6 +58,7 @@ from .runtime.host_errors import Crash, ErrorLog, is_restartable, unwrap_group
 from .runtime.supervisor import Supervisor
 from .runtime.trio_driver import Batch, TaskTrap
 from .runtime.watchdog import NeverYieldsError, watchdog
+from .runtime.world_config import WorldConfig
 from .threaded.context import stop_if_halted
 from .threaded.engine import ThreadEngine
 
@@ -88,15 +89,12 @@ class World:
         clients: The programs of client hosts.  Faults affect them only if they are targeted by name.
         outsiders: The programs of external hosts, which faults treat like clients.
         spares: The programs of hosts that start only when they are added.
-        seed: The seed of all random decisions.
         noise: The source of message, task and disk noise.  The default is no noise.
-        settings: The values that programs read from `host.settings`.
-        tolerates: How many system hosts may be impaired at once, or None for any number.
-        uptime: The longest uptime of a machine at the start, in seconds.  With 0, all monotonic clocks equal the world's time.
-        persistence: The disk model (see `fs/models.py`).
-        trace: Record the full trace.
-        loop: The event loop of `async def` programs, `trio` or `asyncio`.
-        start: The first virtual time.  The hosts' clocks begin as they would at time 0.
+        scenario: The object whose hooks faults call.
+        client_type: The class of the handle that a client's program gets.
+        on_death: Called with each machine whose program has ended or was killed.
+        config: The options of the run.
+        **options: Fields of `config` to replace, such as `seed`, `trace` or `loop`.
 
     Raises:
         ValueError: Two hosts have the same name.
@@ -112,49 +110,36 @@ class World:
         clients: Mapping[str, Callable[[Any], object]] | None = None,
         outsiders: Mapping[str, Callable[[Any], object]] | None = None,
         spares: Mapping[str, Callable[[Any], object]] | None = None,
-        seed: int = 0,
         noise: NoiseSource | None = None,
-        settings: Mapping[str, Value] | None = None,
-        tolerates: int | None = None,
-        uptime: int = UPTIME,
-        persistence: str = POSIX,
-        trace: bool = False,
-        loop: str = "trio",
-        start: float = 0.0,
+        scenario: Hooks | None = None,
+        client_type: type[SimHost] = SimHost,
+        on_death: Callable[[Machine], None] = lambda _machine: None,
+        config: WorldConfig = WorldConfig(),  # noqa: B008  # frozen
+        **options: Any,
     ) -> None:
-        self.loop = loop
-        self.now: float = start
+        self.config = config = replace(config, **options)
+        self.now: float = config.start
         """The virtual time in seconds."""
         self.running: Machine | None = None
         """The machine whose slice is running."""
         self.stopped: bool = False
         self.machines: dict[str, Machine] = {}
-        self.scenario: Hooks | None = None
-        self.preemption: PreemptionScope | None = PreemptionScope()
-        self.exact_timers: bool = False
-        """See `ScenarioHooks.exact_timers`."""
-        self.may_lose_power: bool = True
-        """False if the whole schedule is known and has no power loss.  Real servers then keep no copies of what they sync."""
-        self.reloaded: frozenset[str] = frozenset()
-        """See `Schedule.reload`."""
-        self.repeatable_ids: tuple[str, ...] = ()
-        """See `Scenario.repeatable_ids`."""
-        self.event_log: EventLog = EventLog(self, trace=trace)
+        self.scenario: Hooks | None = scenario
+        self.event_log: EventLog = EventLog(self, trace=config.trace, repeatable=config.repeatable)
         self.note = self.event_log.note
-        self.errors: ErrorLog = ErrorLog()
+        self.errors: ErrorLog = ErrorLog(config.tolerated_errors, config.tolerated_refusals)
         self.supervisor: Supervisor = Supervisor(self)
         self.unretrieved = Unretrieved()
         self.targeting: Targeting[Machine] = Targeting(self)
         self.targeting.after_strike = stop_if_halted
         self.membership: Roster[Machine] = Roster(self)
-        self.seed: int = seed
-        self.settings = dict(settings or {})
-        self.noise = noise if noise is not None else NoiseSource(seed, Noise())
-        self.tolerates = tolerates
-        self.uptime = uptime
+        self.seed: int = config.seed
+        self.settings = dict(config.settings or {})
+        self.tolerates = config.tolerates
+        self.uptime = config.uptime
+        self.noise = noise if noise is not None else NoiseSource(config.seed, Noise())
         self.wall_lead = 0.0
         """The seconds that repeated readings have added to all wall clocks."""
-        self.persistence: str = persistence
         self.network: Network = Network(self)
         self.system: tuple[str, ...] = tuple(programs)
         self.clients: tuple[str, ...] = tuple(clients or ())
@@ -173,7 +158,7 @@ class World:
         self.injected: dict[int, tuple[Any, tuple[str, ...]]] = {}
         """Each fault that has taken effect and the hosts that it hit, by the position of its action."""
         self.fault_ends = FaultEnds()
-        self.on_death: Callable[[Machine], None] = lambda _machine: None
+        self._on_death = on_death
         self._choose_keep: Callable[[Machine, str], str] = lambda _machine, keep: keep
         self.strike_index: int | None = None
         self.strike_action = 0
@@ -184,6 +169,8 @@ class World:
                     raise ValueError(f"two hosts are called {name!r}: names are addresses and must differ")
                 machine = self.machines[name] = Machine(self, name, len(self.machines), role, program)
                 machine.trio_variables = hooks(machine)
+                if role == "client":
+                    machine.handle_type = client_type
         open_worlds.add(self)
 
     def boot(self) -> None:
@@ -576,7 +563,7 @@ class World:
         loss = UnsyncedLoss(*machine.disk.power_loss(self._choose_keep(machine, keep)))
         unit = {}
         if sectors is not None:
-            assert self.may_lose_power
+            assert self.config.may_lose_power
             loss = UnsyncedLoss(*sectors, "sector")
             unit = {"unit": loss.unit}
         machine.last_loss = loss
@@ -611,7 +598,7 @@ class World:
         if self.running is machine:
             engine.poison()
         self._dead.append((machine, engine))
-        self.on_death(machine)
+        self._on_death(machine)
         stopped, machine.stopping = machine.stopping, None
         if stopped is not None:
             stopped()
@@ -696,7 +683,7 @@ class World:
         self.network.dissolve()
         self.fault_ends = FaultEnds()
         self.event_log.world = self.targeting.world = self.membership.owner = weakref.proxy(self)
-        self.on_death = lambda _machine: None
+        self._on_death = lambda _machine: None
         self.trap = TaskTrap(lambda _batch: None)
         self.drive = nullcontext()  # type: ignore[assignment]  # the world never runs again
 

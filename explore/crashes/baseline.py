@@ -66,11 +66,11 @@ class BaselineRun(Session):
             for call in calls:
                 if self.calls >= self.last:
                     break
-                busy = self._busy
+                busy = self._clients.skipped
                 self.apply(call)
                 self.calls += 1
                 if self.crashes:
-                    self.last += self._busy - busy  # a call that a blocked client skipped does not count
+                    self.last += self._clients.skipped - busy  # a call that a blocked client skipped does not count
 
     def watch(self) -> None:
         """Start calling `ask` at every injection point."""
@@ -147,16 +147,15 @@ class BaselineRun(Session):
             state = len(world.event_log.history), sum(machine.disk_operations for machine in world.machines.values())
             if state != seen:
                 seen, since = state, world.now
-            elif world.now - since >= QUIET and all(client.open is None for client in self._clients.values()):
+            elif world.now - since >= QUIET and not self._clients.has_open_call():
                 return
 
     def _call_final_operations(self) -> None:
         """Read the written keys back, and call the scenario's final operations."""
         self._read_back()
-        client = next(iter(self._clients.values()), None)
         for spec in self.operations.values():
-            if spec.final and client is not None and not self.stopped:
-                self._final(client, spec)
+            if spec.final and self.world.clients and not self.stopped:
+                self._clients.call_final(spec)
 
 
 class _ArmedEverywhere(dict[str, Any]):

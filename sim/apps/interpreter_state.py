@@ -70,7 +70,7 @@ class InterpreterState:
         argv: The initial `sys.argv`.
         env: The initial `os.environ`.
         path: The initial `sys.path`.
-        packages: Installed top-level packages that are executed anew, like the user's modules and those in `world.reloaded`.
+        packages: Installed top-level packages that are executed anew, like the user's modules and those in `world.config.reload`.
         project: The real files that the app sees.
     """
 
@@ -84,12 +84,12 @@ class InterpreterState:
         project: ProjectFiles,
     ) -> None:
         self._world = world
-        if world.reloaded:
+        if world.config.reload:
             _clear_typing_caches()
         probe = active_probe()
         probed = None if probe is None else probe.start(packages)
-        self._packages: Container[str] = packages | world.reloaded if probed is None else probed
-        self._modules = HostModules(self._packages, self._outside, project, hidden=probed is not None or bool(world.reloaded))
+        self._packages: Container[str] = packages | world.config.reload if probed is None else probed
+        self._modules = HostModules(self._packages, self._outside, project, hidden=probed is not None or bool(world.config.reload))
         self._is_outside = False
         variables = {os.fsencode(name): os.fsencode(value) for name, value in env.items()}
         self._identity: list[Swap] = [

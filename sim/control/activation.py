@@ -15,7 +15,6 @@ from __future__ import annotations
 import gc
 import logging
 import sys
-from collections.abc import Callable
 from functools import partial
 from types import TracebackType
 from typing import TYPE_CHECKING, Any
@@ -58,8 +57,6 @@ class Drive:
         self._warnings = HostWarnings(world)
         self._interposition = Interposition(world)
         self._threaded = False
-        self.import_hook: Callable[[Callable[[Any], Any], Any], Any] | None = None
-        """If set, it executes each imported module.  It gets the function that would do so, and the module's spec."""
 
     def __enter__(self) -> None:
         self._depth += 1
@@ -81,8 +78,8 @@ class Drive:
         self._warnings.__enter__()
         self._interposition.__enter__()
         self._load = _BOOTSTRAP["_load_unlocked"]
-        if self.import_hook is not None:
-            _BOOTSTRAP["_load_unlocked"] = partial(self.import_hook, self._load)
+        if (import_hook := self._world.config.import_hook) is not None:
+            _BOOTSTRAP["_load_unlocked"] = partial(import_hook, self._load)
         if self._threaded:
             self.use_threads()
         if self.collecting:

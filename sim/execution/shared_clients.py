@@ -48,7 +48,7 @@ async def serve_together(host: Client, guests: Sequence[str], serve: Callable[[A
     engine = host.engine
     if not isinstance(engine, ThreadEngine):
         await _serve_on_trio(clients, serve)
-    elif host.world.loop == "asyncio":
+    elif host.world.config.loop == "asyncio":
         await asyncio.gather(*map(serve, clients))
     else:
         for guest in clients[1:]:

@@ -18,6 +18,7 @@ from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
+from ...properties.history import OK, Outcome
 from ..injecting.targeting import ANY
 from ..noise import keyed_integer
 from ..schedule import Action, Boundary, Call, Inject, Schedule, Trigger
@@ -111,9 +112,10 @@ class TriggerQueue:
         if self._head is None:
             self._advance()
 
-    def count_success(self) -> None:
-        """Note that a call has succeeded."""
-        self._unserved -= 1
+    def count_outcome(self, _client: str, outcome: Outcome) -> None:
+        """Note that a call has ended."""
+        if outcome is OK:
+            self._unserved -= 1
 
     def drain(self) -> float:
         """Run the world until no fault is waiting.  Return the time at which the last one stopped waiting."""

@@ -63,7 +63,7 @@ class DiskLoss(_Replaced, frozen=True):
 
     def disk(self, world: World, machine: Machine) -> DiskImage:  # noqa: ARG002  # the interface of these kinds
         """Return an empty disk."""
-        return DiskImage(world.persistence)
+        return DiskImage(world.config.persistence)
 
 
 class DiskSwap(_Replaced, frozen=True):

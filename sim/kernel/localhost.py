@@ -49,8 +49,8 @@ class Localhost:
         ephemeral: The ports that kernels have chosen.
     """
 
-    def __init__(self) -> None:
-        self.shared: bool | None = None
+    def __init__(self, *, shared: bool | None) -> None:
+        self.shared = shared
         self.next_port = FIRST_EPHEMERAL
         self.ephemeral: set[int] = set()
         self._bindings: dict[tuple[str, int], dict[_Binding, None]] = {}  # the latest is last

@@ -76,7 +76,7 @@ class Network:
         self._troubles: dict[Link, ActiveLinkEffects] = {}
         self._affected: Counter[tuple[str, str, str]] = Counter()
         self.latency = LATENCY
-        self.localhost = Localhost()
+        self.localhost = Localhost(shared=world.config.shared_localhost)
         self.sent = 0
         self.delivered = 0
         self.dropped = 0

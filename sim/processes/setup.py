@@ -33,10 +33,8 @@ _TIME_LIMIT = 3600.0
 class SetupWorld:
     """A world whose failures are errors, and not verdicts."""
 
-    def __init__(self, programs: Mapping[str, Callable[[Any], object]]) -> None:
-        self.world = World(programs, loop="asyncio")
-        self.world.preemption = None
-        self.world.may_lose_power = False
+    def __init__(self, world: World) -> None:
+        self.world = world
         self._failures: list[str] = []
         failures = self._failures
         self.world.errors.call_on_report(lambda error: failures.append(_describe(error)))
@@ -62,9 +60,9 @@ class SetupWorld:
 
 
 @contextmanager
-def open_setup_world(programs: Mapping[str, Callable[[Any], object]]) -> Iterator[SetupWorld]:
+def open_setup_world(programs: Mapping[str, Callable[[Any], object]], *, shared_localhost: bool | None = None) -> Iterator[SetupWorld]:
     """Boot a world with these hosts, and tear it down after the block."""
-    setup = SetupWorld(programs)
+    setup = SetupWorld(World(programs, loop="asyncio", preemption=None, may_lose_power=False, shared_localhost=shared_localhost))
     try:
         with ignoring_breakpoints():
             for machine in setup.world.machines.values():

@@ -21,7 +21,7 @@ from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
 from .digest import Digest, Tag, encode_detail
-from .monitoring import InterruptedMonitor, PropertyError, validate_feed_result, wrap_monitor_error
+from .monitoring import InterruptedMonitor, PropertyError, start_monitor, validate_feed_result, wrap_monitor_error
 from .outcomes import LogLine
 from .payload import encode_observed
 from .trace import TraceEvent
@@ -56,7 +56,7 @@ class EventLog:
     )
     """Attributes that every event reads are slots, for speed."""
 
-    def __init__(self, world: _World, *, trace: bool) -> None:
+    def __init__(self, world: _World, *, trace: bool, repeatable: bool = True) -> None:
         self.world = world
         self._escapes: set[tuple[str, int, str]] = set()
         self.index = 0
@@ -65,7 +65,7 @@ class EventLog:
         self.logs: list[LogLine] = []
         self.written = b""
         """The data of the latest operation on a simulated disk, for observers."""
-        self.repeatable = True
+        self.repeatable = repeatable
         """See `Schedule.repeatable`."""
         self.unhashed: list[int] = []
         """The indices of the log lines.  The digest names a send by its index without them, because some are logged once per process."""
@@ -88,6 +88,11 @@ class EventLog:
         self.failed: Exception | None = None
         self.looks: Counter[int] = Counter()
         """For each monitor's position, how many samples of the check timeout found that monitor running."""
+
+    def start_monitors(self, properties: list[Property]) -> None:
+        """Check all further events against `properties`."""
+        self.properties = properties
+        self.monitors = [start_monitor(prop) for prop in properties]
 
     def trace_to(self, trace: list[TraceEvent]) -> None:
         """Copy the trace so far to `trace`, and call its `append` with each further event."""

@@ -16,7 +16,6 @@ from typing import TYPE_CHECKING, Any, Protocol, TypeAlias, TypeVar
 if TYPE_CHECKING:
     from types import TracebackType
 
-    from ..base.decisions import PreemptionScope
     from ..devices.clock import MachineClock
     from ..noise import NoiseSource
     from .cancellations import HandlerCancellations
@@ -26,6 +25,7 @@ if TYPE_CHECKING:
     from .stacks import TaskStack
     from .trio_driver import TaskTrap
     from .waits import Wait
+    from .world_config import WorldConfig
 
 __all__ = [
     "TIMED_OUT",
@@ -223,11 +223,9 @@ class EngineWorld(Protocol):
     now: float
     slices: int
     stopped: bool
-    loop: str
+    config: WorldConfig
     system: tuple[str, ...]
     clients: tuple[str, ...]
-    preemption: PreemptionScope | None
-    exact_timers: bool
     noise: NoiseSource
     trap: TaskTrap
     errors: ErrorLog

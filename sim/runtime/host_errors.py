@@ -92,11 +92,11 @@ class ErrorLog:
         reporting: The exception whose crash is being recorded, for a debugger.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, tolerated: Collection[type[BaseException] | str], tolerated_refusals: Collection[str]) -> None:
         self.counts: Counter[tuple[Handling, str, str]] = Counter()
         self.tails = TailLog()
-        self.tolerated: Collection[type[BaseException] | str] = NETWORK_ERRORS
-        self.tolerated_refusals: Collection[str] = ()
+        self.tolerated = tolerated
+        self.tolerated_refusals = tolerated_refusals
         self._refused: tuple[str, str] | None = None
         self.has_died_of_refusal = False
         self.reporting: BaseException | None = None

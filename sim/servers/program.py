@@ -167,7 +167,7 @@ class ServerProgram(ProcessProgram):
             server = find_fork_server((*command, executable.stat().st_mtime_ns), partial(ForkServer, command, {}))
             if server.early_output is not None:
                 raise ServerError(f"{version} could not be started for {machine.name}.  It printed:\n{server.early_output[-1000:]}")
-            flags = Flag(0) if machine.world.may_lose_power else Flag.SKIPS_SYNCS
+            flags = Flag(0) if machine.world.config.may_lose_power else Flag.SKIPS_SYNCS
             if self._notes is not None:
                 instance.notes = self._notes
                 flags |= Flag.NOTES_READS

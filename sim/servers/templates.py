@@ -55,9 +55,9 @@ def run_setup(
     notes: dict[tuple[str, str], None] = {}
     bound._notes = notes
     # Under a probe an app gets its own copy of every package, so that the shared ones stay as they were.
-    with probing(Probe(frozenset())), open_setup_world({name: bound, _CLIENT: client}) as setup:
+    # A migration has the settings of its app, which may name the database as localhost.
+    with probing(Probe(frozenset())), open_setup_world({name: bound, _CLIENT: client}, shared_localhost=True) as setup:
         world, server = setup.world, setup.world.machines[name]
-        world.network.localhost.shared = True  # a migration has the settings of its app, which may name the database as localhost
         setup.await_end(world.machines[_CLIENT], purpose)
         with world.drive:
             world.terminate(server)

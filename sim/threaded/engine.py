@@ -48,8 +48,7 @@ class ThreadEngine:
 
     Args:
         machine: The host.
-        program: The function of the main thread.  If it returns an awaitable, that runs on `loop`.
-        loop: `trio` or `asyncio`.
+        program: The function of the main thread.  If it returns an awaitable, that runs on the world's kind of event loop.
 
     Attributes:
         deadlocked: Whether a deadlock has been reported.
@@ -62,12 +61,12 @@ class ThreadEngine:
         waiters: The threads that wait for a queue, by that queue.
     """
 
-    def __init__(self, machine: EngineHost, program: Callable[[], object], loop: str) -> None:
+    def __init__(self, machine: EngineHost, program: Callable[[], object]) -> None:
         self.machine, self.world, self.clock = machine, machine.world, machine.clock
         self.halted = self.poisoned = self.finished = self.deadlocked = self.in_trio_run = False
         self.hands_over = False
         self.timeout_type: type[Exception] = TimeoutError
-        self.may_be_trio = loop == "trio"
+        self.may_be_trio = self.world.config.loop == "trio"
         self.trio_main: Callable[[], Any] | None = None
         self.app_state: AppState | None = None
         self.runnable: deque[SimThread] = deque()
@@ -87,7 +86,7 @@ class ThreadEngine:
         self._carrier = choose_carrier()
         self._os_thread = 0
         self._preemptor: Preemptor | None = None
-        self.main = self.spawn(partial(self._run_process, program, loop))
+        self.main = self.spawn(partial(self._run_process, program))
 
     def now(self) -> float:
         """Return the time on the host's clock, in seconds."""
@@ -134,7 +133,7 @@ class ThreadEngine:
     @property
     def may_run_trio(self) -> bool:
         """Whether a trio loop may still get the locks that the program creates now."""
-        return self.may_be_trio or (self.app_state is not None and self.world.loop == "trio" and len(self.threads) == 1)
+        return self.may_be_trio or (self.app_state is not None and self.world.config.loop == "trio" and len(self.threads) == 1)
 
     def interrupt_main(self, handler: Callable[[], None]) -> None:
         """Run a signal handler in the main thread, interrupting its wait.
@@ -170,9 +169,9 @@ class ThreadEngine:
         self.main.ident = ended.ident
         return True
 
-    def _run_process(self, program: Callable[[], Any], loop: str) -> None:
+    def _run_process(self, program: Callable[[], Any]) -> None:
         try:
-            self._run_main(program, loop)
+            self._run_main(program)
         except (SystemExit, KeyboardInterrupt) as error:
             if self.machine.is_normal_end(error):  # the status 143 after SIGTERM counts like 0
                 return
@@ -181,7 +180,7 @@ class ThreadEngine:
                 state_of(self.machine).run_exit_hooks()
             raise
 
-    def _run_main(self, program: Callable[[], Any], loop: str) -> None:
+    def _run_main(self, program: Callable[[], Any]) -> None:
         try:
             result = program()
         except RuntimeError as error:
@@ -190,7 +189,7 @@ class ThreadEngine:
             raise
         if not inspect.isawaitable(result):
             return
-        if loop == "asyncio":
+        if self.world.config.loop == "asyncio":
             asyncio.run(result if inspect.iscoroutine(result) else _await(result))
         elif len(self.threads) == 1:
             self.trio_main = lambda: result

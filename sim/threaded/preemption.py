@@ -70,7 +70,7 @@ class Preemptor:
     def __init__(self, engine: ThreadEngine) -> None:
         machine, noise = engine.machine, engine.world.noise
         self._host, self._incarnation, self._is_client = machine.name, machine.incarnation, machine.is_single_client
-        self._noise, self._scope = noise, engine.world.preemption
+        self._noise, self._scope = noise, engine.world.config.preemption
         self._is_brief = self._scope is not None and self._scope.brief
         self._uses_task_noise = not self._is_client and not self._is_brief
         self._uses_thread_noise = noise.levels.threads > 0 and (not self._is_client or noise.draw("clients")[0] < _CLIENT_SHARE)

@@ -253,3 +253,13 @@ def test_a_record_lists_non_default_settings():
     assert Session(Register).finish().changed == {}
     assert Session(Register, settings={"slow": 0.0}).finish().changed == {}
     assert Session(Register, settings={"slow": 0.01}).finish().changed == {"slow": 0.01}
+
+
+def test_under_passes_the_schedule_to_the_constructor_of_a_subclass():
+    class Shifted(Session):
+        def __init__(self, scenario, *, seed, **options):
+            super().__init__(scenario, seed=seed + 1, **options)
+
+    shifted = Shifted.under(MIXED, Register).finish()
+    plain = Session.under(MIXED.replace(seed=MIXED.seed + 1), Register).finish()
+    assert (shifted.schedule, shifted.digest) == (plain.schedule, plain.digest)

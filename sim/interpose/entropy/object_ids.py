@@ -92,7 +92,7 @@ def _identify(thing: object, /) -> int:
     machine = running.machine()
     if machine is None or not machine.world.event_log.repeatable:
         return _address_of(thing)
-    if not _is_numbered(frame.f_globals.get("__name__"), frame.f_code.co_qualname, machine.world.repeatable_ids):
+    if not _is_numbered(frame.f_globals.get("__name__"), frame.f_code.co_qualname, machine.world.config.repeatable_ids):
         return _address_of(thing)
     return _number_object(machine, thing, frame.f_code.co_qualname)
 

@@ -95,7 +95,7 @@ def run_once(loop: asyncio.AbstractEventLoop) -> None:
         engine.task_collector.collect(engine)
     if world.noise.observer is not None:
         world.noise.observer.on_switch(engine)
-    adjusts_poll = machine.delays is not None or world.exact_timers
+    adjusts_poll = machine.delays is not None or world.config.exact_timers
     if adjusts_poll:
         adjust_next_poll(thread, machine.delays, loop)
     if machine.cancellations is not None and machine.cancellations.waiting:

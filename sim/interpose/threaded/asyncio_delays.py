@@ -80,7 +80,7 @@ def adjust_next_poll(thread: SimThread, delays: DelaySource | None, loop: Any) -
 def _poll_and_stall(thread: SimThread, delays: DelaySource | None, loop: Any, timeout: float | None) -> list[Any]:
     del loop._selector.select
     select: Callable[[float | None], list[Any]] = loop._selector.select
-    if thread.engine.world.exact_timers and timeout is not None and timeout > _MILLISECOND:
+    if thread.engine.world.config.exact_timers and timeout is not None and timeout > _MILLISECOND:
         # A selector rounds up to milliseconds.  No time has passed since `sleep(0.005)`, so an error in the last digit would add a whole one.
         timeout -= _ROUNDING_ERROR
     events = select(timeout)

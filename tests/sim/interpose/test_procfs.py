@@ -15,8 +15,7 @@ from killpoint.sim.world import World
 
 def run_in_host(function, *, repeatable=True):
     results = []
-    world = World({"a": lambda host: results.append(function())}, trace=True)
-    world.event_log.repeatable = repeatable
+    world = World({"a": lambda host: results.append(function())}, trace=True, repeatable=repeatable)
     world.boot()
     world.advance(10)
     assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []

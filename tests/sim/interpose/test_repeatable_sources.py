@@ -34,9 +34,7 @@ def load(tmp_path, monkeypatch):
 
 
 def run(programs, *, seed=0, repeatable=True, loop="trio", ids=()):
-    world = World(programs, trace=True, seed=seed, loop=loop)
-    world.event_log.repeatable = repeatable
-    world.repeatable_ids = ids
+    world = World(programs, trace=True, seed=seed, loop=loop, repeatable=repeatable, repeatable_ids=ids)
     world.boot()
     world.advance(1)
     assert [event.detail for event in world.event_log.trace if event.kind == "crash"] == []
