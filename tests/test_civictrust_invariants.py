@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from effort import effort
+
 from killpoint import machine
 from killpoint.model.civictrust.scenario import CivicTrust
 
-TestCivicTrustInvariants = machine(CivicTrust, examples=75).TestCase
+TestCivicTrustInvariants = machine(CivicTrust, examples=effort(40, 75)).TestCase

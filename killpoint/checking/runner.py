@@ -7,6 +7,7 @@ The timeout is in wall-clock seconds.  A check that times out is `unknown`, and 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from contextlib import nullcontext
 from dataclasses import replace
 from pathlib import Path
 from typing import NamedTuple
@@ -197,7 +198,8 @@ def examine(
     if not history.operations:
         raise ReadError("there is no operation in this history, so there is nothing to check", path or IN_MEMORY)
     _reject_typos(history, question, path)
-    with gc_frozen():
+    is_long = len(history.operations) > 1000  # freezing counts all frozen objects, which can cost more than a short check
+    with gc_frozen() if is_long else nullcontext():
         examined = [_check_with_location(question, name, history, timeout, path) for name in question.names]
     verdicts = [one.verdict for one in examined]
     verdict = add_type_mismatch_hint(verdicts[0] if len(verdicts) == 1 else composed(verdicts), history.operations)

@@ -8,6 +8,7 @@ import sys
 import tempfile
 
 import pytest
+from effort import effort
 from hypothesis import seed, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
@@ -163,4 +164,4 @@ class FileOperations(RuleBasedStateMachine):
 
 
 TestFileOperations = seed(1)(FileOperations).TestCase
-TestFileOperations.settings = settings(max_examples=150, stateful_step_count=40, deadline=None, database=None)
+TestFileOperations.settings = settings(max_examples=effort(50, 150), stateful_step_count=40, deadline=None, database=None)

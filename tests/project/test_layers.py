@@ -9,7 +9,7 @@ import re
 from graphlib import CycleError, TopologicalSorter
 
 import pytest
-from project_files import imports, modules
+from project_files import imports, modules, walk_statements
 
 
 def list_parts(package: str) -> list[str]:
@@ -55,7 +55,7 @@ def sort_parts(package: str, trees: dict[str, ast.Module]) -> list[str]:
     sorter = TopologicalSorter()
     for path, tree in trees.items():
         # Absolute imports are of other projects, whose names may equal those of our parts.
-        relative = [node for node in ast.walk(tree) if isinstance(node, ast.ImportFrom) and node.level]
+        relative = [node for node in walk_statements(tree) if isinstance(node, ast.ImportFrom) and node.level]
         targets = [target.removeprefix(prefix) for target in imports(path, ast.Module(relative, [])) if target.startswith(prefix)]
         sorter.add(part_of(path), *{target.partition(".")[0] for target in targets} - {part_of(path)})
     return list(sorter.static_order())
