@@ -14,7 +14,7 @@ from ..calibration import log_uniform
 __all__ = ["WITH_CLIENTS", "add_step_noise", "add_timing_noise"]
 
 WITH_CLIENTS = 0.3
-"""The `share` for a scenario with clients, where most bugs need faults.  About one of its schedules in ten then has timing noise."""
+"""The `share` for a scenario with clients, where most bugs need faults.  About one undirected schedule in ten then has timing noise."""
 
 
 def add_step_noise(schedule: Schedule, scenario: type[Scenario], random: Random) -> Schedule:

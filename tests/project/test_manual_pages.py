@@ -126,6 +126,8 @@ def test_the_nemesis_of_the_page_finds_the_bug_of_the_readme(paste, shell):
 
 
 @pytest.mark.slow
-def test_the_database_of_the_sqlite_page_loses_an_item_in_a_power_loss(paste, shell):
+def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, shell):
     paste("docs/reference/sqlite.md")
-    assert "Durable(add) fails: 1 of 1 acknowledged items" in shell("killpoint explore items.py:Items").stdout
+    assert "the table is lost" in shell("killpoint crashes items.py").stdout
+    paste("docs/reference/sqlite.md", "synchronous = normal", "synchronous = full")
+    assert shell("killpoint crashes items.py").returncode == 0
