@@ -7,7 +7,7 @@ from killpoint import __version__
 
 project = "Killpoint"
 release = __version__
-extensions = ["myst_nb", "sphinx.ext.autodoc", "sphinx.ext.napoleon"]
+extensions = ["myst_nb"]
 root_doc = "docs/index"
 include_patterns = ["docs/**.md", "notebooks/*.ipynb", "README.md", "ARCHITECTURE.md", "CONTRIBUTING.md"]
 html_theme = "furo"
@@ -15,13 +15,6 @@ html_title = f"{project} {release}"
 html_show_copyright = False
 html_static_path = ["_static"]
 html_css_files = ["manual.css"]
-default_role = "code"
 highlight_language = "text"
-myst_heading_anchors = 3
+myst_heading_anchors = 4
 nb_execution_mode = "off"  # `notebooks/execute.py` stores the outputs
-autodoc_member_order = "bysource"
-autodoc_typehints = "signature"
-python_use_unqualified_type_names = True
-toc_object_entries_show_parents = "hide"
-napoleon_numpy_docstring = False
-napoleon_use_ivar = True

@@ -1,4 +1,4 @@
-"""Write the reference pages for the command line, the faults and the checkers from the code.
+"""Write the reference pages for the API, the command line, the faults and the checkers from the code.
 
     python docs/generate.py
 
@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 import msgspec
+from api_pages import OUTLINE, fill_outline
 
 from killpoint import faults
 from killpoint.checking import models
@@ -112,6 +113,7 @@ def generate_checkers() -> Iterator[str]:
 def generate_pages() -> dict[Path, str]:
     """Return the text of each generated page."""
     pages = {"cli.md": generate_cli(), "faults.md": generate_faults(), "checkers.md": generate_checkers()}
+    pages |= {f"api/{name}.md": [fill_outline(outline)] for name, outline in OUTLINE.items()}
     return {FOLDER / name: "\n".join((NOTICE, "", *lines)) for name, lines in pages.items()}
 
 

@@ -76,7 +76,7 @@ class Recorder:
     def call(self, process: str | int, function: str, argument: object = None) -> Iterator[Attempt]:
         """Record one operation that lasts for the `with` block.
 
-        An exception propagates, and is recorded as an unknown outcome unless `Attempt.fail` was called.
+        An exception propagates, and is recorded as an unknown outcome unless the block has called `attempt.fail`.
 
         Args:
             process: The client's name.  A client may have only one operation open at a time.
@@ -84,7 +84,7 @@ class Recorder:
             argument: The operation's argument.
 
         Yields:
-            An `Attempt` on which to set the result.
+            The attempt.  Set its `result` to the return value, or call its `fail(why)` if the operation certainly had no effect.
 
         Raises:
             HistoryError: The argument or result cannot be converted to a history value.

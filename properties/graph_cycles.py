@@ -89,7 +89,7 @@ def find_cycle(
 
     Args:
         graph: The history graph, with all of its real-time edges.
-        specification: A register or key-value specification; see `supports_specification`.
+        specification: A `Register`, `CasRegister` or `KeyValue`.
         functions: Check only the operations with these names.
         about: Check only the key of this operation.
 

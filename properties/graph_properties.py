@@ -68,7 +68,7 @@ GraphFunction: TypeAlias = "Callable[[HistoryGraph], Iterable[Violation] | Viola
 class GraphProperty:
     """A property that a function decides on the history graph.  `graph_property` makes one and describes the function.
 
-    Cost: building the graph (see `graph.py`) and one call of the function for each run.  The evidence's kind is that of the first
+    Cost: building the graph, and one call of the function for each run.  The evidence's kind is that of the first
     `Violation`, or `violation` for a failed assertion or a False result.
     """
 

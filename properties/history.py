@@ -162,7 +162,7 @@ EVENTS: tuple[type[Event], ...] = (Invoke, Complete, Observe, Incident)
 
 
 class Operation(msgspec.Struct, frozen=True, gc=False):
-    """One operation, from invocation to completion.
+    """One operation, from invocation to completion.  `Invoke` and `Complete` describe the fields that are not listed here.
 
     Attributes:
         invoked: The event index of the invocation.
@@ -273,8 +273,8 @@ class History(Sequence[Event]):
         HistoryError: an event breaks one of these rules.  The message names the first such event.
 
     Example:
-        >>> history = History([Invoke(0, 0.0, "c1", 0, "read"), Complete(1, 0.1, "c1", 0, "ok", 5)])
-        >>> history.operations[0].describe()
+        >>> events = [Invoke(0, 0.0, "c1", 0, "read"), Complete(1, 0.1, "c1", 0, "ok", 5)]
+        >>> History(events).operations[0].describe()
         'c1 read() -> 5'
     """
 

@@ -54,7 +54,7 @@ class Need(msgspec.Struct, frozen=True):
 
     @classmethod
     def for_failures(cls, name: str, failures: int) -> Need:
-        """Return the need that a function succeeds, after `failures` calls without success.  It counts as met below `FAILURE_LIMIT`."""
+        """Return the need that a function succeeds, after `failures` calls without success.  It counts as met below 10 calls."""
         return cls(f"a successful {name}", failures < FAILURE_LIMIT, operations=(name,), failures=failures)
 
     def add(self, other: Need) -> Need:

@@ -3,18 +3,7 @@
 Four come from figure 3 of the Raft paper: election safety, log matching, leader completeness and state machine safety.  The fifth is the
 persistent state of figure 2.  They fail close to the cause, long before a client can notice.
 
-Hosts report these values with `host.observe`, once the change is durable:
-
-- `role` and `term`, when they change.
-- `log=(first, ((term, chain), ...))`: from index `first` on, the log now consists of exactly these entries.
-- `commit=index`: the commit index.
-- `applied=(index, chain)`: the last applied entry.
-- `vote=(term, name)`: the host's vote in a term.
-- `snapshot=(index, term, chain)`: the log up to this entry has this chain.  Report it after compacting the log, receiving a snapshot or
-  loading one from disk.
-
-A **chain** is a hash of an entry and the previous chain.  Equal chains mean equal log prefixes, so one string compares whole logs.  A new
-incarnation starts with an empty log and reports the log and the vote that it recovered.  The vote's name is None if it has none.
+docs/reference/api/properties.md lists the observations, and defines the chain of an entry.
 
 The entries before a snapshot are copied from any host or earlier incarnation that reported the same chain, so compacted logs are still
 compared entry by entry.  If no host reported that chain, as in a cluster restored from a backup, those entries are not checked.

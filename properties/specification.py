@@ -197,7 +197,9 @@ class Specification(Protocol):
         ...     def step(self, state, call):
         ...         if call.function == "flip":
         ...             return not state
-        ...         return state if not call.known or call.result == state else Refusal("the switch is {}", state)
+        ...         if call.known and call.result != state:
+        ...             return Refusal("the switch is {}", state)
+        ...         return state
         >>> Toggle().step(False, Call("read", None, True))
         Refusal('the switch is False')
     """

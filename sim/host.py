@@ -137,7 +137,7 @@ class Host(Protocol):
             body: An immutable value, such as a tuple or a frozen dataclass.
 
         Raises:
-            UnknownHost: There is no host of that name.
+            LookupError: There is no host of that name.
             TypeError: `body` is mutable.
         """
         ...

@@ -207,7 +207,7 @@ _Method = TypeVar("_Method", bound=Callable[..., Any])
 
 
 def operation(
-    *misused: object, timeout: float = 2.0, weight: float | None = None, final: bool = False, **arguments: object
+    *_misused: object, timeout: float = 2.0, weight: float | None = None, final: bool = False, **arguments: object
 ) -> Callable[[_Method], _Method]:
     """Mark a method of a scenario as a client operation.
 
@@ -224,8 +224,9 @@ def operation(
     Raises:
         ScenarioError: The decorator was used without parentheses.
     """
-    if misused:
-        raise ScenarioError(f"write @operation() and not @operation{format_location(defined_at(misused[0]))}: the parentheses are required")
+    if _misused:
+        where = format_location(defined_at(_misused[0]))
+        raise ScenarioError(f"write @operation() and not @operation{where}: the parentheses are required")
 
     def mark(method: _Method) -> _Method:
         share = weight if weight is not None else 0.0 if final else 1.0

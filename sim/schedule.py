@@ -70,9 +70,9 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
     | `time` | nothing, so the fault strikes after `within` seconds |
 
     Attributes:
-        quiet: See above.
+        quiet: The seconds for which a link must not have carried a kind of message before that kind counts.
         distinct: Whether each kind of message counts only once.
-        novel: Whether only kinds count that were not seen before the first triggered fault.
+        novel: Whether to count only the kinds of message that were not seen before the first triggered fault.
         again: Whether only the events of the previous fault's target count.
         after: The seconds from the previous fault during which no event counts.
         served: The number of calls that must succeed after the previous fault, before any event counts.

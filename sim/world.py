@@ -180,11 +180,11 @@ class World:
                 self.start(machine)
 
     def resolve(self, target: str) -> Machine | None:
-        """Return the live machine that a host name or a role refers to, or None.  See `Targeting.resolve`."""
+        """Return the live machine that a host name or a role refers to, or None.  A role selects its host as in a fault's `target`."""
         return self.targeting.resolve(target)
 
     def resolve_several(self, target: str, key: int) -> list[Machine]:
-        """Return the live machines that a target such as `majority` refers to.  See `Targeting.resolve_several`."""
+        """Return the live machines that a target such as `majority` refers to.  The run's seed and `key` choose among the hosts."""
         return self.targeting.resolve_several(target, key)
 
     def incident(self, kind: str, host: str | None = None, cause: int | None = None, **detail: Value) -> int:
@@ -547,7 +547,7 @@ class World:
         Args:
             machine: The host to kill.
             keep: If None, only the process dies and the disk loses nothing.  Otherwise the machine loses power, and `keep` selects the
-                unsynced changes that survive (see `fs/power_loss.py`).
+                unsynced changes that survive, as for `faults.PowerLoss`.
             cause: The index of the event that caused the kill.
 
         Returns:

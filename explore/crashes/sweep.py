@@ -329,7 +329,7 @@ class _Recovery:
         self._outcomes[place] = _decode(data)[0] if data else _make_dead_outcome(self.number, self._outcomes[place].crashes)
 
     def outcomes(self) -> list[CrashOutcome]:
-        """Wait for the children.  Return the outcome of each second crash, or a placeholder if it had no child."""
+        """Wait for the forked processes and return one outcome for each second crash.  Those without a fork are marked for a replay."""
         if self._pool is not None:
             self._pool.wait()
         return self._outcomes

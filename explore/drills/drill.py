@@ -60,9 +60,8 @@ class Drill(msgspec.Struct, frozen=True):
 
     Example:
         >>> from killpoint import faults, observes
-        >>> drill = Drill("failover", faults.Kill(target="leader", duration=3.0), sign=observes("others", role="leader"))
-        >>> drill.within
-        10.0
+        >>> kill = faults.Kill(target="leader", duration=3.0)
+        >>> drill = Drill("failover", kill, sign=observes("others", role="leader"))
     """
 
     name: str

@@ -130,8 +130,7 @@ class Context:
     def leader(self) -> str:
         """The scenario's first role.  As a target it means the host that has this role when the fault is injected.
 
-        Raises:
-            NotApplicableError: the scenario declares no roles.
+        Reading it raises `NotApplicableError` if the scenario declares no roles.
         """
         if not self.cast.roles:
             raise NotApplicableError("it needs a leader, and the scenario has no `roles`")
@@ -243,7 +242,7 @@ class Context:
 
     @property
     def time_scale(self) -> float:
-        """The factor for times that are drawn in plain seconds.  It is 1 for a failover time within `USUAL_FAILOVERS`."""
+        """The factor for times that are drawn in plain seconds.  It is 1 for a failover time of 0.1 to 0.7 s."""
         seconds = self.election_seconds
         if seconds is None:
             return 1.0
@@ -264,7 +263,7 @@ class Context:
         return Random(keyed_integer(self.header.seed, key))
 
     def set_noise(self, **amounts: float) -> None:
-        """Change some amounts of this schedule's noise."""
+        """Change fields of this schedule's `Noise`, as in `set_noise(loss=0.0)`."""
         self.header = self.header.replace(noise=msgspec.structs.replace(self.header.noise, **amounts))
 
     def follow(self, plan: Plan) -> Iterator[Action]:
@@ -285,7 +284,7 @@ class Context:
         write_first: bool = False,
         write_last: bool = False,
     ) -> Iterator[Action]:
-        """Return rounds for `span` seconds.
+        """Return the actions of repeated rounds of faults and calls, for `span` seconds.
 
         Args:
             rounds: Draws each round.

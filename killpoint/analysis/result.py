@@ -97,7 +97,7 @@ class Sample:
                 count the calls that were due while a fault of the kind was active, and those of them that did not end `ok`.
 
         Raises:
-            ValueError: `of` is neither.
+            ValueError: `of` is not `runs` or `calls`.
         """
         if of == "runs":
             return statistics.run_failure_rates(self.runs, self.faults)

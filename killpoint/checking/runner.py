@@ -129,7 +129,7 @@ def check(
         timeout: The approximate limit in seconds for each model, or None for no limit.  It does not apply to workloads and `list-append`,
             which need no search.
         isolation: The isolation level for transactions.  The default is `strict-serializable`.
-        consistency: A key of `CONSISTENCY` to check instead of linearizability.
+        consistency: A weaker model to check instead of linearizability, as for `--consistency`, such as `"sequential"` or `"k-atomic=2"`.
         options: Model parameters, such as `{"total": 100}`.  A string is parsed as on the command line, where `0` is a number and `"0"`
             with its quotes is a string.
         gaps: See `read_history`.

@@ -131,7 +131,7 @@ class TaskState(msgspec.Struct, frozen=True):
 
 
 class HostState(msgspec.Struct, frozen=True):
-    """One host at one virtual time: its status, its observed values, its files by path, and its tasks, the oldest first."""
+    """One host at one virtual time: `alive`, `paused`, its `observed` values, its `files` by path, and its `tasks`, the oldest first."""
 
     name: str
     alive: bool
@@ -169,9 +169,9 @@ class _Hosts(dict[str, HostState]):
 
 
 class Moment(msgspec.Struct, frozen=True):
-    """The state of the whole cluster at one virtual time in seconds, including the links (from, to) that were cut.
+    """The state of the whole cluster at one virtual `time` in seconds.  `cuts` has the links (from, to) that were cut.
 
-    `hosts` maps the name of every host, including clients, to its state.  Any other name raises `UnknownHostError`.
+    `hosts` maps the name of every host, including clients, to its `HostState`.  Any other name raises `UnknownHostError`.
     """
 
     time: float

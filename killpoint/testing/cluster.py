@@ -97,7 +97,7 @@ class PendingCall:
 
 
 class Cluster:
-    """A running simulation of a scenario.  Virtual time passes only in `call`, `advance` and `run_until`.
+    """A running simulation of a scenario.  Virtual time passes only while a method waits, such as `call`, `advance` or `run_until`.
 
     The scenario's properties are checked at every event, and the step that violates one raises `PropertyFailedError`.  Leaving the `with`
     block calls `finish`, and raises a violation again if the block has caught it.  If the block fails, the schedule is
@@ -253,6 +253,8 @@ class Cluster:
 
     def start(self, operation: str, /, *values: Value, client: str | None = None, **arguments: Value) -> PendingCall:
         """Invoke an operation without waiting for it, so that faults and other operations can overlap it.
+
+        The result's `done` is True once the operation has ended.  Its `wait()` advances time until then, and returns or raises as `call`.
 
         Args:
             operation: The name of an `@operation` of the scenario.

@@ -27,7 +27,8 @@ class Agreement:
 
     Example:
         >>> from killpoint.properties import verdict_of
-        >>> events = [Observe(1, 0.1, "n1", 1, {"decided": (7, "a")}), Observe(2, 0.2, "n2", 1, {"decided": (7, "b")})]
+        >>> events = [Observe(1, 0.1, "n1", 1, {"decided": (7, "a")})]
+        >>> events += [Observe(2, 0.2, "n2", 1, {"decided": (7, "b")})]
         >>> verdict_of(Agreement("decided"), events).reason
         "n1 and n2 disagree on 7: 'a' against 'b'"
     """

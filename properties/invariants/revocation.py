@@ -27,7 +27,7 @@ class RevocationEnforced:
     The evidence has the kind `accepted-after-revocation`.  Cost: constant per event.
 
     Attributes:
-        signed: The name of that observation, if the hosts use another one.  The other attributes work the same way.
+        signed: The name under which hosts observe a signature.  `revoked`, `accepted` and `rejected` name the other observations.
     """
 
     signed: str = "signed"

@@ -47,7 +47,7 @@ class Isolation:
     plus a search with a budget.  Sources: Adya 1999; Kingsbury & Alvaro 2020.
 
     Args:
-        level: The isolation level, one of `LEVELS`.
+        level: The isolation level, such as "serializable" or "snapshot-isolation".  See docs/reference/consistency.md.
         workload: "list-append" or "rw-register".
         functions: Check only operations with these function names.  With None, every operation must be a transaction.
         sequential_keys: Assume that each register is sequentially consistent.

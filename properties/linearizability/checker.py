@@ -320,8 +320,8 @@ class Linearizable:
     Example:
         >>> from killpoint.properties import History, Register
         >>> write = [Invoke(0, 0.0, "c1", 0, "write", 5), Complete(1, 0.1, "c1", 0, "ok")]
-        >>> stale_read = [Invoke(2, 0.2, "c2", 1, "read"), Complete(3, 0.3, "c2", 1, "ok", None)]
-        >>> print(Linearizable(Register()).judge(History(write + stale_read).operations).status)
+        >>> stale = [Invoke(2, 0.2, "c2", 1, "read"), Complete(3, 0.3, "c2", 1, "ok", None)]
+        >>> print(Linearizable(Register()).judge(History(write + stale).operations).status)
         invalid
     """
 

@@ -369,7 +369,7 @@ class LinearizationSearch:
 
     @property
     def passed_returns(self) -> int:
-        """The number of returns that the best order passes."""
+        """How far the search got: the number of completions, in order of time, before the first whose operation it could not place."""
         return max(self._best_choices()[0], 0)
 
     @property
@@ -440,7 +440,7 @@ class LinearizationSearch:
         return rank, placed
 
     def _best_choices(self) -> tuple[int, list[int]]:
-        """Return the number of returns that the best order passes, and the operations chosen in it."""
+        """Return how many completions the furthest partial order gets past, and the operations that it chose."""
         if self.continued is not None:
             return self.continued.best_choices()
         rank, _mask, _pending, path = self._best

@@ -2,16 +2,6 @@
 
 Each document is issued under a request id, so that a client can retry.  The same request issued twice is one document at one log index.
 
-=========  ======================  ==========================================================================
-function   argument                result
-=========  ======================  ==========================================================================
-issue      (request id, digest)    The document's log index.
-revoke     request id              The revocation's log index, or None if there is no such document.
-lookup     request id              The document's log index, or None if it has not been issued.
-revoked    request id              True or False, or None if the document has not been issued.
-audit      none                    All request ids in log order, including the revoked ones.
-=========  ======================  ==========================================================================
-
 Indices increase strictly in the order in which issues and revocations take effect.  They may have gaps, because the log also holds other
 entries, such as a new leader's no-op.  An issue that timed out has an unknown index.  The state then holds a placeholder, which the first
 observation fills in if the index fits between its neighbors.
@@ -122,8 +112,12 @@ class _LedgerState(Sequence[LedgerEntry]):
 class IssuanceLedger(Specification):
     """A log of issued documents: `issue`, `revoke`, `lookup`, `revoked` and `audit`.
 
-    No document appears twice, log indices increase, and an issued document is never lost.  The module's docstring lists the arguments and
-    results.
+    No document appears twice, log indices increase, and an issued document is never lost.
+
+    - `issue((request, digest))` returns the document's log index.  A repeated request id gets the same index.
+    - `revoke(request)` returns the revocation's log index, and `lookup(request)` the document's.  `revoked(request)` returns a bool.
+      All three return None if the document has not been issued.
+    - `audit()` returns all request ids in log order, including the revoked ones.
     """
 
     @property

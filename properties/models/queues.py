@@ -110,7 +110,7 @@ class _InsertionOrderedContainer(_OrderedContainer):
 
 @dataclass(frozen=True)
 class FifoQueue(_InsertionOrderedContainer):
-    """A first-in, first-out queue: `enqueue(value)` and `dequeue() -> value`, which is nil if the queue is empty."""
+    """A first-in, first-out queue: `enqueue(value)` and `dequeue() -> value`, which is None if the queue is empty."""
 
     puts: ClassVar[tuple[str, ...]] = ("enqueue",)
     takes: ClassVar[tuple[str, ...]] = ("dequeue",)
@@ -130,7 +130,7 @@ class FifoQueue(_InsertionOrderedContainer):
 
 @dataclass(frozen=True)
 class Stack(_InsertionOrderedContainer):
-    """A last-in, first-out stack: `push(value)` and `pop() -> value`, which is nil if the stack is empty."""
+    """A last-in, first-out stack: `push(value)` and `pop() -> value`, which is None if the stack is empty."""
 
     puts: ClassVar[tuple[str, ...]] = ("push",)
     takes: ClassVar[tuple[str, ...]] = ("pop",)
@@ -155,7 +155,7 @@ class Stack(_InsertionOrderedContainer):
 
 @dataclass(frozen=True)
 class PriorityQueue(_OrderedContainer):
-    """A priority queue: `insert(value)` or `enqueue`, and `poll()` or `dequeue`, which returns the least value, or nil if empty.
+    """A priority queue: `insert(value)` or `enqueue`, and `poll()` or `dequeue`, which returns the least value, or None if empty.
 
     The least value has the highest priority, as in Java's `PriorityQueue` and in `heapq`.  Values must be comparable: numbers, strings or
     (priority, item) pairs.  Pairs with equal priority are ordered by item.

@@ -28,7 +28,7 @@ UNTAKEN = object()
 
 @dataclass(frozen=True)
 class UnorderedQueue(Specification):
-    """An unordered queue: `enqueue(value)`, and `dequeue()`, which returns any value in the queue, or nil if it is empty.
+    """An unordered queue: `enqueue(value)`, and `dequeue()`, which returns any value in the queue, or None if it is empty.
 
     Attributes:
         forgetful: Treat dequeues with unknown outcomes as no-ops.  This is exact if no dequeue returned None.

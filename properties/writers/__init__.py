@@ -41,7 +41,7 @@ def export(history: History, form: str) -> Export:
 
     Args:
         history: The history to encode.
-        form: A key of `FORMATS`.
+        form: `"jsonl"`, `"edn"`, `"elle"` or `"porcupine"`.
 
     Returns:
         The encoded bytes, with notes on what was dropped or changed.

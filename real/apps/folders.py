@@ -53,7 +53,7 @@ class ProjectMirror:
         return path not in self._copied and self._project.has_file(path)
 
     def list_names(self, path: str) -> list[str]:
-        """Return the names of the real entries of a folder that can be read in place.  Copy the others."""
+        """Return the names in a project folder that the host has no copy of.  For any other folder, copy its entries and return []."""
         names = [name for name in self._project.list_names(path) if f"{path}/{name}" not in self._copied]
         if self._project.covers(path):
             return names

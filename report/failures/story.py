@@ -20,7 +20,7 @@ _WIDTH = 140
 
 
 class SourceLine(Struct, frozen=True):
-    """One frame of a stack in the user's code."""
+    """One frame of a stack in the user's code: its `file`, `line` and `function`."""
 
     file: str
     line: int
@@ -65,7 +65,7 @@ class StoryRow(Struct, frozen=True):
 
 
 class Story(Struct, frozen=True):
-    """The rows that explain a failure. Every report numbers them from 1."""
+    """The `rows` that explain a failure, each a `StoryRow`.  Every report numbers them from 1."""
 
     rows: tuple[StoryRow, ...] = ()
     facts: tuple[str, ...] = ()

@@ -64,7 +64,7 @@ def app(
             calling file, or else at the working directory.  With `process`, it may also be a `.sh` script, or the name of a command on `PATH`.
         args: The command-line arguments, `sys.argv[1:]`.
         env: Environment variables, in addition to `HOME`, `HOSTNAME`, `LANG` and `PATH`.  Of the real environment, only
-            `KILLPOINT_*` and `PYTHONBREAKPOINT` are inherited.
+            `KILLPOINT_*` and `PYTHONBREAKPOINT` are inherited, and by a process host also `PYTHONHOME` and `PYTHONPYCACHEPREFIX`.
         env_file: One or more files of variables, in the format of Docker Compose.  They are found like a script.  Later files override
             earlier ones, and `env` overrides all.
         files: The content of initial files, by path.  They are written durably before the host first runs this app.  A path that ends with
@@ -83,7 +83,7 @@ def app(
         ScenarioError: An argument or an env file is malformed, or a file does not exist.
 
     Example:
-        >>> app("orders.server:main", args=["--port", "8000"], env={"ORDERS_DB": "/var/lib/orders.db"})
+        >>> app("orders.server:main", args=["--port", "8000"], env={"DB": "/data/orders"})
         app('orders.server:main')
     """
     for name, strings in (("args", args), ("reload", reload), ("hide", hide)):

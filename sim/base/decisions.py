@@ -106,7 +106,7 @@ class Place(NamedTuple):
 
 
 class CodeUse(StrEnum):
-    """A fact about the code that the threads of a run executed."""
+    """A feature that a run used, such as threads inside a package.  Summaries derive from it what the search did and did not test."""
 
     SHARED = "shared"
     """A package ran in several threads of a host."""

@@ -27,7 +27,7 @@ class Preemption(Fault, frozen=True):
         call: Moves the preemption to just after the n-th call of the line.
         store: Moves the preemption to just before the line's n-th store to an attribute, an item or a shared variable.
         thread: Selects the n-th thread that the program started, where the main thread is 1.  0 means any thread.
-        free_threaded: Whether the GIL prevents a switch at this place.  Without it, such a place in a package is not preempted.
+        free_threaded: Preempt at this place in a package even if the GIL would prevent a switch there.
         under_lock: Whether a thread of a scenario is preempted in a package while it holds locks that its host has created.
     """
 

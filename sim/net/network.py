@@ -67,7 +67,7 @@ class _Undecided(NamedTuple):
 
 
 class Network:
-    """All links between the machines of one world."""
+    """All links between the machines of one world.  A link has a direction, and is a pair of host names: `(sender, receiver)`."""
 
     def __init__(self, world: _World) -> None:
         self._world = world

@@ -14,7 +14,7 @@ import killpoint
 FILES = project_files()
 PAGES = [path for path in FILES if path.suffix == ".md" and named(path).startswith(("docs/", "README"))]
 API = "\n".join(path.read_text(encoding="utf-8") for path in PAGES if path.parent.name == "api")
-DOCUMENTED = set(re.findall(r"^\.\. (?:auto\w+|py:data):: ([\w.]+)", API, re.MULTILINE))
+DOCUMENTED = set(re.findall(r'^<a id="([\w.]+)"></a>\n\n### ', API, re.MULTILINE))
 PUBLIC = DOCUMENTED | {name.rpartition(".")[0] for name in DOCUMENTED}
 """The documented names and their modules."""
 

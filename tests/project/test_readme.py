@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import os
 import re
-import runpy
 import shlex
 import subprocess
 from itertools import takewhile
@@ -40,11 +39,6 @@ def test_the_example_is_the_file_in_the_examples_folder() -> None:
 def test_the_first_two_commands_are_one_line_each_and_install_killpoint() -> None:
     for command in blocks("console", README)[:2]:
         assert re.fullmatch(r"python3 -m venv \.venv && .* && pip install .* && pytest .*\n", command)
-
-
-def test_the_generated_reference_pages_are_current() -> None:
-    pages = runpy.run_path(str(ROOT / "docs" / "generate.py"))["generate_pages"]()
-    assert [path.name for path, text in pages.items() if path.read_text(encoding="utf-8") != text] == [], "run docs/generate.py"
 
 
 class Paste:

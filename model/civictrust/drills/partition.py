@@ -115,7 +115,7 @@ class PartitionDrill(PhasedDrill):
 
     Only `wait_and_verify` runs anything.  The other methods add phases to the plan::
 
-        result = PartitionDrill(nodes=5).start_issuance(50).split().heal(after=3.0).wait_and_verify(10)
+        result = PartitionDrill().start_issuance(50).split().heal(3.0).wait_and_verify(10)
     """
 
     _drill: Drill | None = None

@@ -87,7 +87,7 @@ class Compiled:
             self._memory = _grow_memory(code, self._memory)
 
     def best_choices(self) -> tuple[int, list[int]]:
-        """Return the number of returns that the best order passes, and the operations chosen in it."""
+        """Return how many completions the furthest partial order gets past, and the operations that it chose."""
         registers = self._memory.registers
         return int(registers[self._code.BEST_RANK]), self._memory.best[: registers[self._code.BEST_DEPTH]].tolist()
 

@@ -113,7 +113,7 @@ class PartitionLog:
 
     @cached_property
     def _skip_counts(self) -> tuple[list[int], list[int]]:
-        """The positions at which the number of skipping polls changes, and the number from each position on."""
+        """How many polls skipped each position of the log, as a step function: the start of each step, and its count."""
         starts = sorted(self.skipped)
         return starts, [*accumulate(self.skipped[start] for start in starts)]
 

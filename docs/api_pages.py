@@ -1,0 +1,135 @@
+"""Fill the outline in `api.toml` with signatures and docstrings.
+
+Each entry has an anchor with its full name, such as `#killpoint.Cluster.call`.
+"""
+
+from __future__ import annotations
+
+import inspect
+import re
+import tomllib
+from collections.abc import Iterator
+from enum import Enum
+from pathlib import Path
+from pkgutil import resolve_name
+from typing import Any
+
+import api_source as source
+from api_docstrings import format_code, format_docstring, format_list, format_text, list_attributes
+
+from killpoint.nemeses import Nemesis
+
+OUTLINE = tomllib.loads(Path(__file__).with_name("api.toml").read_text(encoding="utf-8"))
+ENTRY = re.compile(r"^::: (?P<path>[\w.]+)(?P<mark>\(\)|=)?(?P<members>.*(?:\n {4}.*)*)\n+", re.MULTILINE)
+PATHS = [entry["path"] for page in OUTLINE.values() for entry in ENTRY.finditer(page)]
+CLASSES = {value for value in map(resolve_name, PATHS) if inspect.isclass(value)}
+SIGNATURE = "python3"
+"""The language of signatures.  It is highlighted as Python, but the tests do not take it for a sample that must parse."""
+
+
+def format_anchor(path: str) -> str:
+    """Return a link target that works with and without Sphinx."""
+    return f'<a id="{path}"></a>'
+
+
+def require_docstring(path: str, definitions: list[Any]) -> Any:
+    """Return the first docstring of these definitions, or raise ValueError."""
+    for definition in definitions:
+        if definition.docstring:
+            return definition.docstring
+    raise ValueError(f"docs/api.toml lists {path}, which is missing or has no docstring")
+
+
+def describe_function(path: str, function: Any, definitions: list[Any]) -> Iterator[str]:
+    """Yield the signature and the docstring of a function or a method."""
+    docstring = require_docstring(path, definitions)
+    yield format_code(source.format_signature(path.rpartition(".")[2], function, definitions[0]), SIGNATURE)
+    yield from format_docstring(docstring)
+
+
+def describe_attributes(path: str, cls: type, listed: list[str]) -> Iterator[str]:
+    """Yield the attributes that the class's docstring describes, and those that the outline lists."""
+    texts = list_attributes(source.find_definition(cls).docstring)
+    # A base class without an entry of its own may describe some of them, or the constructor's fields.
+    for base in source.list_own_bases(cls):
+        if base not in CLASSES:
+            inherited = list_attributes(source.find_definition(base).docstring)
+            texts = {name: inherited[name] for name in (*source.list_fields(cls), *listed) if name in inherited} | texts
+    for name in listed:
+        if name not in texts:
+            texts[name] = require_docstring(f"{path}.{name}", source.find_members(cls, name)).value
+    items = []
+    for name, text in texts.items():
+        term = f"`{name}`"
+        if types := [member.annotation for member in source.find_members(cls, name) if member.is_attribute and member.annotation]:
+            term += " (`{}`)".format(re.sub(r"^ClassVar\[(.*)\]$", r"\1", str(types[0])))
+        if name in listed:
+            term = format_anchor(f"{path}.{name}") + term
+        items.append((term, text))
+    yield from format_list("Attributes", items)
+
+
+def describe_shared_member(module: str, member: str) -> tuple[str, str]:
+    """Return a link to a member of another class on the page, such as `Host.send`, and the first sentence of its docstring."""
+    owner, name = member.split(".")
+    definitions = source.find_members(resolve_name(f"{module}.{owner}"), name)
+    summary = re.split(r"  |\n\n", require_docstring(member, definitions).value)[0]
+    if definitions[0].is_function:
+        return f"[`{name}()`](#{owner.lower()}{name})", summary
+    return f"[`{name}`](#{owner.lower()})", summary
+
+
+def describe_class(path: str, cls: type, members: list[str], *, constructor: bool) -> Iterator[str]:
+    """Yield the description of a class and of the listed members."""
+    module, _, name = path.rpartition(".")
+    parameters = source.list_constructor_parameters(cls) if constructor else []
+    if parameters:
+        yield format_code(source.format_call(name, parameters), SIGNATURE)
+    docstring = require_docstring(path, [source.find_definition(cls)])
+    yield from format_docstring(docstring, skip=("attributes",) if constructor else ("attributes", "parameters", "raises"))
+    if issubclass(cls, Enum):
+        yield from format_list("Values", ((f"`{item.name} = {source.format_literal(item.value)}`", "") for item in cls))
+    own = {member: source.find_members(cls, member) for member in members if "." not in member}
+    methods = [member for member, definitions in own.items() if definitions and definitions[0].is_function]
+    yield from describe_attributes(path, cls, [member for member in own if member not in methods])
+    yield from format_list("Inherited members", (describe_shared_member(module, member) for member in members if member not in own))
+    for method in methods:
+        yield from (format_anchor(f"{path}.{method}"), f"#### `{name}.{method}`")
+        yield from describe_function(f"{path}.{method}", getattr(cls, method), own[method])
+
+
+def describe_base(cls: type) -> str:
+    """Return a sentence on the nearest base class that users know, or an empty string."""
+    for base in cls.__mro__[1:-1]:
+        if base in CLASSES or base.__module__ in ("builtins", "collections.abc"):
+            return f" A subclass of `{base.__name__}`."
+    return ""
+
+
+def describe_entry(path: str, mark: str | None, members: list[str]) -> Iterator[str]:
+    """Yield the blocks of one entry of the outline."""
+    module, _, name = path.rpartition(".")
+    value = resolve_name(path)
+    yield from (format_anchor(path), f"### `{name}`")
+    if mark == "=":
+        literal = f" Its value is {value:,}." if isinstance(value, int) else ""
+        yield f"In `{module}`.{literal}"
+    elif isinstance(value, Nemesis):
+        yield from format_text(value.about)
+        if value.needs:
+            yield from format_text(f"Needs: {value.needs}.")
+    elif inspect.isclass(value):
+        yield f"Class in `{module}`.{describe_base(value)}"
+        yield from describe_class(path, value, members, constructor=mark is None)
+    else:
+        yield f"Function in `{module}`."
+        yield from describe_function(path, value, [source.find_definition(value)])
+
+
+def fill_outline(outline: str) -> str:
+    """Return the Markdown of a page."""
+
+    def fill(entry: re.Match[str]) -> str:
+        return "".join(f"{block}\n\n" for block in describe_entry(entry["path"], entry["mark"], entry["members"].split()))
+
+    return ENTRY.sub(fill, outline).rstrip() + "\n"
