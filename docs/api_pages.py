@@ -47,6 +47,17 @@ def describe_function(path: str, function: Any, definitions: list[Any]) -> Itera
     yield from format_docstring(docstring)
 
 
+def format_attribute(cls: type, name: str) -> str:
+    """Return an attribute's name with its type, and with its default if the class has one."""
+    details = []
+    types = [member.annotation for member in source.find_members(cls, name) if member.is_attribute and member.annotation]
+    if types:
+        details.append(f"`{types[0]}`")
+    if default := source.format_literal(getattr(cls, name, ...)):
+        details.append(f"default `{default}`")
+    return f"`{name}` ({', '.join(details)})" if details else f"`{name}`"
+
+
 def describe_attributes(path: str, cls: type, listed: list[str]) -> Iterator[str]:
     """Yield the attributes that the class's docstring describes, and those that the outline lists."""
     texts = list_attributes(source.find_definition(cls).docstring)
@@ -60,9 +71,7 @@ def describe_attributes(path: str, cls: type, listed: list[str]) -> Iterator[str
             texts[name] = require_docstring(f"{path}.{name}", source.find_members(cls, name)).value
     items = []
     for name, text in texts.items():
-        term = f"`{name}`"
-        if types := [member.annotation for member in source.find_members(cls, name) if member.is_attribute and member.annotation]:
-            term += " (`{}`)".format(re.sub(r"^ClassVar\[(.*)\]$", r"\1", str(types[0])))
+        term = format_attribute(cls, name)
         if name in listed:
             term = format_anchor(f"{path}.{name}") + term
         items.append((term, text))

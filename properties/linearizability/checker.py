@@ -304,8 +304,8 @@ class Linearizable:
     Formally, some total order of all completed operations and some pending ones respects real time and is legal for the specification
     (Herlihy & Wing 1990).
 
-    Cost: O(n log n) for most built-in models if all written values are unique (see `specialized/`).  Other histories are searched (see
-    `search.py`), which is linear with little concurrency and exponential in the concurrency at worst.
+    Cost: O(n log n) for most built-in models if all written values are unique.  Other histories need a search,
+    which is linear with little concurrency and exponential in the concurrency at worst.
 
     The evidence's kind is `cannot-be-placed`.  Its lines show the longest partial linearization, the first operation to complete that no
     order can place, and why each other candidate does not help.  The kind does not name the operation, because shrinking may change which
@@ -318,7 +318,7 @@ class Linearizable:
         places: A function that gives the operations' locations in their file, for the evidence.
 
     Example:
-        >>> from killpoint.properties import History, Register
+        >>> from killpoint.properties import Complete, History, Invoke, Register
         >>> write = [Invoke(0, 0.0, "c1", 0, "write", 5), Complete(1, 0.1, "c1", 0, "ok")]
         >>> stale = [Invoke(2, 0.2, "c2", 1, "read"), Complete(3, 0.3, "c2", 1, "ok", None)]
         >>> print(Linearizable(Register()).judge(History(write + stale).operations).status)

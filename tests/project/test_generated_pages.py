@@ -8,8 +8,6 @@ from pkgutil import resolve_name
 import pytest
 from project_files import ROOT, named
 
-griffe = pytest.importorskip("griffe")
-
 
 @pytest.fixture(scope="module")
 def generate():
@@ -22,6 +20,8 @@ def generate():
 
 @pytest.fixture
 def convert(generate):
+    import griffe
+
     return lambda text: list(import_module("api_docstrings").format_docstring(griffe.Docstring(text, parent=griffe.Function("f"))))
 
 
