@@ -12,16 +12,16 @@ from random import Random
 from typing import Any
 
 import msgspec
-import trio
 
 from ..properties.history import Value
 from ..sim.base.http_client import HttpClient
 from ..sim.machine import UnknownHost
 from ..sim.noise import keyed_integer
-from ..sim.recording.payload import PLAIN, REPLY, REQUEST, encode, encode_observed
+from ..sim.recording.payload import encode, encode_observed
 from .control_channel import ControlChannel, Key, make_host_event
 from .disk import RealDisk
 from .link_filter import LinkFilter
+from .mailbox import PLAIN, REPLY, REQUEST, Mailbox
 from .transport import Transport
 
 __all__ = ["RealClient", "RealHost", "RealHostConfig", "RealMessage", "TransportMessage"]
@@ -71,18 +71,11 @@ class RealMessage:
             self._host.transmit(self.sender, body, PLAIN, 0)
 
 
-class _PendingRequest:
-    """A request that is waiting for its reply."""
-
-    def __init__(self) -> None:
-        self.answered = trio.Event()
-        self.body: Value = None
-
-
-class RealHost:
+class RealHost(Mailbox[RealMessage]):
     """One incarnation of a host in a real run."""
 
     def __init__(self, identity: RealHostConfig, line: ControlChannel) -> None:
+        super().__init__(identity.incarnation << 32)
         self.name = identity.name
         self.incarnation = identity.incarnation
         self.peers = tuple(name for name in identity.system if name != identity.name)
@@ -100,11 +93,8 @@ class RealHost:
         self.memory_limit: int | None = None
         self._line = line
         self._random = Random(keyed_integer(identity.seed, "real", identity.name, identity.incarnation))
-        self._replies: dict[int, _PendingRequest] = {}
-        self._requests = identity.incarnation << 32
         self._sends = 0
         self._deliveries = 0
-        self._put, self._inbox = trio.open_memory_channel[RealMessage](float("inf"))
 
     @property
     def random(self) -> Random:
@@ -112,10 +102,6 @@ class RealHost:
         return self._random
 
     # -- messages ---------------------------------------------------------------------------------
-
-    def send(self, to: str, body: Value) -> None:
-        """Send a message without waiting for a reply."""
-        self.transmit(to, body, PLAIN, 0)
 
     def transmit(self, to: str, body: Value, form: int, request: int) -> None:
         """Report a send to the supervisor and pass the message to the transport."""
@@ -133,23 +119,6 @@ class RealHost:
         """Deliver a message from the supervisor.  Its sender is "world"."""
         self._put.send_nowait(RealMessage(self, "world", TransportMessage(PLAIN, 0, body, ("world", 0, 0), 0.0)))
 
-    async def receive(self) -> RealMessage:
-        """Wait for the next message and return it."""
-        return await self._inbox.receive()
-
-    async def request(self, to: str, body: Value, *, timeout: float) -> Value:
-        """Send a request and return the reply.  Raise `trio.TooSlowError` after `timeout` seconds."""
-        self._requests += 1
-        number = self._requests
-        waiting = self._replies[number] = _PendingRequest()
-        try:
-            with trio.fail_after(timeout):
-                self.transmit(to, body, REQUEST, number)
-                await waiting.answered.wait()
-        finally:
-            del self._replies[number]
-        return waiting.body
-
     def _handle_arrival(self, sender: str, parcel: TransportMessage) -> None:
         self._line.hit("deliver")
         self._deliveries += 1
@@ -157,10 +126,8 @@ class RealHost:
         self._line.report_event(make_host_event("deliver", detail, cause=parcel.key))
         if parcel.form != REPLY:
             self._put.send_nowait(RealMessage(self, sender, parcel))
-        elif parcel.request in self._replies:
-            waiting = self._replies[parcel.request]
-            waiting.body = parcel.body
-            waiting.answered.set()
+        else:
+            self._accept_reply(sender, parcel.request, parcel.body)
 
     def _report_drop(self, sender: str, to: str, parcel: TransportMessage, why: str) -> None:
         self._line.report_event(make_host_event("drop", {"to": to, "sender": sender, "body": parcel.body, "why": why}, cause=parcel.key))

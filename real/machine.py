@@ -129,11 +129,6 @@ class RealMachine:
             start_new_session=True,  # Ctrl-C is for the supervisor to handle
         )
 
-    @property
-    def has_queued_messages(self) -> bool:
-        """True while messages for the process are still queued."""
-        return self._orders is not None and bool(self._partial_frame or self._outbox)
-
     async def read_reports(
         self, news: trio.socket.SocketType, heard: Callable[[HostEvent], None], stood: Callable[[BoundaryHit], None]
     ) -> None:

@@ -13,7 +13,7 @@ from functools import cache
 from pathlib import Path
 from types import FrameType
 
-from ...sim.base.frames import is_program
+from ...sim.base.frames import is_installed, is_program
 from ...sim.processes import find_work
 from .busiest_events import describe_busiest_events
 
@@ -111,7 +111,7 @@ def _locate_sample(frame: FrameType | None) -> str:
             function = f"{code.co_qualname.partition('.<locals>.<')[0]} ({Path(code.co_filename).name})"
             if part == SIMULATION and library:  # a system that is installed as a package
                 return library
-            if part is not None or "-packages/" not in code.co_filename:
+            if part is not None or not is_installed(code.co_filename):
                 return part or function
             library = function
         frame = frame.f_back

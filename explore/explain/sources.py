@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import inspect
-import re
 import sys
 import traceback
 from itertools import takewhile
@@ -14,7 +13,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...report.failures.crash_report import SourceLine
-from ...sim.base.frames import is_program
+from ...sim.base.frames import is_installed, is_program, strip_site_packages
 from ...sim.runtime import TrioEngine
 from ...sim.runtime.stacks import running_stack
 from ...sim.threaded import find_host_thread
@@ -24,7 +23,6 @@ if TYPE_CHECKING:
 
 __all__ = ["calling_frames", "current_source"]
 
-_INSTALLED = re.compile(r".*/(?:site|dist)-packages/")
 _RUN_SYNC = inspect.unwrap(trio.to_thread.run_sync).__code__
 _ROOTS = Path(__file__).parents[2], Path(__file__).resolve().parents[2]
 _OURS = tuple(f"{root.as_posix()}/{name}/" for root in _ROOTS for name in ("explore", "properties", "report", "testing"))
@@ -57,7 +55,7 @@ def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | N
     frames = [frame for frame in frames if _is_users(frame)]
     if not frames:
         return None
-    own = next((frame for frame in reversed(frames) if not _INSTALLED.match(frame.f_code.co_filename)), frames[-1])
+    own = next((frame for frame in reversed(frames) if not is_installed(frame.f_code.co_filename)), frames[-1])
     return _make_source_line(frames[-1], folder, None if own is frames[-1] else _make_source_line(own, folder))
 
 
@@ -79,9 +77,7 @@ def _is_users(frame: FrameType) -> bool:
 
 
 def _make_source_line(frame: FrameType, folder: str, caller: SourceLine | None = None) -> SourceLine:
-    name = frame.f_code.co_filename
-    if installed := _INSTALLED.match(name):
-        name = name[installed.end() :]
-    elif name.startswith(bundled := f"{_ROOTS[0].as_posix()}/model/"):
+    name = strip_site_packages(frame.f_code.co_filename)
+    if name.startswith(bundled := f"{_ROOTS[0].as_posix()}/model/"):
         name = f"killpoint/model/{name.removeprefix(bundled)}"
     return SourceLine(name.removeprefix(f"{folder}/"), frame.f_lineno, frame.f_code.co_name, caller)

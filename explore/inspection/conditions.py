@@ -15,7 +15,7 @@ from functools import partial
 from types import CodeType, FunctionType, MethodType, ModuleType
 from weakref import WeakKeyDictionary
 
-from ...sim.base.frames import is_program
+from ...sim.base.frames import is_installed, is_program
 from ...sim.scenario import Scenario
 
 __all__ = ["declared_conditions"]
@@ -49,7 +49,7 @@ def _is_users(thing: object, package: str) -> bool:
     file = getattr(sys.modules.get(name), "__file__", None) or ""
     if name.partition(".")[0] == "killpoint":
         return name.startswith("killpoint.model.")
-    return name.partition(".")[0] == package or (bool(file) and is_program(file) and "-packages" not in file)
+    return name.partition(".")[0] == package or (bool(file) and is_program(file) and not is_installed(file))
 
 
 def _find_references(thing: object, package: str) -> Iterator[object]:

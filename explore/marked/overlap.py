@@ -22,7 +22,7 @@ from weakref import WeakKeyDictionary
 
 import trio
 
-from ...sim.base.frames import await_chain
+from ...sim.base.frames import list_frames
 from ...sim.base.thread_observer import ThreadObserver
 from ...sim.cpython.opcodes import find_attribute_lines
 from ...sim.threaded import SimThread, classify
@@ -30,7 +30,7 @@ from ...sim.threaded import SimThread, classify
 if TYPE_CHECKING:
     from ...sim.threaded import ThreadEngine
 
-__all__ = ["OverlapWatch", "TrioSteps", "list_awaiting_frames", "runs_loop", "select_program_frames"]
+__all__ = ["OverlapWatch", "TrioSteps", "runs_loop", "select_program_frames"]
 
 _STARTS_AND_JOINS = frozenset(("start", "join", "submit", "result", "map", "shutdown", "to_thread", "run_in_executor"))
 """The methods of threads, executors and futures."""
@@ -165,7 +165,7 @@ def _classify_asyncio_task(task: Any, stacks: Iterable[Sequence[FrameType]]) -> 
 
 def _classify_coroutine(coroutine: Any) -> _State | None:
     """Return None for a task that runs none of the program's code, such as one of `asyncio.wait_for`."""
-    frames = list_awaiting_frames(coroutine)
+    frames = list_frames(coroutine)
     if inspect.iscoroutine(coroutine) and inspect.getcoroutinestate(coroutine) == inspect.CORO_CREATED:
         return _State.NEW
     own = select_program_frames(frames)
@@ -180,12 +180,6 @@ def _classify_coroutine(coroutine: Any) -> _State | None:
 def runs_loop(frames: Iterable[FrameType]) -> bool:
     """Return True for the stack of a thread that runs an asyncio loop."""
     return any(frame.f_code is _RUN_LOOP for frame in frames)
-
-
-def list_awaiting_frames(coroutine: object) -> list[FrameType]:
-    """Return the frames of a suspended coroutine, the outermost first."""
-    frames = (getattr(part, "cr_frame", None) or getattr(part, "gi_frame", None) for part in await_chain(coroutine))
-    return [frame for frame in frames if frame is not None]
 
 
 def select_program_frames(frames: Iterable[FrameType]) -> list[FrameType]:

@@ -10,8 +10,9 @@ from threading import Thread
 from types import FrameType
 from typing import TYPE_CHECKING, Any
 
+from ...sim.base.frames import list_frames
 from ...sim.threaded import classify, list_queued
-from .overlap import list_awaiting_frames, select_program_frames
+from .overlap import select_program_frames
 
 if TYPE_CHECKING:
     from ...sim.threaded import SimThread, ThreadEngine
@@ -63,7 +64,7 @@ def _describe_tasks(tasks: Iterable[asyncio.Task[Any]]) -> Iterator[str]:
     for task in tasks:
         if task.done() or task.cancelling():  # the test has meant to end it
             continue
-        if own := select_program_frames(list_awaiting_frames(task.get_coro())):
+        if own := select_program_frames(list_frames(task.get_coro())):
             yield f"a task in {_name_function(own)}"
 
 

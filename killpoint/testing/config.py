@@ -12,7 +12,7 @@ from hypothesis import HealthCheck, Phase, settings
 from hypothesis.database import ExampleDatabase
 
 from ..explore.support.options import DEFAULT_LIMIT, DEFAULT_MOST, DEFAULT_SECONDS, PROFILES, ExploreOptions, as_seed
-from .errors import KillpointWarning
+from .errors import KillpointWarning, warn_without_failing
 from .hypothesis_adapter import get_seed, has_own_profile, has_reproduce_failure
 
 if TYPE_CHECKING:
@@ -125,12 +125,7 @@ def _inapplicable(kind: type[BaseMachine], chosen: settings) -> list[str]:
 
 
 def _warn(message: str, *, own: bool) -> None:
-    try:
+    if own:
         warnings.warn(message, KillpointWarning, stacklevel=2)
-    except KillpointWarning:
-        if own:
-            raise
-        # A profile is meant for all tests of a project, so it must not fail this one where warnings are errors.
-        with warnings.catch_warnings():
-            warnings.simplefilter("always")
-            warnings.warn(message, KillpointWarning, stacklevel=2)
+    else:
+        warn_without_failing(message)  # a profile is meant for all tests of a project

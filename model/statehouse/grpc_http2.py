@@ -290,11 +290,6 @@ class Http2:
         state = self._streams.get(stream)
         return len(state.waiting) if state is not None and state.waiting is not None else 0
 
-    def is_open(self, stream: int) -> bool:
-        """Return whether this end can still send on a stream."""
-        state = self._streams.get(stream)
-        return state is not None and not state.local_ended
-
     @property
     def open_stream_count(self) -> int:
         """The number of open streams."""

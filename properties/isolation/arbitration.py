@@ -23,7 +23,7 @@ from typing import TypeAlias
 
 from .scc import strong_components
 
-__all__ = ["EFFORT", "INITIAL_WRITER", "Arbitration", "Edge", "Visibility", "find_shortest_path"]
+__all__ = ["EFFORT", "INITIAL_WRITER", "Arbitration", "Edge", "Visibility", "find_shortest_path", "reconstruct_path"]
 
 INITIAL_WRITER = -1
 """The pseudo-writer of every key's initial value."""
@@ -104,7 +104,7 @@ class Arbitration:
                     examined += 1
                     if target == start:
                         parents[target] = node, why
-                        return _reconstruct_path(parents, start, start), examined
+                        return reconstruct_path(parents, start, start), examined
                     if target in among and target not in parents:
                         parents[target] = node, why
                         following.append(target)
@@ -225,7 +225,8 @@ def find_shortest_path(predecessors: Sequence[Sequence[int]], start: int, end: i
     return nodes
 
 
-def _reconstruct_path(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
+def reconstruct_path(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
+    """Return the edges from `start` to `end` in the `parents` of a search.  If the two are equal, return the cycle."""
     edges: list[Edge] = []
     while not edges or end != start:
         before, why = parents[end]

@@ -31,6 +31,7 @@ from functools import partial
 from operator import eq
 from typing import NamedTuple, TypeAlias
 
+from .arbitration import reconstruct_path
 from .dependencies import FREE, KIND, PROCESS, REALTIME, RW, SHIFT, WR, WW, Dependencies, Successors
 from .levels import implied_anomalies
 from .scc import strong_components
@@ -299,19 +300,10 @@ def _shortest_path(successors: Successors, start: int, reached: Callable[[int], 
                 if other not in parents:
                     parents[other] = (node, edge & KIND)
                     if reached(other):
-                        return _reconstruct_path(parents, start, other), len(parents)
+                        return reconstruct_path(parents, start, other), len(parents)
                     following.append(other)
         level = following
     return [], len(parents)
-
-
-def _reconstruct_path(parents: dict[int, tuple[int, int]], start: int, end: int) -> list[Edge]:
-    path = []
-    while end != start:
-        before, kind = parents[end]
-        path.append((before, end, kind))
-        end = before
-    return path[::-1]
 
 
 def _is_simple(cycle: Sequence[Edge]) -> bool:

@@ -26,7 +26,6 @@ from operator import itemgetter
 from typing import Any
 
 from ..history import OK, Operation, Value
-from ..specification import SpecificationError
 from .anomalies import EdgeExplanation
 from .arbitration import INITIAL_WRITER
 from .dependencies import RW, SHIFT, WR, WW
@@ -69,7 +68,7 @@ class ListAppendHistory(Transactions):
     def __init__(self, operations: Iterable[Operation]) -> None:
         super().__init__("list-append", APPEND, operations)
         self.logs: dict[Value, ListKey] = {}
-        self._index_operations()
+        self._index_operations(self._collect_all, self._collect_writes)
         with_duplicates = [key for key, log in self.logs.items() if log.appended != len(log.appenders)]
         # Infer all orders before adding edges, because the orders show which transactions of unknown outcome committed.
         try:
@@ -91,24 +90,8 @@ class ListAppendHistory(Transactions):
 
     # -- reading the operations -------------------------------------------------------------------------
 
-    def _index_operations(self) -> None:
-        for number, operation in enumerate(self.operations):
-            asked: Any = operation.argument
-            told: Any = operation.result
-            try:
-                if operation.outcome is not OK or told is None:
-                    self._collect_appends(number, operation)
-                elif self._collect_all(number, asked, told):
-                    raise self.malformed_error(operation)
-            except SpecificationError:
-                raise
-            except (TypeError, ValueError, IndexError):
-                raise self.malformed_error(operation) from None
-
     def _collect_all(self, number: int, asked: Any, told: Any) -> bool:
         """Record the micro-operations of an ok transaction.  Return True if they are malformed."""
-        if told.__class__ is not tuple or asked.__class__ is not tuple:
-            return True
         logs = self.logs
         again: list[Value] = []
         for one, part in zip(asked, told, strict=True):
@@ -137,12 +120,10 @@ class ListAppendHistory(Transactions):
             self._check_internal(number, key, told)
         return False
 
-    def _collect_appends(self, number: int, operation: Operation) -> None:
+    def _collect_writes(self, number: int, operation: Operation) -> None:
         """Record the appends of a transaction that has no read results."""
         previous: dict[Value, Value] = {}
         asked: Any = operation.argument
-        if asked.__class__ is not tuple:
-            raise self.malformed_error(operation)
         for function, key, value in asked:
             if function == APPEND:
                 log = self.logs.setdefault(key, ListKey())

@@ -28,7 +28,6 @@ from heapq import heappop, heappush
 from typing import Any
 
 from ..history import OK, Operation, Value
-from ..specification import SpecificationError
 from .anomalies import Anomaly, EdgeExplanation
 from .arbitration import INITIAL_WRITER, find_shortest_path
 from .dependencies import NEVER, RW, WR, WW
@@ -72,7 +71,7 @@ class RegisterHistory(Transactions):
     def __init__(self, operations: Iterable[Operation], *, sequential_keys: bool = False, linearizable_keys: bool = False) -> None:
         super().__init__("rw-register", WRITE, operations)
         self.logs: dict[Value, RegisterKey] = {}
-        self._index_operations()
+        self._index_operations(self._collect_all, self._collect_writes)
         with_duplicates = [key for key, log in self.logs.items() if log.written != len(log.writers) or None in log.writers]
         if with_duplicates:
             self.refuse_ambiguous(with_duplicates)
@@ -92,22 +91,6 @@ class RegisterHistory(Transactions):
             self.record_lost_updates(key, log.updates, "wrote")
 
     # -- reading the operations -------------------------------------------------------------------------
-
-    def _index_operations(self) -> None:
-        for number, operation in enumerate(self.operations):
-            asked: Any = operation.argument
-            told: Any = operation.result
-            try:
-                if asked.__class__ is not tuple:
-                    raise self.malformed_error(operation)
-                if operation.outcome is not OK or told is None:
-                    self._collect_writes(number, operation)
-                elif told.__class__ is not tuple or self._collect_all(number, asked, told):
-                    raise self.malformed_error(operation)
-            except SpecificationError:
-                raise
-            except (TypeError, ValueError, IndexError):
-                raise self.malformed_error(operation) from None
 
     def _collect_all(self, number: int, asked: Any, told: Any) -> bool:
         """Record the micro-operations of an ok transaction.  Return True if they are malformed."""

@@ -11,7 +11,7 @@ A transaction is an operation with the function `txn`.  As in Jepsen, its argume
 from __future__ import annotations
 
 from abc import ABC, abstractmethod
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Mapping, Sequence
 from itertools import pairwise
 from typing import Any
 
@@ -75,6 +75,23 @@ class Transactions(ABC):
             completed.append(NEVER if end is None else end)
         self.dependencies = Dependencies(invoked, completed)
         self.findings = AnomalyCollector()
+
+    def _index_operations(self, collect_all: Callable[[int, Any, Any], bool], collect_writes: Callable[[int, Operation], None]) -> None:
+        """Pass each transaction with results to `collect_all`, which returns True if it is malformed, and others to `collect_writes`."""
+        for number, operation in enumerate(self.operations):
+            asked: Any = operation.argument
+            told: Any = operation.result
+            try:
+                if asked.__class__ is not tuple:
+                    raise self.malformed_error(operation)
+                if operation.outcome is not OK or told is None:
+                    collect_writes(number, operation)
+                elif told.__class__ is not tuple or collect_all(number, asked, told):
+                    raise self.malformed_error(operation)
+            except SpecificationError:
+                raise
+            except (TypeError, ValueError, IndexError):
+                raise self.malformed_error(operation) from None
 
     def _record_outcome(self, number: int, operation: Operation) -> int | None:
         """Record a failed or unknown outcome.  Return the completion index, or None if the outcome is unknown."""

@@ -17,6 +17,7 @@ from typing import NamedTuple
 import trio
 
 from ...properties.history import Value
+from ..mailbox import PLAIN, REPLY, REQUEST, Mailbox
 from .disk import MARKS, ServiceDisk
 from .listener import AccessRules, ServiceListener
 from .peers import ClusterConfig, PeerConnections
@@ -25,7 +26,7 @@ from .wire import Dialect, WireError, decode, encode
 
 __all__ = ["SERVICE", "ServiceConfig", "ServiceHost", "UnknownMember"]
 
-PLAIN, REQUEST, REPLY, HEARTBEAT = 0, 1, 2, 3
+HEARTBEAT = 3  # a fourth form of message
 
 BEAT = 1.0
 """The seconds between heartbeats, which show each member which other members it can hear."""
@@ -63,10 +64,11 @@ class ServiceMessage:
         self.reply = reply
 
 
-class ServiceHost:
+class ServiceHost(Mailbox[ServiceMessage]):
     """One incarnation of a service process."""
 
     def __init__(self, identity: ServiceConfig, rules: AccessRules, journal: StatusLog, dialect: Dialect | None = None) -> None:
+        super().__init__(randbits(62))  # random, so replies to an earlier incarnation match no request
         self.name = identity.name
         self.peers = tuple(name for name in identity.system if name != identity.name)
         self.incarnation = identity.incarnation
@@ -88,17 +90,11 @@ class ServiceHost:
         self._begun = trio.current_time()
         self._members = identity.cluster.members
         self._dialect = dialect
-        self._requests = randbits(62)  # random, so replies to an earlier incarnation match no request
-        self._waiting: dict[int, _PendingRequest] = {}
-        self._put, self._inbox = trio.open_memory_channel[ServiceMessage](float("inf"))
 
     # -- messages ---------------------------------------------------------------------------------
 
-    def send(self, to: str, body: Value) -> None:
-        """Send a message without waiting for a reply."""
-        self._transmit(to, PLAIN, 0, body)
-
-    def _transmit(self, to: str, form: int, request: int, body: Value) -> None:
+    def transmit(self, to: str, body: Value, form: int, request: int) -> None:
+        """Send a message to a member.  Raise `UnknownMember` for any other name."""
         if to == self.name:
             self._from_member(to, (form, request, encode(body, self._dialect)))
         elif to in self._members:
@@ -107,38 +103,19 @@ class ServiceHost:
         else:
             raise UnknownMember(f"{self.name} sends to {to!r}, but its cluster has only {', '.join(self._members)}")
 
-    async def receive(self) -> ServiceMessage:
-        """Wait for the next message and return it."""
-        return await self._inbox.receive()
-
-    async def request(self, to: str, body: Value, *, timeout: float) -> Value:
-        """Send a request and return the reply.  Raise `trio.TooSlowError` after `timeout` seconds."""
-        self._requests += 1
-        number = self._requests
-        waiting = self._waiting[number] = _PendingRequest(to)
-        try:
-            with trio.fail_after(timeout):
-                self._transmit(to, REQUEST, number, body)
-                await waiting.answered.wait()
-        finally:
-            del self._waiting[number]
-        return waiting.body
-
     def _from_member(self, sender: str, parcel: Value) -> None:
         match parcel:
             case (int(form), int(request), bytes(data)):
                 body = decode(data, self._dialect)
             case _:
                 raise WireError("a member sent a malformed message: expected (form, request number, body)")
-        waiting = self._waiting.get(request)
         if form == HEARTBEAT:
             return
         if form != REPLY:
-            reply = partial(self._transmit, sender, REPLY if form == REQUEST else PLAIN, request)
+            reply = partial(self.transmit, sender, form=REPLY if form == REQUEST else PLAIN, request=request)
             self._put.send_nowait(ServiceMessage(sender, body, reply))
-        elif waiting is not None and waiting.asked == sender:
-            waiting.body = body
-            waiting.answered.set()
+        else:
+            self._accept_reply(sender, request, body)
 
     def _from_client(self, signer: str, body: Value, reply: Callable[[Value], None]) -> None:
         if body == SERVICE:
@@ -182,12 +159,3 @@ class ServiceHost:
 
     async def killpoint(self, name: str) -> None:
         """Do nothing.  Services have no fault injection."""
-
-
-class _PendingRequest:
-    """A request that is waiting for its reply."""
-
-    def __init__(self, asked: str) -> None:
-        self.asked = asked
-        self.answered = trio.Event()
-        self.body: Value = None

@@ -17,16 +17,8 @@ from types import CodeType, FrameType
 from typing import Any, TypeVar
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
-__all__ += [
-    "is_checker",
-    "is_installed",
-    "is_program",
-    "is_simulator",
-    "list_frames",
-    "locate_own_code",
-    "locate_own_line",
-    "part_of_importlib",
-]
+__all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
+__all__ += ["locate_program", "part_of_importlib", "strip_site_packages"]
 
 ADVICE = "_killpoint_advice"
 """The attribute of an exception that holds advice for the crash report."""
@@ -71,6 +63,11 @@ def is_installed(filename: str) -> bool:
     return "/site-packages/" in filename or "/dist-packages/" in filename
 
 
+def strip_site_packages(filename: str) -> str:
+    """Return the path of an installed file below its `site-packages` or `dist-packages`, and any other name unchanged."""
+    return filename.replace("/dist-packages/", "/site-packages/").rpartition("/site-packages/")[2]
+
+
 def is_checker(filename: str) -> bool:
     """Return True if the file belongs to Killpoint's built-in properties and specifications."""
     return filename.replace("\\", "/").startswith(_CHECKERS)
@@ -83,6 +80,16 @@ def defined_at(function: object) -> str:
     unwrapped = inspect.unwrap(function) if callable(function) else function
     code = getattr(unwrapped, "__code__", None) or getattr(unwrapped, "cr_code", None)
     return f"{code.co_filename}:{code.co_firstlineno} in {code.co_qualname}" if isinstance(code, CodeType) else ""
+
+
+def locate_program(frame: FrameType | None) -> str:
+    """Return `file:line in function` for the innermost user frame, or "" if there is none."""
+    while frame is not None:
+        code = frame.f_code
+        if is_program(code.co_filename):
+            return f"{code.co_filename}:{frame.f_lineno} in {code.co_name}"
+        frame = frame.f_back
+    return ""
 
 
 def locate_own_line(stack: Iterable[tuple[FrameType, int]]) -> str:

@@ -18,7 +18,7 @@ import traceback
 from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from ..base.frames import is_installed, is_program, locate_own_code
+from ..base.frames import is_installed, is_program, locate_own_code, locate_program
 from ..recording.outcomes import Handling
 from ..runtime import debugging
 from . import current as running
@@ -182,7 +182,7 @@ def crash_host(machine: Machine, function: str, argument: str, advice: str, call
     """
     frames = [frame for frame in _host_frames(caller) if is_program(frame.f_code.co_filename)]
     own = next((frame for frame in frames if not is_installed(frame.f_code.co_filename)), caller)
-    where = _user_location(own)
+    where = locate_program(own)
     if _is_allowed():
         machine.world.event_log.escaped(machine, function, where)
         return None
@@ -216,7 +216,7 @@ def _is_below(folder: str | None, path: object) -> bool:
 
 def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> None:
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
-    where = _user_location(sys._getframe(2))
+    where = locate_program(sys._getframe(2))
     if not _is_allowed():
         error = EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
         machine.world.errors.count_refusal(Handling.ESCAPED, event, locate_own_code(sys._getframe(2)), error)
@@ -231,13 +231,3 @@ def _is_allowed() -> bool:
 def _explain(machine: Machine, call: str, advice: str) -> str:
     how = f"`--escapes warn`, or {VARIABLE}=warn, allows it"
     return f"{call}: this call escapes from the simulated host {machine.name}{advice} ({how}; the run is then not repeatable)"
-
-
-def _user_location(frame: FrameType | None) -> str:
-    """Return `file:line in function` for the innermost user frame."""
-    while frame is not None:
-        code = frame.f_code
-        if is_program(code.co_filename):
-            return f"{code.co_filename}:{frame.f_lineno} in {code.co_name}"
-        frame = frame.f_back
-    return ""

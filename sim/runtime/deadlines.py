@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from types import FrameType
 from typing import Literal, NamedTuple
 
-from ..base.frames import is_installed, is_program
+from ..base.frames import is_installed, is_program, strip_site_packages
 
 __all__ = ["MAX_PENDING", "Deadline", "Kind", "Origin", "describe_deadline", "identify_origin", "list_forcible", "locate_caller"]
 
@@ -97,7 +97,7 @@ def locate_caller(frame: FrameType | None) -> str:
         if is_program(filename):
             if not is_installed(filename):
                 return f"{filename.rpartition('/')[2]}:{frame.f_lineno}"
-            installed = installed or f"{filename.rpartition('-packages/')[2]}:{frame.f_lineno}"
+            installed = installed or f"{strip_site_packages(filename)}:{frame.f_lineno}"
         frame = frame.f_back
     return installed
 

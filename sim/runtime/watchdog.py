@@ -22,7 +22,7 @@ from collections.abc import Callable, Iterator
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..base.frames import is_program
+from ..base.frames import locate_program
 from ..cpython.thread_state import raise_in
 from . import driving as running
 
@@ -215,13 +215,9 @@ def _limit() -> float:
 def _user_location(thread: int) -> str:
     """Return `file:line in function` for the innermost user frame of a thread."""
     frame = sys._current_frames().get(thread)
-    first = frame
-    while frame is not None:
-        if is_program(frame.f_code.co_filename):
-            break
-        frame = frame.f_back
-    frame = frame or first
-    return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}" if frame else "nowhere"
+    if frame is None:
+        return "nowhere"
+    return locate_program(frame) or f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
 
 
 watchdog = Watchdog()

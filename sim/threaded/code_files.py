@@ -8,7 +8,7 @@ from types import FrameType
 from typing import NamedTuple
 
 from ..base.decisions import PACKAGE_PREFIX
-from ..base.frames import is_program
+from ..base.frames import is_installed, is_program, strip_site_packages
 
 __all__ = ["CodeFile", "can_suspend", "classify"]
 
@@ -50,10 +50,10 @@ def classify(filename: str) -> CodeFile:
     """Return the description of a code object's file."""
     if not is_program(filename) or filename.startswith(_KILLPOINT):
         return CodeFile()
-    _, installed, path = filename.replace("/dist-packages/", "/site-packages/").rpartition("/site-packages/")
-    if not installed:
+    if not is_installed(filename):
         parts = filename.split("/")
         return CodeFile("/".join(parts[-2:]) if parts[-1] == "__init__.py" else parts[-1])
+    path = strip_site_packages(filename)
     file = CodeFile(PACKAGE_PREFIX + path, path.removesuffix(".py").removesuffix("/__init__").replace("/", "."))
     if file.package in _TOOLS or file.package.startswith(_TOOL_PREFIXES):
         return CodeFile()

@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ....report.formatting import event_text, short, value_text
 from ....report.segments import is_bare, segment_of
-from ....sim.base.frames import is_installed
+from ....sim.base.frames import is_installed, strip_site_packages
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
@@ -89,7 +89,7 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
 def _name_package(effect: Effect) -> str:
     """Return the installed package in which an effect happened, or "" for the user's own code."""
     file = effect.stack[0].file
-    return file.rpartition("-packages/")[2].partition("/")[0] if is_installed(file) else ""
+    return strip_site_packages(file).partition("/")[0] if is_installed(file) else ""
 
 
 def _find_crashed_package(details: Sequence[Detail], last: TraceEvent) -> str:

@@ -14,7 +14,7 @@ from numba import njit
 from numpy.typing import NDArray
 
 from ..specialized import priority_queue as priorities
-from ..specialized.interval_trees import GONE
+from ..specialized.interval_trees import GONE, find_uncovered_moment, remove_interval, take_containing
 from ..specialized.result import NEVER
 from ..specialized.value_intervals import Lifetimes
 
@@ -23,6 +23,9 @@ __all__ = ["all_found_empty", "find_invalid_poll", "held_values"]
 Words = NDArray[np.int64]
 
 _first_disappointed: Any = njit(cache=True)(priorities.sweep_for_invalid_poll)
+_find_uncovered_moment: Any = njit(cache=True)(find_uncovered_moment)
+_remove_interval: Any = njit(cache=True)(remove_interval)
+_take_containing: Any = njit(cache=True)(take_containing)
 
 
 def find_invalid_poll(lives: Lifetimes, ranks: Sequence[int]) -> int:
@@ -163,73 +166,3 @@ def _build_span_arrays(lows: Words, highs: Words, size: int) -> tuple[Words, Wor
     for moment in range(1, size + 1):
         until[moment] += until[moment - 1]
     return order, ends, until
-
-
-@njit(cache=True)
-def _remove_interval(least: Words, added: Words, low: int, high: int) -> None:
-    """Remove one interval from the coverage tree, like its `drop` method."""
-    leaves = len(least) // 2
-    left, right = low + leaves, high + leaves + 2
-    while left ^ right ^ 1:
-        if not left & 1:
-            least[left ^ 1] -= 1
-            added[left ^ 1] -= 1
-        if right & 1:
-            least[right ^ 1] -= 1
-            added[right ^ 1] -= 1
-        left >>= 1
-        right >>= 1
-        least[left] = min(least[2 * left], least[2 * left + 1]) + added[left]
-        least[right] = min(least[2 * right], least[2 * right + 1]) + added[right]
-    left >>= 1
-    while left:
-        least[left] = min(least[2 * left], least[2 * left + 1]) + added[left]
-        left >>= 1
-
-
-@njit(cache=True)
-def _find_uncovered_moment(least: Words, added: Words) -> int:
-    """Return an uncovered moment that was not returned before, or -1, like the coverage tree's `free` method."""
-    leaves = len(least) // 2
-    if least[1]:
-        return -1
-    node, wanted = 1, 0
-    while node < leaves:
-        wanted -= added[node]
-        node *= 2
-        if least[node] != wanted:
-            node += 1
-    found = node - leaves - 1
-    least[node] += GONE
-    node >>= 1
-    while node:
-        least[node] = min(least[2 * node], least[2 * node + 1]) + added[node]
-        node >>= 1
-    return found
-
-
-@njit(cache=True)
-def _take_containing(ends: Words, count: int, moment: int) -> int:
-    """Remove the last of the first `count` intervals that contains `moment`, and return its position.  Return -1 if there is none."""
-    leaves = len(ends) // 2
-    node = leaves + count - 1
-    while ends[node] < moment:
-        while not node & 1:
-            node >>= 1
-        if node == 1:
-            return -1
-        node -= 1
-    while node < leaves:
-        node = 2 * node + 1
-        if ends[node] < moment:
-            node -= 1
-    found = node - leaves
-    ends[node] = -1
-    node >>= 1
-    while node:
-        greatest = max(ends[2 * node], ends[2 * node + 1])
-        if ends[node] == greatest:
-            break
-        ends[node] = greatest
-        node >>= 1
-    return found

@@ -60,12 +60,6 @@ class Zones:
     def __getitem__(self, place: int) -> Zone:
         return self.first[place], self.last[place], self.values[place]
 
-    @classmethod
-    def from_zones(cls, zones: Sequence[Zone]) -> Zones:
-        """Build the arrays from a sequence of zones."""
-        first, last, values = zip(*zones, strict=True) if zones else ((), (), ())
-        return cls(array("q", first), array("q", last), [*values])
-
 
 def conflict(specification: Specification, operations: Sequence[Operation]) -> Conflict | None:
     """Return the first conflict, `NONE` if the history is linearizable, or None if this checker does not apply.
