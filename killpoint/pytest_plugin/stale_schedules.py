@@ -2,7 +2,7 @@
 
 A test replays the schedules of its scenario and mutant from two places (see `killpoint/testing/regressions.py`): files in `.killpoint/`
 that are named after the test or the scenario, and any file in the corpus.  It silently skips the others, since they may belong to another
-test.  Orphans can therefore be found only with the list of all tests.
+test.  Orphans can therefore be found only with the list of all tests.  Test files outside `testpaths` are searched for names instead.
 
 This module parses the files as plain JSON and imports nothing heavy, so it costs little in projects that do not use Killpoint.
 """
@@ -10,11 +10,17 @@ This module parses the files as plain JSON and imports nothing heavy, so it cost
 from __future__ import annotations
 
 import json
+import os
+import re
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
-__all__ = ["Explored", "orphans", "orphans_of_corpus"]
+import pytest
+
+__all__ = ["Explored", "UncollectedTests", "orphans", "orphans_of_corpus"]
 
 LARGEST = 20_000_000
 """The size in bytes above which a file is assumed not to be a schedule."""
@@ -34,8 +40,37 @@ class Explored(NamedTuple):
         return same and schedule.get("mutant") == self.mutant
 
 
-def orphans(folder: Path, tests: Iterable[Explored]) -> list[Path]:
-    """Return the saved failures in `folder` that none of `tests` replays.
+class UncollectedTests:
+    """The project's test files outside `testpaths`.  They are read at the first query, and never imported."""
+
+    def __init__(self, config: pytest.Config) -> None:
+        self._config = config
+
+    def mention(self, *names: str) -> bool:
+        """Return True if one file contains all these names, ignoring case and dashes."""
+        wanted = {name.replace("-", "").lower() for name in names}
+        return any(wanted <= words for words in self._words)
+
+    @cached_property
+    def _words(self) -> list[set[str]]:
+        found = []
+        for folder, folders, files in os.walk(self._config.rootpath):
+            folders[:] = [name for name in folders if not self._is_skipped(Path(folder, name))]
+            for path in (Path(folder, name) for name in files):
+                if any(map(path.match, self._config.getini("python_files"))) and not self._is_skipped(path):
+                    with suppress(OSError):
+                        found.append(set(re.findall(r"\w+", path.read_text("utf-8", "replace").lower())))
+        return found
+
+    def _is_skipped(self, path: Path) -> bool:
+        """Return True if pytest has collected this path, or would not enter it."""
+        is_collected = any(path.is_relative_to(self._config.rootpath / name) for name in self._config.args)
+        is_environment = os.access(path / "pyvenv.cfg", os.F_OK)
+        return is_collected or is_environment or any(map(path.match, self._config.getini("norecursedirs")))
+
+
+def orphans(folder: Path, tests: Iterable[Explored], others: UncollectedTests | None = None) -> list[Path]:
+    """Return the saved failures in `folder` that none of `tests` replays, and that `others` do not mention.
 
     Files named after a scenario are not orphans, because `killpoint explore` replays them.
     """
@@ -48,15 +83,23 @@ def orphans(folder: Path, tests: Iterable[Explored]) -> list[Path]:
         scenario, mutant = _class_name(str(schedule.get("scenario"))), schedule.get("mutant")
         labels = {scenario.lower(), *(test.label.lower() for test in known if test.is_of(schedule))}
         by_explore = name.lower() in {f"{label}-{mutant}".lower() if mutant else label for label in labels}
-        if not by_explore and not any(test.test == name and test.is_of(schedule) for test in known):
+        if by_explore or any(test.test == name and test.is_of(schedule) for test in known):
+            continue
+        if others is None or not others.mention(name, scenario):
             found.append(path)
     return found
 
 
-def orphans_of_corpus(folder: Path, tests: Iterable[Explored]) -> list[Path]:
-    """Return the schedules of a regression corpus that none of `tests` replays."""
+def orphans_of_corpus(folder: Path, tests: Iterable[Explored], others: UncollectedTests | None = None) -> list[Path]:
+    """Return the schedules of a regression corpus that none of `tests` replays, and that `others` do not mention."""
     known = list(tests)
-    return [path for path, schedule in _schedules(folder) if not any(test.is_of(schedule) for test in known)]
+    found = []
+    for path, schedule in _schedules(folder):
+        if any(test.is_of(schedule) for test in known):
+            continue
+        if others is None or not others.mention(_class_name(str(schedule.get("scenario")))):
+            found.append(path)
+    return found
 
 
 def _class_name(reference: str) -> str:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from ..explore.support.options import ExploreOptions
-from .stale_schedules import Explored, orphans, orphans_of_corpus
+from .stale_schedules import Explored, UncollectedTests, orphans, orphans_of_corpus
 
 if TYPE_CHECKING:
     from _pytest.terminal import TerminalReporter
@@ -118,11 +118,12 @@ def _list_never_replayed(terminal: TerminalReporter, config: pytest.Config, test
     if broken or any(partial) or config.args_source is pytest.Config.ArgsSource.ARGS:
         return []
     lines = []
-    if saved := orphans(ExploreOptions().folder, tests):
+    others = UncollectedTests(config) if config.args_source is pytest.Config.ArgsSource.TESTPATHS else None
+    if saved := orphans(ExploreOptions().folder, tests, others):
         them = "it" if len(saved) == 1 else "them"
         why = f"no test of that name explores that scenario any more; rename {them} after the test that does, or delete {them}"
         lines.append(f"never replayed: {_first_few(saved)}: {why}")
-    kept = orphans_of_corpus(corpus, tests) if corpus is not None and Path.cwd() == config.rootpath else []
+    kept = orphans_of_corpus(corpus, tests, others) if corpus is not None and Path.cwd() == config.rootpath else []
     if kept:
         them = "it" if len(kept) == 1 else "them"
         why = f'no test explores that scenario any more; correct "scenario" in {them}, or delete {them}'

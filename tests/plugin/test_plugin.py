@@ -167,6 +167,26 @@ def test_a_partial_session_reports_no_orphaned_schedules(project: pytest.Pyteste
     assert never_replayed(project.runpytest_inprocess("-k", "something_else")) == []
 
 
+@pytest.mark.parametrize(
+    ("place", "source", "warnings"),
+    [
+        pytest.param("examples", EXAMPLE, 0, id="exists"),
+        pytest.param("examples", EXAMPLE.replace("TestRegister", "TestRegisterAgain"), 1, id="renamed"),
+        pytest.param("examples", EXAMPLE.replace("ReplicatedRegister", "Other"), 2, id="other-scenario"),
+        pytest.param("build", EXAMPLE, 2, id="only-a-copy"),
+        pytest.param("tests", "# TestRegister explored ReplicatedRegister", 2, id="collected"),
+    ],
+)
+def test_a_test_outside_testpaths_keeps_its_schedules(project: pytest.Pytester, place: str, source: str, warnings: int) -> None:
+    (project.path / "test_example.py").unlink()
+    project.makepyfile(**{f"{place}/test_moved": source, "tests/test_plain": "def test_plain(): pass"})
+    saved(project, ".killpoint/TestRegister-0123abcd.json")
+    saved(project, "tests/schedules/kept.json")
+    result = project.runpytest_inprocess("-o", "testpaths=tests")
+    result.assert_outcomes(passed=1)
+    assert len(never_replayed(result)) == warnings
+
+
 def test_a_malformed_scenario_is_refused_when_its_machine_is_created(project: pytest.Pytester) -> None:
     slip = "class Slip(ReplicatedRegister):\n    fault = ReplicatedRegister.faults\n\nTestRegister"
     project.makepyfile(test_example=EXAMPLE.replace("TestRegister", slip).replace("machine(ReplicatedRegister)", "machine(Slip)"))
