@@ -17,7 +17,7 @@ from killpoint.properties._support.atomic_write import write_atomically
 from killpoint.sim.scenario import Scenario
 
 DOCS = Path(__file__).resolve().parent.parent / "docs"
-PAGES = ("tutorial/write-ahead-log.md", "tutorial/existing-service.md", "how-to/write-checks.md")
+PAGES = ("tutorial/write-ahead-log.md", "how-to/write-checks.md")
 
 Edits: TypeAlias = Mapping[str, str]
 """Replacements by the old text, which must occur exactly once in the program."""
@@ -31,7 +31,7 @@ class Mutant(NamedTuple):
 
 
 class Example(NamedTuple):
-    """A scenario of the guide: its class, the files whose code blocks it consists of, the edits that correct it, and its bugs by name."""
+    """A scenario of the guide: its class, its code blocks or example files, the edits that correct it, and its bugs by name."""
 
     scenario: str
     files: tuple[str, ...]
@@ -46,7 +46,7 @@ class Example(NamedTuple):
         """
         manual = "\n".join((DOCS / page).read_text(encoding="utf-8") for page in PAGES)
         blocks = dict(re.findall(r"^```python\n# (\S+)\n(.*?)^```$", manual, re.DOTALL | re.MULTILINE))
-        text = "\n\n".join(blocks[name] for name in self.files)
+        text = "\n\n".join(blocks.get(name) or (DOCS.parent / name).read_text(encoding="utf-8") for name in self.files)
         for edits in (self.corrections, self.mutants[mutant].edits if mutant else {}):
             for old, new in edits.items():
                 if text.count(old) != 1:
@@ -113,7 +113,7 @@ _REPLY = "message.reply(answers[message.body])"
 
 JOBS = Example(
     "Jobs",
-    ("grows.py", "fifo.py", "jobs.py"),
+    ("grows.py", "fifo.py", "examples/own_checks/jobs.py"),
     {"from fifo import Queue\nfrom grows import Grows\n": "", ', Grows("served")]': "]"},
     {
         # A put, a pause, a take that is sent again.
@@ -159,14 +159,13 @@ _SYNC_AT_START = "if data:\n        sync(path.parent)"
 
 SERVICE = Example(
     "Store",
-    ("test_kv_invariants.py",),
+    ("examples/trio_store.py",),
     {
         "import json\n": "import json\nimport os\n",
         "path.write_text(json.dumps(data))": "save(path, data)  # before the answer",
         "async def serve(": _SAVE,
         _LOAD: f"{_LOAD}\n    {_SYNC_AT_START}",
         "faults.kills()": "faults.kills() | faults.power_losses()",
-        "TestStoreInvariants = machine(Store).TestCase": "",
     },
     {
         # A put, a kill in the middle of it.

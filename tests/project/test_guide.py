@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import ast
 import re
 import runpy
 import sys
@@ -25,7 +26,7 @@ from killpoint.sim.scenario import Scenario
 from killpoint.sim.schedule import Call, Inject, Noise
 from killpoint.sim.session import run
 
-PAGES = ["tutorial/write-ahead-log", "tutorial/existing-service", "reference/fault-injection", "how-to/write-checks"]
+PAGES = ["tutorial/write-ahead-log", "reference/fault-injection", "how-to/write-checks"]
 PAGES += ["reference/history-formats", "reference/schedules"]
 GUIDE = "\n".join((ROOT / "docs" / f"{page}.md").read_text(encoding="utf-8") for page in PAGES)
 
@@ -35,8 +36,11 @@ def blocks(language: str) -> list[str]:
     return re.findall(rf"^```{language}\n(.*?)^```$", GUIDE, re.DOTALL | re.MULTILINE)
 
 
-EXAMPLE, BUG, FIX, PLANTED, SERVICE, OUTAGE, GROWS, FIFO, JOBS = blocks("python")
+EXAMPLE, BUG, FIX, PLANTED, OUTAGE, GROWS, FIFO = blocks("python")
 (SCHEDULE,) = blocks("json")
+SERVICE = (ROOT / "examples" / "trio_store.py").read_text(encoding="utf-8")
+OWN_CHECKS = ROOT / "examples" / "own_checks"
+JOBS = (OWN_CHECKS / "jobs.py").read_text(encoding="utf-8")
 HISTORY = blocks("text")[-1]
 
 
@@ -125,12 +129,19 @@ def test_every_bug_of_the_track_record_can_still_be_planted_in_the_guides_exampl
             compile(program, example.files[-1], "exec")
 
 
+def test_the_page_shows_the_classes_of_the_example() -> None:
+    def dump_classes(source: str) -> list[str]:
+        return [ast.dump(node) for node in ast.parse(source).body if isinstance(node, ast.ClassDef)]
+
+    for name, shown in {"grows.py": GROWS, "fifo.py": FIFO}.items():
+        assert dump_classes(shown) == dump_classes((OWN_CHECKS / name).read_text(encoding="utf-8"))
+
+
 def jobs(folder: Path, monkeypatch: pytest.MonkeyPatch, *changes: tuple[str, str]) -> type[Scenario]:
     """Write the guide's queue example with these replacements, and load its scenario.  The modules are unloaded after the test."""
     for old, _ in changes:
         assert (GROWS + FIFO + JOBS).count(old) == 1
-    for text in (GROWS, FIFO, JOBS):
-        name = text.partition("\n")[0].removeprefix("# ")
+    for name, text in {"grows.py": GROWS, "fifo.py": FIFO, "jobs.py": JOBS}.items():
         changed = reduce(lambda before, change: before.replace(*change), changes, text)
         (folder / name).write_text(changed, encoding="utf-8")
         monkeypatch.setitem(sys.modules, Path(name).stem, sys)  # so that monkeypatch removes the module afterwards

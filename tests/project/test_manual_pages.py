@@ -102,9 +102,9 @@ def test_the_crash_report_is_as_the_page_shows_and_its_fix_works(paste, shell):
 def test_the_four_ways_to_test_pass_on_the_corrected_store(paste, shell):
     paste("docs/tutorial/write-ahead-log.md", *blocks("docs/tutorial/write-ahead-log.md", "python")[1:3])
     paste("docs/how-to/pytest-and-ci.md")
-    done = shell("pytest --killpoint-seed=1 --killpoint-examples=20 --hypothesis-seed=1 --ignore=test_kv_invariants.py")
+    done = shell("pytest --killpoint-seed=1 --killpoint-examples=20 --hypothesis-seed=1")
     assert done.returncode == 0, done.stdout
-    assert " 5 passed" in done.stdout
+    assert " 4 passed" in done.stdout
 
 
 @pytest.mark.slow
@@ -131,3 +131,73 @@ def test_the_database_of_the_sqlite_page_loses_a_table_in_a_power_loss(paste, sh
     assert "the table is lost" in shell("killpoint crashes items.py").stdout
     paste("docs/reference/sqlite.md", "synchronous = normal", "synchronous = full")
     assert shell("killpoint crashes items.py").returncode == 0
+
+
+def test_the_index_links_to_every_page():
+    docs = ROOT / "docs"
+    linked = {docs / "index.md"}
+    for page in (docs / "index.md", docs / "reference/api.md"):
+        linked |= {page.parent / target for target in re.findall(r"\]\(([\w/-]+\.md)", page.read_text(encoding="utf-8"))}
+    assert set(docs.rglob("*.md")) - linked == set()
+
+
+PROTOCOL = "docs/how-to/test-a-protocol.md"
+
+
+@pytest.mark.slow
+def test_the_controller_repeats_a_term_only_if_it_can_be_killed(paste, shell):
+    paste(PROTOCOL)
+    passed = shell("killpoint explore group.py:Group --examples 40")
+    assert passed.returncode == 0, passed.stdout + passed.stderr
+    found = shell("killpoint explore group.py:WholeGroup --examples 200").stdout
+    assert "Agreement(primary) fails" in found
+    assert "kill ctl" in found
+
+
+@pytest.mark.slow
+def test_the_counter_needs_its_comparison(paste, shell):
+    command = "killpoint explore counter.py:CasCounter --examples 60"
+    paste(PROTOCOL)
+    assert shell(command).returncode == 0
+    paste(PROTOCOL, " if expected == value", "")
+    assert "Linearizable(Counter) fails" in shell(command).stdout
+
+
+NODE = """
+import socket
+from wsgiref.simple_server import make_server
+
+def answer(environ, start):
+    start("200 OK", [])
+    return [b"leader" if socket.gethostname() == "n2" else b"follower"]
+
+def main():
+    make_server("", 8000, answer).serve_forever()
+"""
+
+KILL_THE_LEADER = """
+from killpoint import Cluster, Scenario
+from wrapper import main
+
+class Nodes(Scenario):
+    hosts = dict.fromkeys(["n1", "n2", "n3"], main)
+    roles = ("leader", "follower")
+    run_for = 1.0
+
+def test_roles():
+    with Cluster(Nodes) as cluster:
+        cluster.run_until(lambda: cluster.find(role="leader"))
+        cluster.kill("leader")
+        assert not cluster.find(role="leader")
+        cluster.restart("n2")
+        cluster.run_until(lambda: cluster.find(role="leader"))
+"""
+
+
+@pytest.mark.slow
+def test_the_wrapper_reports_the_role_of_an_unmodified_app(paste, shell, tmp_path):
+    paste(PROTOCOL)
+    (tmp_path / "node.py").write_text(NODE, encoding="utf-8")
+    (tmp_path / "test_roles.py").write_text(KILL_THE_LEADER, encoding="utf-8")
+    done = shell("pytest")
+    assert done.returncode == 0, done.stdout

@@ -95,7 +95,8 @@ def test_the_example_fails_shrinks_replays_and_is_drawn(installed: Path, tmp_pat
     found = paste.run(blocks("console", README)[0].rpartition(" && ")[2], hash_seed=1)
     assert found.returncode == 1, found.stdout + found.stderr
     assert missing(transcript, found.stdout) == []
-    assert len(set(re.findall(r"TestRegisterInvariants-(\w+)\.json", README))) == 1
+    (saved,) = re.findall(r"\.killpoint/TestRegisterInvariants-\w+\.json", README)
+    assert (tmp_path / saved).exists()
     shrunk = re.search(r"Shrunk from \d+ actions to (\d+) \(\d+ runs, .*\), confirmed in a fresh process; noise 0", found.stdout)
     assert shrunk, found.stdout
     assert int(shrunk[1]) == len(actions(found.stdout)) <= 4

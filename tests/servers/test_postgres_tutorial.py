@@ -47,7 +47,7 @@ def folder(tmp_path, needs_postgres):
 def test_the_page_quotes_the_example():
     sources = [path.read_text() for path in EXAMPLE.rglob("*.py")]
     quotes = find_blocks("py")
-    assert len(quotes) == 5
+    assert len(quotes) == 4
     assert [quote for quote in quotes if not any(quote in source for source in sources)] == []
 
 

@@ -8,7 +8,6 @@ from pathlib import Path
 
 import pytest
 
-from killpoint import Drill
 from killpoint.cli import main
 from killpoint.cli.arguments import parse
 from killpoint.model.civictrust.drills import DrillResult, KeyCompromiseResult, NodeCrashResult, PartitionResult, RestoreResult
@@ -50,14 +49,6 @@ def test_the_register_is_drilled_as_the_guide_says(
     command = told.partition("\n")[0].removeprefix("$ killpoint ")
     assert main(command.split()) == 1
     assert rows(capsys.readouterr().out) == rows(told)
-
-
-def test_the_example_defines_a_drill() -> None:
-    _, example, _ = blocks("docs/how-to/drills.md", "py")
-    imports, _, made = example.partition("\n\n")
-    names: dict[str, object] = {}
-    exec(f"{imports}\nmade = {made}", names)  # our own documentation
-    assert isinstance(names["made"], Drill)
 
 
 @pytest.mark.slow
