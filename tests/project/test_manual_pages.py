@@ -57,6 +57,15 @@ def test_the_first_tutorial_fails_and_then_passes_as_it_shows(paste, shell):
 
 
 @pytest.mark.slow
+def test_the_log_fails_as_its_tutorial_shows(paste, shell):
+    page = "docs/tutorial/write-ahead-log.md"
+    paste(page)
+    command, _, shown = blocks(page, "console")[0].removeprefix("$ ").partition("\n")
+    output = shell(command).stdout
+    assert doctest.OutputChecker().check_output(shown, output, doctest.ELLIPSIS), output
+
+
+@pytest.mark.slow
 def test_the_token_service_fails_as_the_tutorial_shows_and_passes_with_the_fix(paste, shell):
     page = "docs/tutorial/key-compromise.md"
     paste(page)
