@@ -95,7 +95,8 @@ def test_a_planted_bug_fails_the_test_with_the_shrunk_schedule_only() -> None:
     limit = r"(; reached the run limit, continue with `killpoint shrink`)?"  # the limit is low in these tests
     pattern = rf"Shrunk from \d+ actions to [234] \(\d+ runs, \d+\.\d s{limit}\), confirmed in a fresh process; noise 0:"
     assert re.fullmatch(pattern, lines[middle])
-    assert 2 <= len(lines[middle + 1 : -4]) <= 4
+    (story,) = [place for place, line in enumerate(lines) if line.startswith("Story, from ")]
+    assert f" actions to {len(lines[middle + 1 : story])} (" in lines[middle]
     assert lines[-3] == f"Replay:   killpoint replay {failed.path}"
     assert lines[-2] == f"Look:     killpoint replay {failed.path} --html run.html"
     assert lines[-1] == "Seed:     --killpoint-seed=1"
