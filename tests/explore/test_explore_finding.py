@@ -87,7 +87,9 @@ class NeverStarts(Forgetful):
 @pytest.mark.slow
 def test_a_failure_without_actions_is_reported_as_such(tmp_path: Path) -> None:
     done = shrink_and_save(NeverStarts, Shrinker(NeverStarts, search(NeverStarts, seed=1, examples=1)), folder=tmp_path, name="TestIt")
-    assert done.lines()[-3] == "    (no action is needed)"
+    lines = done.lines()
+    (story,) = [place for place, line in enumerate(lines) if line.startswith("Story")]
+    assert lines[story - 1] == "    (no action is needed)"
 
 
 SHRINKS_FOR_EVER = """
