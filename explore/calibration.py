@@ -14,6 +14,7 @@ to `RUNS` traced runs, once per process, and less than twice `event_budget` even
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import closing
 from dataclasses import dataclass, field
 from functools import cached_property
 from random import Random
@@ -274,8 +275,7 @@ class _BoundedTrace(list[TraceEvent]):
 
 def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
     """Run a scenario until its programs return.  Cost: one run, of at most `MAX_INSTANTS` virtual instants."""
-    session = Session(scenario, judge=False, until_return=True, reload=find_reloaded(scenario))
-    try:
+    with closing(Session(scenario, judge=False, until_return=True, reload=find_reloaded(scenario))) as session:
         world = session.world
         system = [world.machines[name] for name in world.system]
         with world.drive:
@@ -285,8 +285,6 @@ def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:
         # Programs that never return still get faults for some time.
         times = [returned.get(name, STARTED) for name in world.system]
         return ProgramMeasurement(max(0.0, *times), servers)
-    finally:
-        session.close()
 
 
 def log_uniform(random: Random, least: float, most: float) -> float:
@@ -321,19 +319,15 @@ def event_budget(scenario: type[Scenario]) -> int:
 def observe_run(schedule: Schedule, scenario: type[Scenario]) -> RunObservation:
     """Run a schedule for at most `event_budget` events.  Properties are not checked, so a slow one cannot delay this."""
     probe = _ThreadProbe()
-    with observe_threads(probe):
-        session = Session.under(schedule, scenario, trace=True, judge=False)
+    with observe_threads(probe), closing(Session.under(schedule, scenario, trace=True, judge=False)) as session:
         world = session.world
         trace = _BoundedTrace(event_budget(scenario), world.stop)
         world.event_log.trace_to(trace)
-        try:
-            with world.drive:
-                for action in schedule.actions:
-                    session.apply(action)
-                session.calm()
-            record = session.finish()
-        finally:
-            session.close()
+        with world.drive:
+            for action in schedule.actions:
+                session.apply(action)
+            session.calm()
+        record = session.finish()
     return _summarize(record, scenario, probe)
 
 
@@ -408,7 +402,7 @@ def _measure_one_failover(scenario: type[Scenario], seed: int) -> FailoverMeasur
     def has_leader() -> bool:
         return count_leaders() > 0
 
-    try:
+    with closing(session):
         if not await_first(world, has_leader):
             return None
         let_settle(world)
@@ -426,8 +420,6 @@ def _measure_one_failover(scenario: type[Scenario], seed: int) -> FailoverMeasur
         meanwhile = {point for event, point in hits if killed_index < event.index < elected.index}
         after = {point for event, point in hits if event.index > elected.index and point.role == role}
         return FailoverMeasurement(seconds, tuple(sorted(meanwhile)), tuple(sorted(after)))
-    finally:
-        session.close()
 
 
 def injection_point_hits(trace: Sequence[TraceEvent], scenario: type[Scenario]) -> Iterator[tuple[TraceEvent, InjectionPoint]]:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable
+from contextlib import closing
 from functools import cached_property
 from html import escape
 from math import isfinite
@@ -455,10 +456,9 @@ class Run:
         """
         moment = parse_time(time)
         schedule = self.schedule
-        session = Session.under(schedule, self.scenario)
-        seen: list[Moment] = []
-        world = session.world
-        try:
+        with closing(Session.under(schedule, self.scenario)) as session:
+            seen: list[Moment] = []
+            world = session.world
             world.look_at(end_of(moment), lambda: seen.append(capture(world, moment)))
             steps: list[Callable[[], None]] = [*(lambda action=action: session.apply(action) for action in schedule.actions)]
             with ignoring_breakpoints():
@@ -467,8 +467,6 @@ class Run:
                     if seen:
                         break
             return seen[0] if seen else capture(world, world.now)
-        finally:
-            session.close()
 
     def _check_host(self, host: str | None) -> None:
         if host is not None and host not in self.record.hosts:

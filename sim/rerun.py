@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 from heapq import heappush
 from math import inf, nextafter
 
@@ -63,9 +64,8 @@ class _ObservedSession(Session):
 
 def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> Record:
     """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised."""
-    session = _ObservedSession.under(schedule, scenario, trace=True)
-    world = session.world
-    try:
+    with closing(_ObservedSession.under(schedule, scenario, trace=True)) as session:
+        world = session.world
         world.event_log.trace_to(_ObservedTrace(world, observer))
         with world.drive:
             _notify(world, observer.begin)
@@ -75,5 +75,3 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> R
             session.calm()
             _notify(world, observer.end)
         return session.finish()
-    finally:
-        session.close()

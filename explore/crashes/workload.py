@@ -7,6 +7,7 @@ run assigns each call to an idle client.  Calls therefore follow each other as f
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from contextlib import closing
 from random import Random
 from typing import TYPE_CHECKING
 
@@ -97,11 +98,8 @@ def workload(
     header = header.replace(settings={**header.settings, CLIENTS: kind.clients + SPARE})
     if not seed and settings is None:
         header = _choose_settings(header, scenario, kind.settings, specs)
-    session = Session.under(header, scenario, judge=False)
-    try:
+    with closing(Session.under(header, scenario, judge=False)) as session:
         return header.replace(actions=tuple(_draw_calls(session, kind.fitted(header.settings).client_names(), specs, operations, random)))
-    finally:
-        session.close()
 
 
 def _choose_settings(

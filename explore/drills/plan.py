@@ -11,6 +11,7 @@ marks about the same point in a real run, although it is slower.
 from __future__ import annotations
 
 from collections.abc import Container, Iterable, Sequence
+from contextlib import closing
 from heapq import heappop, heappush
 from random import Random
 
@@ -185,8 +186,7 @@ def _find_injection_point(drill: Drill, scenario: type[Scenario], schedule: Sche
         return Boundary(target, drill.killpoint)
     if target not in scenario.roles:
         return None
-    session = Session.under(schedule, scenario, trace=True, judge=False)
-    try:
+    with closing(Session.under(schedule, scenario, trace=True, judge=False)) as session:
         for action in schedule.actions:
             if action.at > injected:
                 break
@@ -206,8 +206,6 @@ def _find_injection_point(drill: Drill, scenario: type[Scenario], schedule: Sche
         ]
         answers = [place for place, event in enumerate(sends, 1) if event.detail["to"] == client]
         return Boundary(target, "send", answers[-1] if answers else max(len(sends), 1))
-    finally:
-        session.close()
 
 
 def _first_answered_client(events: Iterable[Event], begun: Container[int]) -> str | None:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Iterator
+from contextlib import closing
 
 import msgspec
 
@@ -92,13 +93,10 @@ def simulated(
     Raises:
         StoppedError: `stop` returned True.
     """
-    session = Session.under(schedule, scenario, judge=False)
-    try:
+    with closing(Session.under(schedule, scenario, judge=False)) as session:
         for action in schedule.actions:
             if stop():
                 raise StoppedError
             session.apply(action)
             each(session.now)
         return session.finish()
-    finally:
-        session.close()

@@ -7,6 +7,7 @@ schedule is not reused, because it counts the units of another model.  The answe
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import closing
 from typing import TYPE_CHECKING, Literal
 
 import msgspec
@@ -146,13 +147,11 @@ class _Search:
 
         world.intercept_power_losses(choose_keep)
         world.targeting.define_unsynced(had_unsynced)
-        try:
+        with closing(session):
             with world.drive:
                 for action in schedule.actions:
                     session.apply(action)
             return session.finish()
-        finally:
-            session.close()
 
     def _choose(self, machine: Machine) -> str:
         if len(self._losses) > len(self._untried):

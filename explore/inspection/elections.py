@@ -6,6 +6,7 @@ Timeouts range from milliseconds to a minute.  So waits are limited by a number 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from itertools import count, cycle
 
 from msgspec.structs import replace
@@ -61,8 +62,7 @@ def measure_outage(scenario: type[Scenario], calls: Sequence[Call]) -> float | N
     writes = [call for call in calls if not is_read(operations[call.operation])] or calls
     if not writes:
         return None
-    session = Session(scenario, budget=UNLIMITED, judge=False, reload=find_reloaded(scenario))
-    try:
+    with closing(Session(scenario, budget=UNLIMITED, judge=False, reload=find_reloaded(scenario))) as session:
         world, prober = session.world, _Prober(session, cycle(writes))
         with session.report_events(None, prober.note_end):
             if prober.measure(await_first) is None:
@@ -76,8 +76,6 @@ def measure_outage(scenario: type[Scenario], calls: Sequence[Call]) -> float | N
         if usual is None or outage is None or outage < 2 * usual + 2 * LATENCY:
             return None
         return outage
-    finally:
-        session.close()
 
 
 class _Prober:

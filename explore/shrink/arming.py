@@ -7,6 +7,7 @@ that dependency is gone.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import closing
 
 import msgspec
 
@@ -34,8 +35,7 @@ def arm_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[Str
     )
     late: list[Action] = list(schedule.actions)
     upcoming = 0
-    session = Session.under(schedule, scenario)
-    try:
+    with closing(Session.under(schedule, scenario)) as session:
         for moment, place in moments:
             while upcoming < len(schedule.actions) and schedule.actions[upcoming].at <= moment:
                 session.apply(schedule.actions[upcoming])
@@ -47,6 +47,4 @@ def arm_late(schedule: Schedule, scenario: type[Scenario], strikes: Sequence[Str
             if left and isinstance(action, Inject) and action.boundary is not None:
                 # An overdue fault, displaced by another at the same boundary, fires at the next hit.
                 late[place] = Inject(moment, action.fault, msgspec.structs.replace(action.boundary, ordinal=max(left, 1)))
-    finally:
-        session.close()
     return schedule.replace(actions=tuple(sorted(late, key=lambda action: action.at)))

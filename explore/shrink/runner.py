@@ -7,7 +7,7 @@ seconds.  Whether a candidate is kept never depends on the speed of the machine.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from hashlib import blake2b
 from typing import TypeAlias, TypeVar
 
@@ -227,12 +227,9 @@ class CandidateRunner:
 
 def _run_until_recovery(schedule: Schedule, scenario: type[Scenario]) -> Record | None:
     """Return the record of a schedule if a violation ends its run before the recovery phase, and otherwise None."""
-    session = Session.under(schedule, scenario)
-    try:
+    with closing(Session.under(schedule, scenario)) as session:
         with session.world.drive:
             for action in schedule.actions:
                 session.apply(action)
             session.linger()
         return session.finish() if session.stopped else None
-    finally:
-        session.close()

@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 import unittest
 from collections.abc import Mapping
+from contextlib import closing
 from pathlib import Path
 from traceback import walk_tb
 
@@ -139,14 +140,11 @@ class MarkedSearch:
     def _run_and_catch(self, schedule: Schedule) -> Record:
         """Execute a schedule, and keep the test's exception in `error`."""
         errors: list[BaseException] = []
-        session = Session.under(schedule, self._scenario)
-        session.world.errors.call_on_report(errors.append)
-        try:
+        with closing(Session.under(schedule, self._scenario)) as session:
+            session.world.errors.call_on_report(errors.append)
             for action in schedule.actions:
                 session.apply(action)
             record = session.finish()
-        finally:
-            session.close()
         self.error = errors[0] if errors else None
         if isinstance(self.error, _SKIPS):
             raise self.error

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import gc
 from collections.abc import Callable, Iterator, Sequence
+from contextlib import closing
 from functools import partial
 from types import FunctionType
 from typing import Protocol
@@ -62,15 +63,12 @@ def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open
     for _ in range(_ATTEMPTS):
         probe = Probe(shared)
         with probing(probe), observe_threads(None), ignoring_breakpoints():
-            session = open_session(scenario, judge=False, reload=())
-            try:
+            with closing(open_session(scenario, judge=False, reload=())) as session:
                 for call in calls:
                     session.apply(call)
                 session.linger()
                 packages = probe.conclude()
                 has_crashed = any("error" in getattr(event, "detail", ()) for event in session.world.event_log.history)
-            finally:
-                session.close()
         if not has_crashed or not probe.failed:
             break
         shared |= probe.failed

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from contextlib import closing
+
 from msgspec.structs import replace
 
 from ....sim.faults.disk import Scar
@@ -117,14 +119,11 @@ def _count_damage_from_end(runner: CandidateRunner) -> Schedule:
     if not any(isinstance(action, Inject) and isinstance(action.fault, Scar) for action in actions):
         return runner.schedule
     runner.count_run()
-    session = Session.under(runner.schedule, runner.scenario)
-    try:
+    with closing(Session.under(runner.schedule, runner.scenario)) as session:
         for index, action in enumerate(actions):
             session.advance_to(action.at)
             if isinstance(action, Inject) and isinstance(action.fault, Scar) and action.fault.target in session.world.machines:
                 disk = session.world.machines[action.fault.target].disk
                 actions[index] = replace(action, fault=action.fault.from_end(disk))
             session.apply(action)
-    finally:
-        session.close()
     return runner.schedule.replace(actions=tuple(actions))
