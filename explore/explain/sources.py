@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import inspect
 import sys
-import traceback
 from itertools import takewhile
 from pathlib import Path
 from types import FrameType
@@ -13,7 +12,7 @@ from typing import TYPE_CHECKING
 import trio
 
 from ...report.failures.crash_report import SourceLine
-from ...sim.base.frames import is_installed, is_program, strip_site_packages
+from ...sim.base.frames import is_installed, is_program, strip_site_packages, walk_frames
 from ...sim.runtime import TrioEngine
 from ...sim.runtime.stacks import running_stack
 from ...sim.threaded import find_host_thread
@@ -35,12 +34,7 @@ def calling_frames() -> list[FrameType]:
     The caller's own frame is left out.  Stored in one of its variables, it would form a reference cycle that outlives the call.  The cycle
     would keep the program's frames and their objects alive until the end of the run, and so change the run.
     """
-    frames = []
-    frame = sys._getframe(1).f_back
-    while frame is not None:
-        frames.append(frame)
-        frame = frame.f_back
-    return frames
+    return list(walk_frames(sys._getframe(1).f_back))
 
 
 def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | None:
@@ -64,7 +58,7 @@ def _waiting_frames(machine: Machine, driver: int) -> list[FrameType]:
     if find_host_thread() is None or not isinstance(machine.engine, TrioEngine):
         return []
     # Until the thread first blocks, its task is still on the stack of the thread that drives the world.
-    driving = (frame for frame, _ in traceback.walk_stack(sys._current_frames()[driver]))
+    driving = walk_frames(sys._current_frames()[driver])
     stacks = [list(takewhile(lambda frame: frame.f_code is not TrioEngine.slice.__code__, driving))[::-1]]
     if not any(map(_is_users, stacks[0])):
         stacks = [[frame for frame, _ in task.iter_await_frames()] for task in machine.engine.tasks()]

@@ -9,7 +9,7 @@ from __future__ import annotations
 import inspect
 import os
 import traceback
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 from itertools import takewhile
 from pathlib import Path
@@ -18,7 +18,7 @@ from typing import Any, TypeVar
 
 __all__ = ["ADVICE", "FOREIGN", "await_chain", "awaited_object", "defined_at", "innermost_location", "innermost_user_frame"]
 __all__ += ["is_checker", "is_installed", "is_program", "is_simulator", "list_frames", "locate_own_code", "locate_own_line"]
-__all__ += ["locate_program", "part_of_importlib", "strip_site_packages"]
+__all__ += ["locate_program", "part_of_importlib", "strip_site_packages", "walk_frames", "walk_host_frames"]
 
 ADVICE = "_killpoint_advice"
 """The attribute of an exception that holds advice for the crash report."""
@@ -82,6 +82,18 @@ def defined_at(function: object) -> str:
     return f"{code.co_filename}:{code.co_firstlineno} in {code.co_qualname}" if isinstance(code, CodeType) else ""
 
 
+def walk_frames(frame: FrameType | None) -> Iterator[FrameType]:
+    """Yield a frame and its callers.  Unlike `traceback.walk_stack`, this computes no line numbers and yields nothing for None."""
+    while frame is not None:
+        yield frame
+        frame = frame.f_back
+
+
+def walk_host_frames(frame: FrameType | None) -> Iterator[FrameType]:
+    """Yield a frame of the running host and its callers, without those that drive the world."""
+    return takewhile(lambda each: each.f_globals.get("__name__") != "killpoint.sim.world", walk_frames(frame))
+
+
 def locate_program(frame: FrameType | None) -> str:
     """Return `file:line in function` for the innermost user frame, or "" if there is none."""
     while frame is not None:
@@ -109,8 +121,7 @@ def locate_own_line(stack: Iterable[tuple[FrameType, int]]) -> str:
 
 def locate_own_code(frame: FrameType) -> str:
     """Return `locate_own_line` for the stack of the running host whose innermost frame is `frame`."""
-    stack = takewhile(lambda entry: entry[0].f_globals.get("__name__") != "killpoint.sim.world", traceback.walk_stack(frame))
-    return locate_own_line(stack)
+    return locate_own_line((each, each.f_lineno) for each in walk_host_frames(frame))
 
 
 def innermost_user_frame(error: BaseException) -> traceback.FrameSummary | None:
@@ -143,12 +154,7 @@ def list_frames(coroutine: object) -> list[FrameType]:
 
 def innermost_location(coroutine: object) -> str:
     """Return `file:line in name` for the deepest user frame of a suspended coroutine."""
-    place = "nowhere"
-    while coroutine is not None:
-        frame: FrameType | None = getattr(coroutine, "cr_frame", None) or getattr(coroutine, "gi_frame", None)
-        if frame is None:
-            break
+    for frame in reversed(list_frames(coroutine)):
         if is_program(frame.f_code.co_filename):
-            place = f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
-        coroutine = awaited_object(coroutine)
-    return place
+            return f"{frame.f_code.co_filename}:{frame.f_lineno} in {frame.f_code.co_name}"
+    return "nowhere"

@@ -15,10 +15,9 @@ import errno
 import os
 import sys
 import traceback
-from itertools import takewhile
 from typing import TYPE_CHECKING, Any
 
-from ..base.frames import is_installed, is_program, locate_own_code, locate_program
+from ..base.frames import is_installed, is_program, locate_own_code, locate_program, walk_host_frames
 from ..recording.outcomes import Handling
 from ..runtime import debugging
 from . import current as running
@@ -150,15 +149,9 @@ def _is_package_body(frame: FrameType) -> bool:
     return frame.f_code.co_name == "<module>" and is_installed(frame.f_code.co_filename)
 
 
-def _host_frames(caller: FrameType) -> list[FrameType]:
-    """Return the frames of the running host, innermost first.  The frames beyond them drive the world."""
-    frames = (frame for frame, _ in traceback.walk_stack(caller))
-    return list(takewhile(lambda frame: frame.f_globals.get("__name__") != "killpoint.sim.world", frames))
-
-
 def is_importing_package(caller: FrameType) -> bool:
     """Return True if `caller` runs as part of the import of an installed module."""
-    return any(_is_package_body(frame) and frame.f_globals.get("__name__") != "__main__" for frame in _host_frames(caller))
+    return any(_is_package_body(frame) and frame.f_globals.get("__name__") != "__main__" for frame in walk_host_frames(caller))
 
 
 def is_importing_shared_module(caller: FrameType) -> bool:
@@ -180,7 +173,7 @@ def crash_host(machine: Machine, function: str, argument: str, advice: str, call
 
     Otherwise record a crash and stop the host, because the library may hide the failure of its call.  Return the error to raise.
     """
-    frames = [frame for frame in _host_frames(caller) if is_program(frame.f_code.co_filename)]
+    frames = [frame for frame in walk_host_frames(caller) if is_program(frame.f_code.co_filename)]
     own = next((frame for frame in frames if not is_installed(frame.f_code.co_filename)), caller)
     where = locate_program(own)
     if _is_allowed():

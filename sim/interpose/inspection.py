@@ -10,6 +10,7 @@ from types import FrameType
 
 import trio
 
+from ..base.frames import walk_frames
 from ..cpython.operands import read_slot
 from ..runtime.trio_delays import DelayedDeadlines
 from ..threaded.thread import SimThread
@@ -60,9 +61,4 @@ def opens_file(frame: FrameType) -> bool:
 
 def within_sqlite() -> bool:
     """Return True if the current stack includes a call into the simulator's SQLite support."""
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None:
-        if frame.f_code.co_filename.startswith(_SQLITE):
-            return True
-        frame = frame.f_back
-    return False
+    return any(frame.f_code.co_filename.startswith(_SQLITE) for frame in walk_frames(sys._getframe(1)))

@@ -18,6 +18,7 @@ from functools import cache
 from types import FrameType, ModuleType
 from typing import Any, TypeVar
 
+from ..base.frames import walk_frames
 from . import driving as running
 
 __all__ = ["EVENTS", "DebuggerQuit", "audit", "call_as_debugger", "guard_streams", "ignoring_breakpoints", "is_traced", "release_streams"]
@@ -138,9 +139,7 @@ def _is_quitting(caller: FrameType) -> bool:
 
 
 def _in_nested_prompt(frame: FrameType | None) -> bool:
-    while frame is not None and frame.f_code.co_name != "do_debug":
-        frame = frame.f_back
-    return frame is not None
+    return any(each.f_code.co_name == "do_debug" for each in walk_frames(frame))
 
 
 # -- the standard streams -----------------------------------------------------------------------------

@@ -13,7 +13,6 @@ import contextlib
 import os
 import sys
 import threading
-import traceback
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 from math import inf
@@ -24,6 +23,7 @@ import outcome
 import trio
 
 from ..base.decisions import CodeUse
+from ..base.frames import walk_frames
 from ..cpython.tracing import Probe
 from . import driving as running
 from .engine import Watch, Watched
@@ -135,7 +135,7 @@ class HostThread:
     def frames(self) -> list[FrameType]:
         """Return the frames of the thread, the outermost first."""
         top = sys._current_frames().get(self._thread.ident or 0)
-        return [frame for frame, _line in traceback.walk_stack(top)][::-1] if top is not None else []
+        return list(walk_frames(top))[::-1]
 
     def end(self) -> None:
         """Unwind a blocked call because its world has ended."""

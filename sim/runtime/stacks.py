@@ -11,7 +11,7 @@ from itertools import takewhile
 from types import FrameType, TracebackType
 from typing import TYPE_CHECKING, NamedTuple
 
-from ..base.frames import is_program, is_simulator
+from ..base.frames import is_program, is_simulator, walk_frames
 from .debugging import call_as_debugger
 
 if TYPE_CHECKING:
@@ -87,12 +87,10 @@ def exception_stack(error: BaseException) -> TaskStack | None:
 def list_running_frames() -> list[FrameType]:
     """Return the frames of the running task or thread of a host, up to the debugger, the outermost first."""
     frames: list[FrameType] = []
-    frame = sys._getframe().f_back
-    while frame is not None:
+    for frame in walk_frames(sys._getframe().f_back):
         if frame.f_code.co_qualname in _ENTRY_POINTS and is_simulator(frame.f_code.co_filename):
             return list(takewhile(_is_below_debugger, reversed(frames)))
         frames.append(frame)
-        frame = frame.f_back
     return []
 
 

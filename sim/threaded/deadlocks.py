@@ -12,12 +12,12 @@ Cost: the length of the chain of holders for each blocking wait, and a look at a
 from __future__ import annotations
 
 import sys
-import traceback
 from collections.abc import Sequence
 from math import inf
 from types import FrameType
 from typing import TYPE_CHECKING
 
+from ..base.frames import walk_frames
 from ..runtime.wait_cycles import find_deadlocked, is_plain_lock, report_cycle
 from ..runtime.waits import Wait, has_signal_handlers
 from ..runtime.watchdog import watchdog
@@ -70,7 +70,7 @@ def _list_frames(thread: SimThread) -> list[FrameType]:
     if thread is not here.thread:
         return thread.frames()
     # Begin above the frames that keep the result, which would otherwise refer to themselves.
-    frames = [frame for frame, _line in traceback.walk_stack(sys._getframe(1))][::-1]
+    frames = list(walk_frames(sys._getframe(1)))[::-1]
     waiting = [place for place, frame in enumerate(frames) if frame.f_code is check_new_wait.__code__]
     return frames[: waiting[0]] if waiting else frames
 

@@ -10,6 +10,7 @@ from math import inf
 from types import FrameType
 from typing import TYPE_CHECKING
 
+from ..base.frames import walk_frames
 from ..runtime.deadlines import describe_deadline
 from ..runtime.engine import Watch, Watched
 from .context import here
@@ -92,12 +93,8 @@ class SimThread:
 
     def frames(self) -> list[FrameType]:
         """Return the frames of the suspended thread, the outermost first."""
-        frames = []
-        frame = self.carrier.frame() if self.carrier is not None else None
-        while frame is not None:
-            frames.append(frame)
-            frame = frame.f_back
-        return frames[::-1]
+        top = self.carrier.frame() if self.carrier is not None else None
+        return list(walk_frames(top))[::-1]
 
     # -- called by the engine ---------------------------------------------------------------------
 

@@ -17,7 +17,7 @@ from collections.abc import Callable
 from functools import wraps
 from typing import TYPE_CHECKING, Any
 
-from ...base.frames import is_installed, is_program, locate_own_line
+from ...base.frames import is_installed, is_program, locate_own_line, walk_host_frames
 from ...recording.outcomes import Handling
 from ...runtime.host_errors import is_among, locate, unwrap_group
 from ...runtime.patches import Patch
@@ -26,8 +26,6 @@ from ...runtime.watchdog import watchdog
 from .. import current as running
 
 if TYPE_CHECKING:
-    from types import FrameType
-
     from ...machine import Machine
 
 __all__ = ["PATCHES", "mark_seen", "note_record"]
@@ -109,14 +107,7 @@ def note_record(machine: Machine, record: logging.LogRecord) -> None:
 
 def _is_handled_by_host(error: BaseException) -> bool:
     """Return True if a frame of the running host has caught the exception, and not the code that drives the world."""
-    if error.__traceback__ is None:
-        return False
-    frame: FrameType | None = sys._getframe()
-    while frame is not None and frame.f_globals.get("__name__") != "killpoint.sim.world":
-        if frame is error.__traceback__.tb_frame:
-            return True
-        frame = frame.f_back
-    return False
+    return error.__traceback__ is not None and error.__traceback__.tb_frame in walk_host_frames(sys._getframe(1))
 
 
 def _wrap_is_enabled(real: Callable[[logging.Logger, int], bool]) -> Callable[[logging.Logger, int], bool]:

@@ -22,7 +22,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 import trio
 
-from ...base.frames import is_installed, is_program
+from ...base.frames import is_installed, is_program, walk_frames
 from ...runtime.patches import Patch, for_hosts, patch_each
 from ...runtime.refused_calls import note_refusal
 from ...runtime.trio_parts import from_thread_run, from_thread_run_sync
@@ -33,8 +33,6 @@ from ..packages.forking_servers import SINGLE_PROCESS
 from . import host_signals
 
 if TYPE_CHECKING:
-    from types import FrameType
-
     from ...machine import Machine
 
 __all__ = ["PATCHES", "describe_caller", "exit_now"]
@@ -44,12 +42,8 @@ _REAL_PATH = tuple(os.get_exec_path())
 
 def describe_caller() -> str:
     """Return ` (file:line)` for the innermost frame of the user's own code.  Fall back to an installed package, and then to ""."""
-    places = []
-    frame: FrameType | None = sys._getframe(1)
-    while frame is not None:
-        if is_program(frame.f_code.co_filename):
-            places.append(f" ({frame.f_code.co_filename}:{frame.f_lineno})")
-        frame = frame.f_back
+    frames = walk_frames(sys._getframe(1))
+    places = [f" ({frame.f_code.co_filename}:{frame.f_lineno})" for frame in frames if is_program(frame.f_code.co_filename)]
     own = (place for place in places if not is_installed(place))
     return next(own, places[0] if places else "")
 
