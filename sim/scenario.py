@@ -525,14 +525,19 @@ class Scenario:
             path = Path(source)
             in_package = bool(getattr(module, "__package__", ""))
             files.update(path.parent.glob("**/*.py") if in_package else [path])
-        versions = cls.versions.values() if isinstance(cls.versions, Mapping) else ()
-        for programs in (cls.hosts, cls.spares, cls.outsiders, cls._list_set_ups(), *versions):
-            for program in programs.values() if isinstance(programs, Mapping) else ():
-                files.update(getattr(program, "source_files", tuple)())
+        for _, program in cls._list_programs():
+            files.update(getattr(program, "source_files", tuple)())
         digest = hashlib.sha256()
         for path in sorted(files):
             digest.update(path.name.encode() + b"\0" + path.read_bytes())
         return digest.hexdigest()[:16]
+
+    @classmethod
+    def _list_programs(cls) -> list[tuple[str, Callable[..., object]]]:
+        """Return each host's name with its program, for all versions and set-ups.  A malformed group is left to validation."""
+        versions = cls.versions.values() if isinstance(cls.versions, Mapping) else ()
+        groups = (cls.hosts, cls.outsiders, cls.spares, cls._list_set_ups(), *versions)
+        return [entry for group in groups if isinstance(group, Mapping) for entry in group.items()]
 
     @classmethod
     def _list_set_ups(cls) -> dict[str, Callable[..., object]]:

@@ -13,7 +13,7 @@ from contextlib import ExitStack, closing, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
-from typing import NamedTuple, Protocol
+from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
 import msgspec
@@ -30,12 +30,11 @@ from ..processes.file_states import read_inputs
 from ..processes.read_cache import Entry
 from ..runtime.debugging import ignoring_breakpoints
 from ..scenario import Scenario, Unique
-from ..schedule import Action, Call
+from ..schedule import Call
 from ..state.packages import is_user_module
 from ..state.watch import find_module
-from ..world import World
 from .argument_pools import argument_pool
-from .reloading import has_apps, list_programs
+from .reloading import TrialSession, has_apps, list_programs
 
 __all__ = ["prepare_hosts"]
 
@@ -45,14 +44,6 @@ _PAUSE = 1.5
 """The virtual seconds before each round and after the last, in which hosts start and workers take their jobs."""
 _LONGEST_CALL = 30.0
 """The virtual seconds after which an open call ends the learning run."""
-
-
-class _Session(Protocol):
-    world: World
-
-    def apply(self, action: Action) -> None: ...
-    def is_idle(self, client: str) -> bool: ...
-    def close(self) -> None: ...
 
 
 class _Learnt(NamedTuple):
@@ -65,7 +56,7 @@ class _Learnt(NamedTuple):
 _learnt: WeakKeyDictionary[type[Scenario], _Learnt] = WeakKeyDictionary()
 
 
-def prepare_hosts(scenario: Scenario, open_session: Callable[..., _Session]) -> None:
+def prepare_hosts(scenario: Scenario, open_session: Callable[..., TrialSession]) -> None:
     """Prepare the process hosts for a run.  Only the first call for a scenario is slow."""
     apps = _list_apps(scenario)
     if not apps or not scenario.operations():
@@ -95,7 +86,7 @@ def _find_declared(kind: type[Scenario]) -> type[Scenario]:
 
 
 def _find_preloads(
-    kind: type[Scenario], apps: Sequence[Hashable], open_session: Callable[..., _Session]
+    kind: type[Scenario], apps: Sequence[Hashable], open_session: Callable[..., TrialSession]
 ) -> Mapping[Hashable, Preload | None]:
     known = _learnt.get(kind)
     if known is None or not known.preloads.keys() >= set(apps) or known.states != _read_states(known.preloads):
@@ -108,7 +99,7 @@ def _read_states(preloads: Mapping[Hashable, Preload | None]) -> list[list[str]]
     return [preload.read_states() for preload in preloads.values() if preload is not None]
 
 
-def _load_or_learn(scenario: Scenario, open_session: Callable[..., _Session]) -> dict[Hashable, Preload | None]:
+def _load_or_learn(scenario: Scenario, open_session: Callable[..., TrialSession]) -> dict[Hashable, Preload | None]:
     apps = [program for _, program in _list_apps(scenario)]
     prepare_process_hosts(scenario, without=apps)  # the key describes the servers' initial files
     commands: dict[Hashable, Command] = {program.command.identify(): program.command for program in apps}
@@ -171,7 +162,7 @@ def _list_sources(kind: type[Scenario]) -> Iterator[Path]:
             yield from getattr(program, "source_files", tuple)()
 
 
-def _run(kind: type[Scenario], open_session: Callable[..., _Session]) -> bool:
+def _run(kind: type[Scenario], open_session: Callable[..., TrialSession]) -> bool:
     """Execute the learning run.  Return False if an error has ended it."""
     with ExitStack() as stack, observe_threads(None), ignoring_breakpoints():
         if has_apps(kind):
@@ -207,7 +198,7 @@ def _draw_rounds(kind: type[Scenario]) -> list[list[Call]]:
     return rounds
 
 
-def _play(session: _Session, rounds: Sequence[Sequence[Call]]) -> None:
+def _play(session: TrialSession, rounds: Sequence[Sequence[Call]]) -> None:
     world = session.world
     for calls in rounds:
         world.advance(_PAUSE)

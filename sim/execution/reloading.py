@@ -23,7 +23,7 @@ from ..schedule import Action, Call
 from ..state.packages import is_library
 from ..world import World
 
-__all__ = ["choose_reload", "find_stateful_packages", "has_apps", "list_programs"]
+__all__ = ["TrialSession", "choose_reload", "find_stateful_packages", "has_apps", "list_programs"]
 
 _ATTEMPTS = 4
 """The most runs for one decision.  A run is repeated if a package could not be executed in a host, with that package shared."""
@@ -31,15 +31,18 @@ _ATTEMPTS = 4
 _without_calls: WeakKeyDictionary[type[Scenario], tuple[str, ...]] = WeakKeyDictionary()
 
 
-class _Session(Protocol):
+class TrialSession(Protocol):
+    """The members of `Session` that a run before the first schedule uses.  `Session` documents them."""
+
     world: World
 
-    def apply(self, action: Action) -> None: ...
-    def linger(self) -> None: ...
-    def close(self) -> None: ...
+    def apply(self, action: Action) -> None: ...  # noqa: D102
+    def is_idle(self, client: str) -> bool: ...  # noqa: D102
+    def linger(self) -> None: ...  # noqa: D102
+    def close(self) -> None: ...  # noqa: D102
 
 
-def choose_reload(scenario: type[Scenario], given: tuple[str, ...] | None, open_session: Callable[..., _Session]) -> tuple[str, ...]:
+def choose_reload(scenario: type[Scenario], given: tuple[str, ...] | None, open_session: Callable[..., TrialSession]) -> tuple[str, ...]:
     """Return `given`, or if that is None, the packages that the scenario's apps change without any client call.
 
     Raises:
@@ -55,7 +58,7 @@ def choose_reload(scenario: type[Scenario], given: tuple[str, ...] | None, open_
     return given
 
 
-def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open_session: Callable[..., _Session]) -> tuple[str, ...]:
+def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open_session: Callable[..., TrialSession]) -> tuple[str, ...]:
     """Return the packages whose state the scenario's apps change while they start and serve `calls`, and those that import them."""
     if not has_apps(scenario):
         return ()
@@ -77,9 +80,8 @@ def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open
 
 def list_programs(scenario: type[Scenario]) -> Iterator[object]:
     """Yield the programs of all hosts and versions, without the `functools.partial` around them."""
-    for programs in (scenario.hosts, scenario.spares, scenario.outsiders, scenario._list_set_ups(), *scenario.versions.values()):
-        for program in programs.values():
-            yield program.func if isinstance(program, partial) else program
+    for _, program in scenario._list_programs():
+        yield program.func if isinstance(program, partial) else program
 
 
 def has_apps(scenario: type[Scenario]) -> bool:
