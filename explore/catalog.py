@@ -22,7 +22,7 @@ from ..sim.faults import chosen
 from ..sim.scenario import Scenario
 from .crashes.script import FUNCTIONS, is_script, load_script
 from .states import StateSpace
-from .support.user_modules import module_of
+from .support.user_modules import module_of, short_path
 
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
@@ -143,8 +143,7 @@ def reference_to(scenario: type[Scenario]) -> str:
     source, _ = scenario._private_hooks().definition()
     if source is None or "." in scenario.__module__:
         return f"{scenario.__module__}:{scenario.__qualname__}"
-    path = Path(source)
-    return f"{path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path}:{scenario.__qualname__}"
+    return f"{short_path(Path(source))}:{scenario.__qualname__}"
 
 
 def refers_to(reference: str, scenario: type[Scenario], near: Path) -> bool:

@@ -13,6 +13,7 @@ from typing import Any
 
 import networkx as nx
 
+from ._support.phrases import escape_unprintable
 from .graph_events import describe_event
 from .history import Operation, render
 
@@ -55,9 +56,7 @@ def _flatten_attributes(attributes: Mapping[str, Any]) -> dict[str, Any]:
 
 def _escape_control_characters(value: object) -> object:
     """Escape control characters in a string, because XML cannot hold them."""
-    if not isinstance(value, str) or value.isprintable():
-        return value
-    return "".join(each if each.isprintable() else each.encode("unicode_escape").decode("ascii") for each in value)
+    return escape_unprintable(value) if isinstance(value, str) else value
 
 
 def graphml(graph: nx.MultiDiGraph[Any]) -> bytes:

@@ -28,6 +28,7 @@ from dataclasses import fields, is_dataclass
 from functools import partial
 from typing import NamedTuple, Protocol, Self, TypeAlias
 
+from ._support.phrases import join_with_and
 from .history import INFO, HistoryError, Operation, Outcome, Value, render
 
 __all__ = [
@@ -134,9 +135,7 @@ class UnknownFunctionError(SpecificationError):
     """The specification has no function of this name.  `functions` lists the ones that it has."""
 
     def __init__(self, name: str, function: str, *functions: str) -> None:
-        *most, last = functions
-        have = f"{', '.join(most)} and {last}" if most else last
-        super().__init__(f"{name} has no operation {function!r}; it has {have}")
+        super().__init__(f"{name} has no operation {function!r}; it has {join_with_and(functions)}")
         self.functions = functions
 
 

@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import cast
 
+from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, render
 from ..sim.recording.trace import TraceEvent
 from .segments import label_segment, segment_of
@@ -86,10 +87,7 @@ def clean(text: str, limit: int = 400) -> str:
     """Return `text` as one printable line.  Cut its middle if it exceeds `limit`, then escape control characters and lone surrogates."""
     if len(text) > limit:
         text = text[: limit - 20] + " ... " + text[-15:]
-    if text.isprintable():
-        return text
-    kept = (c if c.isprintable() else c.encode("unicode_escape").decode("ascii") for c in text)
-    return "".join(kept)
+    return escape_unprintable(text)
 
 
 def short(text: str, limit: int) -> str:

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
 
+from ..properties._support.phrases import join_first
 from ..properties.history import History, Operation, Value
 from ..properties.verdict import Status
 from ..sim.fault import Fault
@@ -371,15 +372,10 @@ def sites_text(lines: Sequence[str]) -> str:
 
 def describe_action_effects(record: Record) -> dict[int, str]:
     """Return the effects that are not in `record.strikes`, by action position: `asked n1 n2`, `did not begin: c1 was busy`."""
-    texts = {place: clean(f"asked {_abbreviate_hosts(hosts)}", 100) for place, hosts in record.asked.items()}
+    texts = {place: clean(f"asked {join_first(hosts, _ASKED, ' ')}", 100) for place, hosts in record.asked.items()}
     for place, why in record.missed.items():
         texts[place] = clean(f"{'did not begin' if isinstance(record.schedule.actions[place], Call) else 'not injected'}: {why}", 100)
     return texts
-
-
-def _abbreviate_hosts(hosts: Sequence[str]) -> str:
-    more = f" and {len(hosts) - _ASKED} more" if len(hosts) > _ASKED else ""
-    return f"{' '.join(hosts[:_ASKED])}{more}"
 
 
 def override_text(override: Override, servers: Collection[str] = ()) -> str:

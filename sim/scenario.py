@@ -536,7 +536,7 @@ class Scenario:
     def _list_programs(cls) -> list[tuple[str, Callable[..., object]]]:
         """Return each host's name with its program, for all versions and set-ups.  A malformed group is left to validation."""
         versions = cls.versions.values() if isinstance(cls.versions, Mapping) else ()
-        groups = (cls.hosts, cls.outsiders, cls.spares, cls._list_set_ups(), *versions)
+        groups = (cls.hosts, cls.spares, cls.outsiders, cls._list_set_ups(), *versions)
         return [entry for group in groups if isinstance(group, Mapping) for entry in group.items()]
 
     @classmethod

@@ -12,8 +12,6 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from types import FrameType
 
-from ...sim.base.frames import walk_frames
-
 __all__ = ["TICK", "is_sampling", "sample_main_thread"]
 
 TICK = 0.1
@@ -22,7 +20,9 @@ TICK = 0.1
 
 def is_sampling(frame: FrameType | None) -> bool:
     """Return True if a frame belongs to the signal handler or to one of its callbacks, and not to the code that it has interrupted."""
-    return any(each.f_globals is globals() for each in walk_frames(frame))
+    while frame is not None and frame.f_globals is not globals():
+        frame = frame.f_back
+    return frame is not None
 
 
 @contextmanager

@@ -17,7 +17,7 @@ from ...properties.history import Incident, Observe, Operation, Outcome
 from ...properties.verdict import Status, Verdict
 from ...report.drills.result import DrillCall as Bar
 from ...report.drills.result import DrillCheck, DrillLane, DrillReport, Stretch, TimelineEntry
-from ...report.formatting import call_text, clean, duration, format_count
+from ...report.formatting import call_text, clean, duration, format_count, seconds
 from ...report.hosts import cuts, spans
 from ...report.text import action_text, strike_text
 from ...report.verdicts import verdict_lines
@@ -255,7 +255,7 @@ class _Evaluation:
         if unknown:
             return DrillCheck(name, Status.INVALID, f"{len(unknown)} of {format_count(len(before), 'call')} had no answer")
         longest = max((one.completed_at or 0.0) - one.invoked_at for one in before)
-        return DrillCheck(name, Status.VALID, f"{format_count(len(before), 'call')} answered, the slowest in {_format_seconds(longest)}")
+        return DrillCheck(name, Status.VALID, f"{format_count(len(before), 'call')} answered, the slowest in {seconds(longest)}")
 
     def _check_injected(self) -> DrillCheck:
         name = "the fault is injected"
@@ -263,13 +263,13 @@ class _Evaluation:
             return DrillCheck(name, Status.UNKNOWN, "the run ended before the fault was due")
         if not self.struck:
             return DrillCheck(name, Status.UNKNOWN, strike_text(self.strike, at_length=True))
-        return DrillCheck(name, Status.VALID, f"{strike_text(self.strike)}, at {_format_seconds(self.strike.time)}")
+        return DrillCheck(name, Status.VALID, f"{strike_text(self.strike)}, at {seconds(self.strike.time)}")
 
     def _check_degraded(self) -> DrillCheck:
         assert self.drill.sign is not None
         assert self.strike is not None
         if self.degraded is not None:
-            after = _format_seconds(self.degraded.time - self.strike.time)
+            after = seconds(self.degraded.time - self.strike.time)
             return DrillCheck(self.drill.expected, Status.VALID, f"{clean(self.degraded.text, 200)}, {after} after the failure")
         return DrillCheck(self.drill.expected, Status.INVALID, f"not seen; instead {clean(self.drill.sign.instead(self.scene), 300)}")
 
@@ -281,7 +281,7 @@ class _Evaluation:
                 name, Status.UNKNOWN if self.calm is None else Status.INVALID, "the system had not recovered when the run ended"
             )
         took = self.recovered.time - self.strike.time
-        return DrillCheck(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {_format_seconds(took)}")
+        return DrillCheck(name, Status.VALID if took <= self.drill.within else Status.INVALID, f"after {seconds(took)}")
 
     def _check_last_call(self) -> DrillCheck:
         """Check that the last call of the main operation succeeded.  It is made after the system should have recovered."""
@@ -352,7 +352,3 @@ def _check_zero(name: str, number: int, which: str) -> DrillCheck:
     if not number:
         return DrillCheck(name, Status.VALID, "0")
     return DrillCheck(name, Status.INVALID, f"{number}{f': {which}' if which else ''}")
-
-
-def _format_seconds(seconds: float) -> str:
-    return f"{seconds:.3f} s"

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 import threading
 from collections import defaultdict
 from collections.abc import Mapping
@@ -11,15 +12,16 @@ from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple, cast
 
 from ...report.failures.crash_report import DiskCall, SourceLine
+from ...sim.base.frames import walk_frames
 from ...sim.disk import DiskImage, Inode, JournalEntry, Node, Pending, put
 from ...sim.faults import DiskLoss, DiskSwap
-from ...sim.interpose.inspection import opens_file
+from ...sim.interpose.inspection import opens_file, within_sqlite
 from ...sim.machine import SimDisk
 from ...sim.recording.trace import TraceEvent
 from ...sim.rerun import Observer
 from ...sim.runtime.debugging import call_as_debugger
 from .files import PathSnapshot, snapshot
-from .sources import calling_frames, current_source
+from .sources import current_source
 
 if TYPE_CHECKING:
     from ...sim.machine import Machine
@@ -64,7 +66,7 @@ class ObservedDiskOperation:
     replaced: bytes | None = b""
     change: JournalEntry | None = None
     is_step: bool = False
-    by_sqlite: bool = field(default_factory=lambda: any("/sim/sqlite/" in frame.f_code.co_filename for frame in calling_frames()))
+    by_sqlite: bool = field(default_factory=within_sqlite)
 
     @property
     def creates(self) -> bool:
@@ -160,7 +162,8 @@ class CrashObserver(Observer):
 
     def _current_operation(self, machine: Machine, index: int) -> ObservedDiskOperation | None:
         """Return the disk operation that the host is in.  Its arguments are read from the stack, so that ordinary runs record nothing."""
-        frames = calling_frames()
+        # This frame in its own variable would form a cycle, which keeps the program's objects alive and so changes the run.
+        frames = list(walk_frames(sys._getframe(1)))
         frame = next((frame for frame in frames if frame.f_code in _ENTRANCES), None)
         if frame is None or machine.world.running is not machine:
             return None

@@ -20,21 +20,12 @@ from ...sim.threaded import find_host_thread
 if TYPE_CHECKING:
     from ...sim.machine import Machine
 
-__all__ = ["calling_frames", "current_source"]
+__all__ = ["current_source"]
 
 _RUN_SYNC = inspect.unwrap(trio.to_thread.run_sync).__code__
 _ROOTS = Path(__file__).parents[2], Path(__file__).resolve().parents[2]
 _OURS = tuple(f"{root.as_posix()}/{name}/" for root in _ROOTS for name in ("explore", "properties", "report", "testing"))
 """Killpoint's folders that `is_program` accepts.  The bundled systems are not among them, because they are programs under test."""
-
-
-def calling_frames() -> list[FrameType]:
-    """Return the frames of this thread above the caller's, the innermost first.
-
-    The caller's own frame is left out.  Stored in one of its variables, it would form a reference cycle that outlives the call.  The cycle
-    would keep the program's frames and their objects alive until the end of the run, and so change the run.
-    """
-    return list(walk_frames(sys._getframe(1).f_back))
 
 
 def current_source(machine: Machine, folder: str, driver: int) -> SourceLine | None:

@@ -7,7 +7,7 @@ import importlib.util
 import sys
 from pathlib import Path
 
-__all__ = ["module_of"]
+__all__ = ["module_of", "short_path"]
 
 
 def module_of(module: str) -> object:
@@ -39,3 +39,9 @@ def module_of(module: str) -> object:
         del sys.modules[path.stem]
         raise
     return loaded
+
+
+def short_path(file: str | Path) -> str:
+    """Return a path relative to the working folder if it lies below that folder."""
+    path = Path(file)
+    return str(path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else file)

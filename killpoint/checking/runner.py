@@ -16,6 +16,7 @@ import msgspec
 
 from ..properties._support.gc_control import gc_frozen
 from ..properties._support.interruption import CheckScope, Interrupted
+from ..properties._support.phrases import join_with_and
 from ..properties.consistency import GUARANTEES, BoundedStaleness, KAtomic, Regular, Safe, SequentiallyConsistent, SessionGuarantee
 from ..properties.graph_properties import GraphProperty
 from ..properties.history import History, Operation
@@ -387,8 +388,7 @@ def _add_line_numbers(verdict: Verdict, history: History, path: str | None) -> V
     places = sorted({lines[number] for number in numbers.values() if number in lines})
     if not places:
         return verdict
-    *most, last = map(str, places)
-    told = f"(line{'s' if most else ''} {', '.join(most)}{' and ' if most else ''}{last} of the file)"
+    told = f"(line{'s' if len(places) > 1 else ''} {join_with_and(map(str, places))} of the file)"
     return msgspec.structs.replace(verdict, evidence=msgspec.structs.replace(evidence, lines=(*evidence.lines, told)))
 
 

@@ -13,12 +13,12 @@ from difflib import get_close_matches
 from enum import Enum
 from html import escape
 from itertools import islice
-from pathlib import Path
 from types import MemberDescriptorType, SimpleNamespace
 from typing import Any
 
 import msgspec
 
+from ..explore.support.user_modules import short_path
 from ..properties.history import Value, render
 from ..report.formatting import clean, instant
 from ..sim.base.frames import is_program
@@ -205,12 +205,6 @@ def _details(head: str, body: str, *, is_open: bool) -> str:
 
 def _indent_tasks(host: HostState) -> list[str]:
     return [f"  {line}" for task in host.tasks for line in str(task).split("\n")]
-
-
-def short_path(file: str) -> str:
-    """Return a path relative to the working folder if it lies below that folder."""
-    path = Path(file)
-    return str(path.relative_to(Path.cwd())) if path.is_relative_to(Path.cwd()) else file
 
 
 # -- capturing ----------------------------------------------------------------------------------------

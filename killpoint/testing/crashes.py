@@ -20,6 +20,7 @@ from ..errors import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
 from ..explore.catalog import reference_to
 from ..explore.determinism.confirm import fresh_environment
 from ..explore.support.options import current
+from ..explore.support.user_modules import short_path
 from ..sim.scenario import Scenario
 from .errors import PropertyFailedError, UndecidedError
 
@@ -122,18 +123,18 @@ def _reference(target: object, check: Callable[..., object] | None, beside: Path
         (file, main_name), (other, check_name) = _definition(target), _definition(check)
         if file != other:
             raise UsageError(f"{main_name} is in {file} and {check_name} in {other}: define both in one file")
-        return f"{_shortened(file)}:{main_name},{check_name}"
+        return f"{short_path(file)}:{main_name},{check_name}"
     if check is not None:
         raise UsageError("check_crashes() takes a check function only with a main function: a script or a scenario has its own checks")
     if isinstance(target, type) and issubclass(target, Scenario):
         file, name = _definition(target)
-        return f"{_shortened(file)}:{name}" if target.__module__ == "__main__" else reference_to(target)
+        return f"{short_path(file)}:{name}" if target.__module__ == "__main__" else reference_to(target)
     if not isinstance(target, str | os.PathLike):
         raise UsageError(f"check_crashes() takes the path of a script, a Scenario class, or main and check functions, not {target!r}")
     text = str(os.fspath(target))
     path, colon, name = (text, "", "") if text.endswith(".py") else text.rpartition(":")
     if path.endswith(".py") and not Path(path).exists() and beside is not None and (beside / path).exists():
-        return f"{_shortened(beside / path)}{colon}{name}"
+        return f"{short_path(beside / path)}{colon}{name}"
     return text
 
 
@@ -148,7 +149,3 @@ def _definition(thing: object) -> tuple[Path, str]:
     if file is None or getattr(module, name, None) is not thing:
         raise UsageError(f"the sweep runs in a new process, which cannot find {name or thing!r}: define it at the top level of a file")
     return Path(file).absolute(), name
-
-
-def _shortened(path: Path) -> Path:
-    return path.relative_to(Path.cwd()) if path.is_relative_to(Path.cwd()) else path

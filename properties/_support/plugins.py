@@ -10,6 +10,8 @@ from collections.abc import Callable
 from functools import cache
 from typing import TYPE_CHECKING, Generic, TypeVar
 
+from .phrases import escape_unprintable
+
 if TYPE_CHECKING:
     from importlib.metadata import EntryPoint
 
@@ -56,7 +58,7 @@ class PluginGroup(Generic[T]):
         except (Exception, SystemExit) as error:  # importing a package can raise anything
             reason = str(error) if isinstance(error, PluginError) else f"{type(error).__name__}: {error}"
             message = " ".join(f"the entry point {name!r} in {self._group} ({point.value}) cannot be used: {reason}".split())
-            raise PluginError("".join(char if char.isprintable() else ascii(char)[1:-1] for char in message)) from error
+            raise PluginError(escape_unprintable(message)) from error
 
     def _load_entry_point(self, point: EntryPoint, *duplicates: EntryPoint) -> T:
         if duplicates:

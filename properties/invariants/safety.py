@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import ClassVar
 
+from .._support.phrases import join_with_and
 from ..history import Complete, Event, HistoryError, Incident, Invoke, Observe, Operation, Value, render
 from ..judged import Judged, Need
 from ..verdict import Evidence, Monitor, Property, Status, Verdict
@@ -192,7 +193,7 @@ class _DuplicateMonitor:
         lines = [f"in {source}, at {event.time:.3f} s:"]
         for item in twice[:SHOWN]:
             places = [str(place) for place, other in enumerate(items, 1) if other == item]
-            lines.append(f"    {render(item)} is at positions {', '.join(places[:-1])} and {places[-1]} of {len(items)}")
+            lines.append(f"    {render(item)} is at positions {join_with_and(places)} of {len(items)}")
         operations = () if operation is None else (operation.id,)
         hosts = (event.host,) if isinstance(event, Observe) else ()
         where = source if operation is None else _name_operation(operation)

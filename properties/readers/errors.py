@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from .._support.phrases import escape_unprintable
 from ..history import HistoryError, render
 
 __all__ = ["ReadError", "a", "word"]
@@ -19,8 +20,7 @@ class ReadError(HistoryError):
     """
 
     def __init__(self, what: str, path: str, line: int | None = None) -> None:
-        if not what.isprintable():  # the message may quote the file
-            what = "".join(one if one.isprintable() else ascii(one)[1:-1] for one in what)
+        what = escape_unprintable(what)  # the message may quote the file
         super().__init__(f"{path}: {what}" if line is None else f"{path}, line {line}: {what}")
         self.what = what
         self.path = path

@@ -14,9 +14,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from typing import ClassVar
 
+from .._support.phrases import join_with_and
 from ..history import FAIL, Operation, Value, render
 from ..verdict import Verdict
-from .findings import MAX_DESCRIBED, Findings, count_noun, describe_completion, join_with_and
+from .findings import MAX_DESCRIBED, Findings, count_noun, describe_completion
 from .shapes import as_integer, as_mapping, field, malformed_error
 from .workload import Workload
 

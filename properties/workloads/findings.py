@@ -6,14 +6,14 @@ occurred.  Its reason describes the first violation of that kind.  Its lines sho
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 
 from .._support.time_format import format_intervals, format_time_pairs, has_timestamps
 from ..history import INFO, Operation
 from ..linearizability.explanation import align_columns
 from ..verdict import Evidence, Status, Verdict
 
-__all__ = ["Findings", "count_noun", "describe_completion", "describe_invocation", "join_with_and"]
+__all__ = ["Findings", "count_noun", "describe_completion", "describe_invocation"]
 
 MAX_DESCRIBED = 5
 """The maximum number of violations described per kind."""
@@ -92,9 +92,3 @@ def _format_time_suffix(operation: Operation, time: float | None) -> str:
 def count_noun(number: int, thing: str) -> str:
     """Return a count with its noun, such as `1 read` or `3 reads`."""
     return f"{number} {thing}{'' if number == 1 else 's'}"
-
-
-def join_with_and(parts: Iterable[str]) -> str:
-    """Join phrases as `a`, `a and b` or `a, b and c`."""
-    *most, last = parts
-    return f"{', '.join(most)} and {last}" if most else last

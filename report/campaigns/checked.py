@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from difflib import get_close_matches
 
+from ...properties._support.phrases import join_first
 from ...properties.judged import Judged, Need
 from ..formatting import clean, format_count
 
@@ -64,5 +65,4 @@ def _suggest(wanted: Collection[str], known: Collection[str], kind: str) -> str:
             return f"Did you mean {clean(near[0], 80)!r}?"
     if not names:
         return f"There were no {kind}."
-    more = f" and {len(names) - _LISTED} more" if len(names) > _LISTED else ""
-    return f"The {kind} are {', '.join(clean(name, 40) for name in names[:_LISTED])}{more}."
+    return f"The {kind} are {join_first([clean(name, 40) for name in names], _LISTED)}."

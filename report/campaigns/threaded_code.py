@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping
 
+from ...properties._support.phrases import join_first
 from ...sim.record import CodeUse
 from ..formatting import clean
 
@@ -29,12 +30,5 @@ def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
         (uses.get(CodeUse.UNWATCHED_PYTHON, {}), "The exceptions of a Python on {} were not judged: it had -E, -I or -S, or was too old."),
         (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
     )
-    lines = [sentence.format(_join_names(names)) for names, sentence in sentences if names]
+    lines = [sentence.format(join_first([clean(name, 40) for name in sorted(names)], _SHOWN)) for names, sentence in sentences if names]
     return lines + [f"Starts are slow: {clean(text, 240)}." for text in sorted(uses.get(CodeUse.SLOW_IMPORT, {}))[:_SHOWN]]
-
-
-def _join_names(names: Collection[str]) -> str:
-    text = ", ".join(clean(name, 40) for name in sorted(names)[:_SHOWN])
-    if len(names) > _SHOWN:
-        return f"{text} and {len(names) - _SHOWN:,} more"
-    return text

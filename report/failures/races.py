@@ -7,6 +7,7 @@ from typing import Literal, NamedTuple
 
 import msgspec
 
+from ...properties._support.phrases import join_with_and
 from ..formatting import clean, duration, format_count, seconds, short
 
 __all__ = ["DisturbanceKind", "InnerPoint", "Interleaving", "Interruption", "Place", "RaceReport", "RaceStep", "SharedVariable", "TextRow"]
@@ -162,7 +163,7 @@ def heading_text(interleaving: Interleaving) -> str:
         heading = f"Interleaving on {interleaving.host} at {seconds(interruptions[0].time)}"
     if interleaving.variables:
         names = [short(variable.name, _NAME_WIDTH) for variable in interleaving.variables]
-        heading += f", with the shared variable{'s' if len(names) > 1 else ''} {_join(names)}"
+        heading += f", with the shared variable{'s' if len(names) > 1 else ''} {join_with_and(names)}"
     return clean(heading)
 
 
@@ -211,10 +212,6 @@ def _locate(place: Place) -> str:
     return f"{clean(place.file, 80)}:{place.line}"
 
 
-def _join(words: Sequence[str]) -> str:
-    return words[0] if len(words) == 1 else f"{', '.join(words[:-1])} and {words[-1]}"
-
-
 def _describe_accesses(step: RaceStep) -> str:
     groups = {
         "reads": [name for name in step.reads if name not in step.writes],
@@ -244,7 +241,7 @@ def _describe_interruption(row: Interruption) -> str:
     length = duration(row.seconds)
     place = "its start" if row.place is None else _locate(row.place)
     if row.kind == "order":
-        return f"is ready at {place}, but {_join(row.ahead)} {'run' if len(row.ahead) > 1 else 'runs'} first"
+        return f"is ready at {place}, but {join_with_and(row.ahead)} {'run' if len(row.ahead) > 1 else 'runs'} first"
     if row.kind in ("preemption", "collection"):
         return _describe_preemption(row, place)
     expiry = f", so the timeout set at {row.origin} expires" if row.origin else ""

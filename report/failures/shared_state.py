@@ -6,6 +6,7 @@ from collections.abc import Sequence
 
 import msgspec
 
+from ...properties._support.phrases import join_first
 from ..formatting import clean
 
 __all__ = ["SharedStateCause", "describe_shared_state", "shared_cause_lines"]
@@ -27,8 +28,7 @@ class SharedStateCause(msgspec.Struct, frozen=True):
 
 
 def _list_names(names: Sequence[str]) -> str:
-    shown = ", ".join(clean(name, 100) for name in names[:_SHOWN])
-    return shown if len(names) <= _SHOWN else f"{shown} and {len(names) - _SHOWN:,} more"
+    return join_first([clean(name, 100) for name in names], _SHOWN)
 
 
 def describe_shared_state(names: Sequence[str]) -> list[str]:

@@ -6,7 +6,7 @@ from typing import Literal
 
 import msgspec
 
-from ...properties.workloads.findings import join_with_and
+from ...properties._support.phrases import join_with_and
 from ..formatting import clean, seconds
 from ..page import escape_html
 

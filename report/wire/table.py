@@ -7,7 +7,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from ...properties.workloads.findings import join_with_and
+from ...properties._support.phrases import join_with_and
 from ...sim.record import Record
 from ...sim.recording.trace import TraceEvent
 from ..failures.statements import RowKind, StatementReport, StatementRow

@@ -65,13 +65,17 @@ def find_stateful_packages(scenario: type[Scenario], calls: Sequence[Call], open
     shared: frozenset[str] = frozenset()
     for _ in range(_ATTEMPTS):
         probe = Probe(shared)
-        with probing(probe), observe_threads(None), ignoring_breakpoints():
-            with closing(open_session(scenario, judge=False, reload=())) as session:
-                for call in calls:
-                    session.apply(call)
-                session.linger()
-                packages = probe.conclude()
-                has_crashed = any("error" in getattr(event, "detail", ()) for event in session.world.event_log.history)
+        with (
+            probing(probe),
+            observe_threads(None),
+            ignoring_breakpoints(),
+            closing(open_session(scenario, judge=False, reload=())) as session,
+        ):
+            for call in calls:
+                session.apply(call)
+            session.linger()
+            packages = probe.conclude()
+            has_crashed = any("error" in getattr(event, "detail", ()) for event in session.world.event_log.history)
         if not has_crashed or not probe.failed:
             break
         shared |= probe.failed

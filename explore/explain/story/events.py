@@ -11,7 +11,6 @@ from ....report.formatting import call_text, event_text, format_count, kept_text
 from ....report.segments import is_bare, label_segment, segment_of
 from ....report.text import action_text, sites_text
 from ....sim.recording.trace import ServerSegment, TraceEvent
-from ..changes.recorder import Output
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Candidate, Context
 
 __all__ = ["describe_message", "propose_calls", "propose_events", "propose_faults", "propose_messages"]
@@ -97,18 +96,11 @@ def propose_calls(context: Context) -> Iterator[Candidate]:
             yield Candidate(row, {"call": ITEM})
 
 
-def _find_recorded(context: Context) -> set[int]:
-    """Return the events that belong to a step of the hosts' code."""
-    effects = context.recording.effects if context.recording else ()
-    return {effect.event.index for effect in effects if isinstance(effect, Output) and effect.stack}
-
-
 def propose_events(context: Context) -> Iterator[Candidate]:
     """Yield crashes, the events of the evidence, and the changes of roles and files that no step shows."""
-    recorded = _find_recorded(context)
     roles: dict[str | None, object] = {}
     for event in context.trace:
-        if event.kind in ("invoke", "complete", "strike") or event.index in recorded:
+        if event.kind in ("invoke", "complete", "strike") or event.index in context.stacks:
             continue
         if event.kind == "crash":
             yield Candidate(_make_row(event, "crash", f"crashes: {value_text(event.detail.get('error'), 160)}"), {"crash": ESSENTIAL})
@@ -129,7 +121,7 @@ def propose_events(context: Context) -> Iterator[Candidate]:
 
 def propose_messages(context: Context) -> Iterator[Candidate]:
     """Yield the messages that were late, duplicated or lost, and the rare ones that no step shows."""
-    recorded = _find_recorded(context) | {index for request in context.requests for index in request.events}
+    recorded = context.stacks.keys() | {index for request in context.requests for index in request.events}
     counts = Counter(flight.type for flight in context.flights)
     for flight in context.flights:
         if flight.end is None or (flight.routine and not flight.irregular):

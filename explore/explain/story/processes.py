@@ -8,7 +8,7 @@ from collections.abc import Hashable, Iterator, Sequence
 from itertools import groupby
 from typing import cast
 
-from ....properties.workloads.findings import join_with_and
+from ....properties._support.phrases import join_with_and
 from ....report.failures.story import StoryRow
 from ....report.formatting import event_text, process_name, short, step_text
 from ....sim.recording.trace import TraceEvent

@@ -69,13 +69,14 @@ class Context:
         return next((event.index for event in self.trace if event.kind in ("strike", "invoke")), 0)
 
     @cached_property
-    def _stacks(self) -> dict[int, tuple[SourceLine, ...]]:
+    def stacks(self) -> dict[int, tuple[SourceLine, ...]]:
+        """The stack of each event that belongs to a step of the hosts' code."""
         effects = self.recording.effects if self.recording else ()
-        return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output)}
+        return {effect.event.index: effect.stack for effect in effects if isinstance(effect, Output) and effect.stack}
 
     def find_stack(self, index: int) -> tuple[SourceLine, ...]:
         """Return the user's own frames that caused an event, if they were recorded."""
-        return tuple(line for line in self._stacks.get(index, ()) if not is_installed(line.file))
+        return tuple(line for line in self.stacks.get(index, ()) if not is_installed(line.file))
 
 
 def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[StoryRow]:
