@@ -12,6 +12,7 @@ from ...properties.verdict import Status
 from ...report.failures.redelivery import HeldItem, Redelivery
 from ...report.wire import decode_base64_json
 from ...sim.record import Record
+from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
 from ...sim.schedule import Schedule
 from ...sim.servers.contents import read_contents
@@ -55,7 +56,7 @@ def _find_held(record: Record, scenario: type[Scenario]) -> tuple[HeldItem, ...]
         sought = {item: item + OFFSET for item in lost if isinstance(item, int) and item in changed}
     if not sought:
         return ()
-    with closing(Session.under(schedule, scenario)) as session:
+    with ignoring_breakpoints(), closing(Session.under(schedule, scenario)) as session:
         for action in schedule.actions:
             session.apply(action)
         lost_again = list_lost_items(session.conclude())
@@ -74,7 +75,7 @@ def _run_with_calm(schedule: Schedule, scenario: type[Scenario], calm: float, st
     """Run a schedule with another `calm`.  Return None if `stop`, which is called every virtual second, has ended the run."""
     if stop():
         return None
-    with closing(Session.under(schedule, scenario)) as session:
+    with ignoring_breakpoints(), closing(Session.under(schedule, scenario)) as session:
         vars(session.scenario)["calm"] = calm
         world = session.world
 

@@ -7,6 +7,7 @@ nor the digest.
 from __future__ import annotations
 
 import errno
+import sys
 import traceback
 from collections import Counter
 from collections.abc import Callable, Collection
@@ -30,6 +31,7 @@ __all__ = [
     "Crash",
     "ErrorLog",
     "describe_crash",
+    "find_assertion",
     "is_among",
     "is_restartable",
     "locate",
@@ -189,11 +191,21 @@ def is_among(error: BaseException, kinds: Collection[type[BaseException] | str])
     return any(base in kinds or base.__name__ in kinds for base in bases)
 
 
+def find_assertion(error: BaseException) -> BaseException | None:
+    """Return the failed assertion that an exception is or contains, or None.  `pytest.fail` and `pytest.raises` count as assertions."""
+    if isinstance(error, AssertionError) or type(error) is getattr(sys.modules.get("_pytest.outcomes"), "Failed", None):
+        return error
+    for member in error.exceptions if isinstance(error, BaseExceptionGroup) else ():
+        if (found := find_assertion(member)) is not None:
+            return found
+    return None
+
+
 def is_restartable(error: BaseException) -> bool:
     """Return False if an exception is, contains or follows a failed assertion or a refusal.  A restart must not hide those."""
     chain = [error]
     for link in chain:
-        if isinstance(link, AssertionError) or _REFUSAL in vars(link):
+        if find_assertion(link) is not None or _REFUSAL in vars(link):
             return False
         members = link.exceptions if isinstance(link, BaseExceptionGroup) else ()
         for related in (link.__cause__, link.__context__, *members):

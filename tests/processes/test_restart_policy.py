@@ -93,12 +93,18 @@ def test_waiting_for_a_slow_server_is_not_a_loop(play):
     [
         ("assert False", "AssertionError"),
         ("try:\n  assert False\nfinally:\n  1 / 0", "ZeroDivisionError"),
+        ("try:\n  assert False\nfinally:\n  raise KeyError from OSError()", "KeyError"),
         ("raise ExceptionGroup('both', [KeyError(), AssertionError()])", "ExceptionGroup"),
         ("threading.Thread(target=lambda: 1 / 0).start(); time.sleep(9)", "ZeroDivisionError"),
     ],
 )
 def test_a_restart_hides_no_assertion_and_no_dead_thread(play, source, error):
     assert play(ONCE + source, "always").failure.evidence.kind == f"crash:{error}"
+
+
+@pytest.mark.parametrize("play", [False], indirect=True)
+def test_a_restart_hides_no_call_of_pytest_fail(play):
+    assert play(ONCE + "import pytest; pytest.fail('wrong')").failure.evidence.kind == "crash:Failed"
 
 
 def test_a_trio_program_restarts_after_a_failure_but_not_after_status_0(play):

@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING, Any
 
 from ...base.frames import is_installed, is_program, locate_own_line, walk_host_frames
 from ...recording.outcomes import Handling
-from ...runtime.host_errors import is_among, locate, unwrap_group
+from ...runtime.host_errors import find_assertion, is_among, locate, unwrap_group
 from ...runtime.patches import Patch
 from ...runtime.stacks import list_running_frames
 from ...runtime.watchdog import watchdog
@@ -46,7 +46,7 @@ def _note_logged(machine: Machine, error: BaseException) -> None:
     if not machine.alive or machine.world.stopped or error.__traceback__ is None or watchdog.has_interrupted(machine.world):
         return
     errors = machine.world.errors
-    assertion = _find_assertion(error)
+    assertion = find_assertion(error)
     if assertion is not None and not is_among(assertion, errors.tolerated):
         errors.report(machine, assertion, "caught and logged")
     elif mark_seen(error):
@@ -81,16 +81,6 @@ def _list_related(error: BaseException) -> list[BaseException]:
             if other is not None and not any(other is seen for seen in related)
         ]
     return related
-
-
-def _find_assertion(error: BaseException) -> BaseException | None:
-    """Return the `AssertionError` that an exception is or contains, or None."""
-    if isinstance(error, AssertionError):
-        return error
-    for member in error.exceptions if isinstance(error, BaseExceptionGroup) else ():
-        if (found := _find_assertion(member)) is not None:
-            return found
-    return None
 
 
 def note_record(machine: Machine, record: logging.LogRecord) -> None:

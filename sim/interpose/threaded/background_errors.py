@@ -11,13 +11,12 @@ from __future__ import annotations
 
 import asyncio
 import concurrent.futures
-import sys
 from collections.abc import Iterator, Mapping
 from typing import TYPE_CHECKING, Any, NamedTuple, Protocol
 
 from ...base.frames import defined_at
 from ...recording.outcomes import Handling
-from ...runtime.host_errors import Crash, describe_crash, is_among, locate
+from ...runtime.host_errors import Crash, describe_crash, find_assertion, is_among, locate
 from ...runtime.patches import Patch
 from ...runtime.watchdog import watchdog
 from ...threaded.context import here
@@ -108,13 +107,6 @@ class Unretrieved:
         self._remote.clear()
 
 
-def _is_failed_assertion(error: BaseException) -> bool:
-    """Return True for an `AssertionError`, for the error of `pytest.fail` and `pytest.raises`, and for a group that contains one."""
-    if isinstance(error, BaseExceptionGroup):
-        return any(map(_is_failed_assertion, error.exceptions))
-    return isinstance(error, AssertionError) or type(error) is getattr(sys.modules.get("_pytest.outcomes"), "Failed", None)
-
-
 def _handle(machine: Machine, error: BaseException, remark: str, *, abandoned: bool) -> None:
     """Report or count an exception.  `abandoned` is true if the program can no longer be expected to handle it."""
     errors = machine.world.errors
@@ -123,7 +115,7 @@ def _handle(machine: Machine, error: BaseException, remark: str, *, abandoned: b
     mark_seen(error)  # the default handler logs it next
     if is_among(error, errors.tolerated):
         errors.count(Handling.TOLERATED, error)
-    elif abandoned or _is_failed_assertion(error):
+    elif abandoned or find_assertion(error) is not None:
         errors.report(machine, error, remark)
     else:
         errors.count(Handling.UNRETRIEVED, error)
@@ -163,7 +155,7 @@ def _fail_job(future: Any, exception: BaseException | None) -> None:
     if machine is not None and machine.alive and exception is not None:
         world = machine.world
         crash = None
-        if _is_failed_assertion(exception) and not is_among(exception, world.errors.tolerated):
+        if find_assertion(exception) is not None and not is_among(exception, world.errors.tolerated):
             crash = describe_crash(exception, "in an executor job whose result was never retrieved")
         key = future._killpoint_job = object()
         world.unretrieved.jobs[key] = _FailedJob(machine.name, type(exception).__name__, locate(exception), crash)

@@ -65,9 +65,9 @@ def _has_assertion(error: BaseException) -> bool:
     """Return True if an exception is, contains or follows a failed assertion."""
     chain = list_members(error)
     for link in chain:
-        cause = link.__cause__ or link.__context__
-        if cause is not None:
-            chain += [member for member in list_members(cause) if not any(member is seen for seen in chain)]
+        for cause in (link.__cause__, link.__context__):
+            if cause is not None:
+                chain += [member for member in list_members(cause) if not any(member is seen for seen in chain)]
     return any(isinstance(link, AssertionError) for link in chain)
 
 

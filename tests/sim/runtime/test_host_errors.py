@@ -209,16 +209,17 @@ def catching(error, report):
     def work():
         try:
             raise_now(error())
-        except Exception as caught:
+        except error as caught:
             report(caught)
 
     return work
 
 
 @pytest.mark.parametrize("report", WAYS_TO_LOG)
-def test_a_logged_assertion_is_a_crash(report):
-    for record in on_each_runtime(catching(AssertionError, report)):
-        assert record.failure.signature == ("NoCrash", "crash:AssertionError")
+@pytest.mark.parametrize("kind", [AssertionError, pytest.fail.Exception])
+def test_a_logged_assertion_is_a_crash(kind, report):
+    for record in on_each_runtime(catching(kind, report)):
+        assert record.failure.signature == ("NoCrash", f"crash:{kind.__name__}")
         assert "caught and logged" in record.failure.evidence.lines[0]
 
 
