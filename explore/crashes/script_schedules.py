@@ -6,6 +6,7 @@ waits for one of the boundaries that a run without faults reaches.
 
 from __future__ import annotations
 
+from contextlib import closing
 from random import Random
 from typing import TYPE_CHECKING
 from weakref import WeakKeyDictionary
@@ -48,12 +49,9 @@ def find_points(script: type[Scenario]) -> list[Point]:
         def note(point: Point, _: Machine) -> None:
             points.append(point)
 
-        trunk = BaselineRun.of(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)
-        try:
+        with closing(BaselineRun.of(Schedule(script.label(), 0, uptime=UPTIME, persistence=script.persistence), script)) as trunk:
             trunk.follow((), frozenset(script.hosts), note)
             trunk.linger()
-        finally:
-            trunk.close()
         _points[script] = points
     return _points[script]
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 import gc
 from collections import deque
 from collections.abc import Callable, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from functools import partial
 from multiprocessing.connection import Connection
 from typing import TYPE_CHECKING, NoReturn
@@ -147,12 +147,9 @@ class CrashSweep:
             crashes.extend(fresh)
             row.skipped += skipped
 
-        trunk = BaselineRun.of(self.workload, self._scenario)
-        try:
+        with closing(BaselineRun.of(self.workload, self._scenario)) as trunk:
             trunk.follow(self._calls, _crashable_hosts(trunk), note)
             outcome = make_crash_outcome(0, (), len(self._calls), trunk.finish())
-        finally:
-            trunk.close()
         patient = frozenset(number for number, crash in enumerate(crashes) if choice.patient(crash))
         loaded = {} if sources is None else sources.update()
         return SweepPlan(tuple(crashes), tuple(rows.values()), tuple(steps), patient, choice.coverage, outcome, loaded)

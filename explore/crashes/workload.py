@@ -126,12 +126,9 @@ def _count_boundary_kinds(header: Schedule, scenario: type[Scenario], specs: Seq
         found.add((point.event, point.phase))
         lost = lost or within_sqlite()
 
-    trunk = BaselineRun.of(header, scenario)
-    try:
+    with closing(BaselineRun.of(header, scenario)) as trunk:
         trunk.follow((), frozenset(trunk.world.system), note)
         _draw_calls(trunk, trunk.scenario.client_names(), specs, REHEARSED, Random(0))
-    finally:
-        trunk.close()
     return 0 if lost else len(found)
 
 
