@@ -277,7 +277,8 @@ class _FirstError(unittest.TestResult):
     error: BaseException | None = None
 
     def addError(self, test: object, err: Any) -> None:  # noqa: ARG002, N802  # unittest's signatures
-        self.error = self.error or err[1]
+        if self.error is None or isinstance(self.error, unittest.SkipTest):  # a test goes on after a skipped subtest
+            self.error = err[1]
 
     addFailure = addError  # noqa: N815
 

@@ -194,6 +194,8 @@ def test_each_kind_of_failure_fails_a_marked_test(run_tests):
         class Case(unittest.TestCase):
             def test_subtest(self):
                 with self.subTest():
+                    self.skipTest("this must not hide the next one")
+                with self.subTest():
                     self.assertEqual(1, 2)
 
         def test_skipped():
