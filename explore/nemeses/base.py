@@ -127,7 +127,7 @@ def as_nemesis(function: NemesisLike) -> Nemesis:
             return None
         for problem in _problems(actions, ctx):
             raise NemesisError(f"the nemesis {name}{format_location(defined_at(function))} yielded {problem}")
-        actions.sort(key=_time_of)
+        actions.sort(key=lambda action: action.at)
         if not ctx.used:  # the main nemesis decides how long background faults last
             ctx.swarm.start, ctx.swarm.span = 0.0, actions[-1].at
         return actions
@@ -156,10 +156,6 @@ def _name_of(function: object) -> str:
 
 def _summary_of(function: object) -> str:
     return (getattr(function, "func", function).__doc__ or "").strip().partition("\n")[0]
-
-
-def _time_of(action: Action) -> float:
-    return action.at
 
 
 # -- choosing ---------------------------------------------------------------------------------------
@@ -261,7 +257,7 @@ def with_background(main: NemesisLike, *backgrounds: NemesisLike) -> Nemesis:
             del ctx.backgrounds[outer:]
             return None
         added = ctx.draw_backgrounds(outer)
-        return heapq.merge(added, actions, key=_time_of)
+        return heapq.merge(added, actions, key=lambda action: action.at)
 
     return Nemesis(draw, children=(first, *others))
 

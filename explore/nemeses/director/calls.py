@@ -103,7 +103,7 @@ class Callers:
             if is_pool(pool) and arguments[name] in self._ctx.hosts:
                 arguments[name] = random.choice([host for host in hosts if host in pool] or pool)
         attempt = self._open[client] = Attempt(Call(0.0, client, spec.name, arguments))
-        self._run.call(attempt.call)
+        self._run.apply(attempt.call)
         return attempt
 
     def _copy_key(self, write: Call, spec: OperationSpec) -> dict[str, Value]:

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ....sim.fault import Fault
 from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss
-from ....sim.schedule import Action, Boundary, Call, Inject
+from ....sim.schedule import Action, Boundary, Inject
 from ....sim.session import Session
 
 __all__ = ["LiveRun"]
@@ -51,7 +51,7 @@ class LiveRun:
         while self._planned and self._planned[0].at <= deadline + _TICK and not self.is_over:
             if world.run_until(until, within=self._planned[0].at - _TICK - world.now):
                 return
-            self._apply(self._planned.popleft())
+            self.apply(self._planned.popleft())
         if not self.is_over:
             world.run_until(until, within=deadline - world.now)
 
@@ -60,13 +60,9 @@ class LiveRun:
         if self._planned:
             self.wait(self._planned[-1].at - self.world.now)
 
-    def call(self, call: Call) -> None:
-        """Start a call now."""
-        self._apply(call)
-
     def inject(self, fault: Fault) -> None:
         """Inject a fault now.  It ends after its duration."""
-        self._apply(Inject(self.world.now, fault))
+        self.apply(Inject(self.world.now, fault))
 
     def inject_here(self, fault: Fault, boundary: Boundary) -> None:
         """Inject a fault at the boundary that a host is reaching.  Its ordinal counts the host's hits in this instant."""
@@ -78,7 +74,7 @@ class LiveRun:
         if type(fault) not in _OPEN_ENDED:
             self.inject(fault)
             return None
-        number = self._apply(Inject(self.world.now, replace(fault, duration=_UNDECIDED)))
+        number = self.apply(Inject(self.world.now, replace(fault, duration=_UNDECIDED)))
         if number is not None:
             self._open.append(number)
         return number
@@ -99,7 +95,7 @@ class LiveRun:
     def _next_time(self) -> float:
         return round(self.world.now + _TICK, _DIGITS)
 
-    def _apply(self, action: Action) -> int | None:
+    def apply(self, action: Action) -> int | None:
         """Apply an action at the next tick.  Return its position, or None if the run is over."""
         if self.is_over:
             return None
