@@ -42,6 +42,7 @@ class Durable:
 
     Attributes:
         acknowledged: A selector for the items that an operation made durable.  A function name selects the argument of each ok call.
+            Several arguments form one tuple.
         surviving: A selector for the items that an operation found.  A function name selects the items of each returned tuple.
     """
 

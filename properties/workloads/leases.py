@@ -55,7 +55,8 @@ class Lease(Workload):
 
     The argument of `acquire`, `renew` and `release` is the client, or a map with `client`, `lease` and `duration`.  The client defaults to
     the process.  The result is a token, a pair (token, expires), or a map with `token`, `expires` and `duration`.  The argument of `write`
-    is a token, a tuple that starts with one, or a map with `token` and `lease`.  Times are in seconds on the history's clock.
+    is a token, a tuple that starts with one, or a map with `token` and `lease`.  A `write` can instead return its token, as the map
+    `(("token", token),)`.  The verdict is `unknown` if grants have tokens and writes have none.  Times are seconds on the history's clock.
 
     Evidence kinds: `overlapping-leases`, `stale-token`, `token-reused`, `token-not-rising`.  Cost: O(n log n).
 
@@ -135,19 +136,24 @@ class Lease(Workload):
             if not tokens:
                 return self._unknown_verdict(f"none of {count_noun(grants, 'grant')} says {why}, and none has a token")
             return self._unknown_verdict(f"tokens rise and old ones are refused, but none of {count_noun(grants, 'grant')} says {why}")
+        has_writes = any(one.function == "write" and one.outcome is OK for one in operations)
+        if tokens and has_writes and not any(lease.written for lease in leases.values()):
+            return self._unknown_verdict('no write has a token, so fencing was not checked: let write return (("token", token),)')
         some = f" ({endless} of them without an end, which were not compared)" if endless else ""
         rising = "; tokens rise and old ones are refused" if tokens else ""
         return self._valid_verdict(f"{count_noun(grants, 'grant')}, no two known to overlap{some}{rising}")
 
     def _parse_call(self, one: Operation, process: str) -> _LeaseCall:
         argument, result = one.argument, one.result if one.outcome is OK else None
+        told = as_mapping(result) or {}
+        if one.function == "write" and "token" in told:  # a scenario cannot draw a token as an argument
+            argument = {**(as_mapping(argument) or {}), "token": told["token"]}
         if one.function == "write" and isinstance(argument, tuple) and argument and type(argument[0]) is int:
             return _LeaseCall(None, None, argument[0], None, None)
         asked = as_mapping(argument) or {}
         if one.function == "write":
             token = _first_present_field(asked, TOKEN) if asked else argument[0] if isinstance(argument, tuple) and argument else argument
             return _LeaseCall(None, _first_present_field(asked, LEASE) if asked else None, self._require_number(one, token), None, None)
-        told = as_mapping(result) or {}
         client = asked.get("client") if asked else argument
         duration: Value = None
         if told:
