@@ -11,7 +11,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from ..explore.support.options import ExploreOptions
-from ..properties._support.phrases import join_first
 from .stale_schedules import Explored, UncollectedTests, orphans, orphans_of_corpus
 
 if TYPE_CHECKING:
@@ -133,4 +132,4 @@ def _list_never_replayed(terminal: TerminalReporter, config: pytest.Config, test
 
 
 def _first_few(paths: Sequence[Path]) -> str:
-    return join_first([os.path.relpath(path) for path in paths], 3)
+    return ", ".join(os.path.relpath(path) for path in paths[:3]) + (f" and {len(paths) - 3} more" if len(paths) > 3 else "")

@@ -167,8 +167,8 @@ class Targeting(Generic[_Machine]):
         """
         if getattr(machine.disk, "pending", False):
             return True
-        server = getattr(machine, "server", None)
-        return server is not None and bool(server.has_stores())
+        instance = getattr(machine, "instance", None)
+        return instance is not None and bool(instance.has_stores())
 
     def define_unsynced(self, test: Callable[[_Machine], bool]) -> None:
         """Let `test` instead of `has_unsynced` decide when a fault that waits for unsynced data is injected."""
