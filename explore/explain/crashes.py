@@ -80,7 +80,7 @@ def _suggest(crashes: Sequence[ObservedCrash], trials: CrashTrials) -> tuple[dic
 
 def _describe_site(crash: ObservedCrash, blamed: Sequence[Node]) -> CrashSite:
     lost = _find_lost_operations(crash)
-    lost.sort(key=lambda operation: operation.node not in blamed)
+    lost.sort(key=lambda operation: (operation.node not in blamed, "tmp" in operation.call.path.split("/")))
     listed = sorted(lost[:LOST], key=lambda operation: operation.boundary)
     first = blamed or ([crash.interrupted.node] if crash.interrupted and crash.interrupted.node else [])
     files = compare(crash.written, crash.left, first, [each.node for each in reversed(crash.operations) if each.node is not None])

@@ -1,5 +1,6 @@
 """The processes of a host overlap at their steps, and faults strike there."""
 
+import re
 import socket
 
 import pytest
@@ -79,7 +80,7 @@ def test_a_race_is_found_and_shrinks_to_one_named_delay(script):
     assert len(record.schedule.overrides) == 1
     report = "\n".join(explain_failure(record, scenario).lines("Schedule"))
     assert "delay child 1 of a by 0.05 s before it creates /srv/host/claim" in report
-    assert "child 2 looks up /srv/host/claim" in report
+    assert re.search(r"child 2 \(pid \d+\) looks up and creates /srv/host/claim", report)
 
 
 def test_the_corrected_race_passes(script):

@@ -111,7 +111,10 @@ def _weigh_overlap(series: _Series, delayed: TraceEvent, effect: float) -> dict[
 def _describe(series: _Series) -> str:
     """Describe steps briefly: `child 2 locks, reads and unlocks /srv/host/ledger`."""
     _incarnation, number, _visit = cast("tuple[int, int, int]", series[0].detail["step"])
-    main = [step for step in series if step.detail["operation"] not in ("open", "stat", "close")] or series
+    # A look-up of a file that the process then creates is half of a race.
+    checks = {("stat", step.detail["path"]) for step in series if step.detail["operation"] == "create"}
+    minor = {(call, step.detail["path"]) for step in series for call in ("open", "stat", "close")} - checks
+    main = [step for step in series if (step.detail["operation"], step.detail["path"]) not in minor] or series
     parts = []
     for path, same in groupby(main, lambda step: str(step.detail["path"])):
         verbs = []

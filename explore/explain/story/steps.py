@@ -197,7 +197,7 @@ def _list_receivers(step: _Step, sent: Detail, flights: dict[int, Arrow]) -> str
         if effect is sent.effect or _read_content(effect.event) == _read_content(sent.effect.event):
             flight = flights[effect.index]
             names.append(f"{flight.to} (dropped)" if flight.why else flight.to)
-    return ", ".join(dict.fromkeys(names))
+    return ", ".join(dict.fromkeys(names)) or str(sent.effect.event.detail["to"])
 
 
 def _read_content(send: TraceEvent) -> object:
