@@ -41,7 +41,7 @@ from ...history import Operation, Value
 from ...models.queues import Container, FifoQueue
 from ...models.unordered_queue import UnorderedQueue
 from ..first_invalid_prefix import history_prefix
-from ..search import PartialLinearization
+from ..search import LinearizationSearch, PartialLinearization
 from .result import NEVER, NONE, Conflict, returned
 from .value_projection import Values
 
@@ -108,11 +108,13 @@ def _shortest_conflict(specification: FifoQueue, operations: Sequence[Operation]
 def _find_longest_linearization(
     specification: FifoQueue, operations: Sequence[Operation], known: Sequence[Operation], end: int
 ) -> PartialLinearization | None:
-    """Return a linearization of the prefix before the event `end`, with the operation that returns at `end` as the stuck one."""
+    """Return a linearization of the prefix before the event `end`, stuck on the return at `end`.  None leaves that to the general search."""
     pairs = QueueMatcher(specification, history_prefix(operations, end, inclusive=False))
     if not pairs.search():
         return None
     named = {one.id: one for one in known}
+    results = {one.id: one.result for one in operations if one.completed is not None}
+    misused = False
     stuck = next(one for one in known if one.completed == end)
     placed: list[Operation] = []
     inside: deque[Value] = deque()
@@ -123,10 +125,14 @@ def _find_longest_linearization(
         if one.function in specification.puts:
             inside.append(one.argument)
         elif inside:
-            inside.popleft()
+            taken = inside.popleft()
+            misused |= results.get(one.id, taken) != taken
     done = {one.id for one in placed}
     others = [one for one in known if one.id not in done and one is not stuck]
     first = min(map(returned, others), default=NEVER)
+    # The prefix lets an open dequeue take any value, so an earlier return may be at fault.  The general search is exact, if it finishes.
+    if (misused or first < end) and LinearizationSearch(specification, known).run(AT_LEAST) is False:
+        return None
     return PartialLinearization(placed, tuple(inside), stuck, [stuck, *(one for one in others if one.invoked < first)])
 
 

@@ -188,3 +188,18 @@ def test_one_hard_part_leaves_the_others_their_share() -> None:
 @pytest.mark.parametrize("specification", [FifoQueue(), Register(), Stack()])
 def test_an_empty_history_has_no_parts(specification: Specification) -> None:
     assert orders_of(specification, []) == []
+
+
+def test_a_queue_blames_the_dequeue_that_began_after_the_enqueue_and_not_an_open_one() -> None:
+    history = [
+        operation(0, "dequeue", None, None, (0, 7)),
+        operation(1, "dequeue", None, None, (1, 6)),
+        operation(2, "enqueue", 1, None, (2, 3)),
+        operation(3, "dequeue", None, None, (4, 5)),
+        operation(4, "dequeue", None, 2, (8, 12)),
+        Operation(5, "p5", "dequeue", None, Outcome.INFO, None, None, 9, None, 0.9, None),
+        operation(6, "enqueue", 2, None, (10, 11)),
+    ]
+    assert analyse(FifoQueue(), history).deepest.stuck.id == 3
+    (part,) = orders_of(FifoQueue(), history)
+    assert {order.stuck.id for order in part.orders} == {3}

@@ -12,6 +12,7 @@ from rows import Row, put, rows, take
 
 from killpoint.properties import FifoQueue, Linearizable, PriorityQueue, Stack, Status, UnorderedQueue
 from killpoint.properties.history import Operation, Outcome, Value
+from killpoint.properties.linearizability.checker import analyse
 from killpoint.properties.linearizability.direct_orders import is_linearization
 from killpoint.properties.linearizability.search import LinearizationSearch
 from killpoint.properties.linearizability.specialized.queue_matching import QueueMatcher, conflict
@@ -46,8 +47,8 @@ def test_pairs_agree_with_the_search() -> None:
             assert is_linearization(FifoQueue(), history, pairs.linearization()), told
         else:
             assert LinearizationSearch(FifoQueue(), verdict.operations).run(1 << 30) is False, told
-            assert verdict.deepest is not None
-            assert is_linearization(FifoQueue(), verdict.deepest.placed, verdict.deepest.placed), told
+            deepest = verdict.deepest or analyse(FifoQueue(), history).deepest
+            assert is_linearization(FifoQueue(), deepest.placed, deepest.placed), told
         found[bool(expected)] += 1
     assert min(found.values()) > HISTORIES // 10, found
 
