@@ -4,9 +4,8 @@
     {"process":0,"type":"ok","f":"write","value":3}
 
 This applies to the functions in `NEEDS_ARGUMENT`.  The completion's value becomes the missing argument, unless another call of the function
-has an
-argument and returns something different.  An operation with an unknown outcome and no value in either record is an error: it may have
-written anything, so a correct read could look like a violation.
+has an argument and returns something different.  An operation with an unknown outcome and no value in either record is an error: it may
+have written anything, so a correct read could look like a violation.
 """
 
 from __future__ import annotations
@@ -61,7 +60,7 @@ def fill_in(columns: Columns, called: Collection[str], told: AbstractSet[int]) -
     for function in sorted(silent & giving):
         _fill_missing_arguments(columns, function, [slot for slot, name in enumerate(functions) if name == function and slot not in told])
     if not ASKED_BY_KEY.isdisjoint(map(str.lower, silent)):
-        _recover_keys(columns)
+        _recover_keys(columns, told)
 
 
 def _fill_missing_arguments(columns: Columns, function: str, slots: Sequence[int]) -> None:
@@ -126,16 +125,18 @@ def _refuse_unknown(columns: Columns, function: str, slots: AbstractSet[int]) ->
         raise ValueError(f"{who} {what}: record the argument in the invocation")
 
 
-def _recover_keys(columns: Columns) -> None:
+def _recover_keys(columns: Columns, explicit: AbstractSet[int]) -> None:
     """Recover the keys of gets and deletes that name them only in the completion (`nil -> ["x" 1]`), if the puts have keys."""
     functions, arguments, results = columns.functions, columns.arguments, columns.results
     if not any(name.lower() in STORED and _is_pair(given) for name, given in zip(functions, arguments, strict=True)):
         return
     for slot, function in enumerate(functions):
+        if arguments[slot] is not None or slot in explicit:
+            continue
         told = results[slot]
-        if arguments[slot] is None and function.lower() == "get" and isinstance(told, tuple) and len(told) == 2:
+        if function.lower() == "get" and isinstance(told, tuple) and len(told) == 2:
             arguments[slot], results[slot] = told
-        elif arguments[slot] is None and function.lower() == "delete" and told is not None:
+        elif function.lower() == "delete" and told is not None:
             arguments[slot], results[slot] = told, None
 
 

@@ -26,6 +26,7 @@ from ..readers.edn import BYTES
 from ..readers.jsonl import to_json_value
 from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT
 from ..readers.repair_arguments import is_missing
+from ..readers.timestamps import unit_of
 from ..readers.values import argument_of, result_of
 from .export import Export, ExportError, common_loss_notes, number_processes, renumbering_notes
 
@@ -81,6 +82,9 @@ def _build_export(history: History, parts: list[bytes]) -> Export:
         notes.append(f"operations that never ended end with an unknown outcome there ({still_open})")
     if any(_to_nanoseconds(event.time) / NANOSECONDS != event.time for event in history):
         notes.append("times are rounded to nanoseconds")
+    times = [_to_nanoseconds(event.time) for event in history if isinstance(event, Invoke | Complete | Incident)]
+    if times and unit_of(min(times), max(times), len(times) + still_open) > 1:
+        notes.append("Killpoint would read these times back as Unix times: export as jsonl to keep them")
     return Export(parts, tuple(notes))
 
 
@@ -111,9 +115,9 @@ def _history_to_rows(history: History) -> Iterator[dict[str, Value]]:
             row |= {"type": "invoke", "process": numbers[event.process], "f": event.function}
             row |= _value_fields(event.function, event.argument, event.argument)
             # Store the argument separately if the reader would parse it differently or fill it in from the completion.
-            if is_missing(event.function, event.argument) or not equal_with_types(
-                argument_of(event.function, row.get("key"), row["value"]), event.argument
-            ):
+            keyless = event.argument is None and event.function.lower() in EITHER
+            parsed = argument_of(event.function, row.get("key"), row["value"])
+            if keyless or is_missing(event.function, event.argument) or not equal_with_types(parsed, event.argument):
                 row[ARGUMENT] = event.argument
         elif isinstance(event, Complete):
             invoked = history.operation(event.operation)

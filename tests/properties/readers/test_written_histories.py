@@ -91,9 +91,27 @@ def test_exports_round_trip(form: str) -> None:
         if form != "jsonl":
             history = with_refusals(ended(history))[0]
         back = read(data)
+        if any("Unix times" in note for note in export(history, form).notes):
+            assert back != history, "the note is needless"
+            back = History(msgspec.structs.replace(event, time=original.time) for event, original in zip(back, history, strict=True))
         assert back == history, data
         assert repr(tuple(back)) == repr(tuple(history)), "1 and true are equal in Python"
         assert back.operations == history.operations
+
+
+@pytest.mark.parametrize("form", ["edn", "elle"])
+@pytest.mark.parametrize("function", ["get", "delete"])
+def test_the_result_of_a_call_without_a_key_is_not_read_back_as_its_key(form: str, function: str) -> None:
+    put = [Invoke(0, 0.0, "0", 0, "put", ("x", 1)), Complete(1, 0.1, "0", 0, Outcome.OK)]
+    history = History([*put, Invoke(2, 0.2, "0", 1, function, None), Complete(3, 0.3, "0", 1, Outcome.OK, ("x", 1))])
+    assert read(written(history, form)) == history
+
+
+@pytest.mark.parametrize(("end", "noted"), [(2.0, True), (2.001, False)])
+def test_an_export_says_if_its_nanoseconds_look_like_unix_times(end: float, noted: bool) -> None:
+    history = History([Invoke(0, 2.0, "0", 0, "read", None), Complete(1, end, "0", 0, Outcome.OK, 1)])
+    assert any("Unix times" in note for note in export(history, "edn").notes) is noted
+    assert (read(written(history, "edn")) != history) is noted
 
 
 @pytest.mark.parametrize("form", ["jsonl", "edn", "elle"])
