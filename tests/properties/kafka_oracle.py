@@ -89,7 +89,7 @@ def inferred(sends: Sequence[Sent], told: Sequence[tuple[Value, int, Value]]) ->
     found = []
     for one, key, offset, value in sends:
         offsets = {o for k, o, v in told if (k, v) == (key, value)}
-        if offset is not None and one.ok:
+        if offset is not None:
             found.append((one, key, offset, value))
         else:
             known = one.outcome is not Outcome.FAIL and len(offsets) == 1
@@ -157,8 +157,8 @@ def between(known: dict[int, Value], low: int, high: int) -> bool:
     return any(low < offset < high for offset in known)
 
 
-def walks(operations: Sequence[Operation], values: dict[Value, dict[int, Value]]) -> set[str]:
-    """Return the skips and nonmonotonic polls, within polls and between them."""
+def walks(operations: Sequence[Operation], values: dict[Value, dict[int, Value]], only: int | None = None) -> set[str]:
+    """Return the skips and nonmonotonic polls, within polls and between them.  With `only`, skips of other offsets do not count."""
     kinds = set()
     for process in dict.fromkeys(one.process for one in operations):
         mine = [one for one in operations if one.process == process]
@@ -185,7 +185,7 @@ def walks(operations: Sequence[Operation], values: dict[Value, dict[int, Value]]
                             seen.append(None)
                         rewound = False
                         seen.append((offset, one.id))
-                    kinds |= steps(seen, known)
+                    kinds |= steps(seen, known if only is None else {only: known[only]})
                     if not one.ok:  # the consumer's position is restored
                         seen, rewound = was
     return kinds
@@ -232,14 +232,4 @@ def excused(operations: Sequence[Operation]) -> bool:
 def passed_over(operations: Sequence[Operation], key: Value, offset: int) -> bool:
     """Return True if a consumer skipped this offset."""
     known = first_values(operations)
-    return offset in known.get(key, {}) and any(kind.endswith("poll-skip") for kind in walks_around(operations, known, key, offset))
-
-
-def walks_around(operations: Sequence[Operation], known: dict[Value, dict[int, Value]], key: Value, offset: int) -> set[str]:
-    """Return the skips that this offset causes when all other unpolled offsets are ignored."""
-    kept = {o: v for o, v in known[key].items() if o == offset or polled_at_all(operations, key, o)}
-    return walks(operations, {key: kept}) - (walks(operations, {key: {o: v for o, v in kept.items() if o != offset}}))
-
-
-def polled_at_all(operations: Sequence[Operation], key: Value, offset: int) -> bool:
-    return any(offset == o for _p, k, messages in polls_of(operations) if k == key for o, _v in messages)
+    return offset in known.get(key, {}) and any(kind.endswith("poll-skip") for kind in walks(operations, {key: known[key]}, offset))
