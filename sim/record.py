@@ -14,6 +14,7 @@ from ..properties.history import History, Value
 from ..properties.judged import Judged
 from ..properties.verdict import FailedVerdict, Status, Verdict
 from .base.decisions import CodeUse
+from .base.doubts import Doubt, Severity
 from .recording.outcomes import Contact, HandledError, Handling, LogLine, Obstacle, Strike, Unreached
 from .recording.trace import TraceEvent
 from .schedule import Override, Schedule
@@ -22,6 +23,7 @@ __all__ = [
     "ENDED",
     "CodeUse",
     "Contact",
+    "Doubt",
     "FailoverTime",
     "HandledError",
     "Handling",
@@ -29,6 +31,7 @@ __all__ = [
     "LogLine",
     "Obstacle",
     "Record",
+    "Severity",
     "Statistics",
     "Strike",
     "Unreached",
@@ -141,6 +144,8 @@ class Record(msgspec.Struct, frozen=True):
     """The ids of the operations that read keys back."""
     failover: FailoverTime | None = None
     """The failover time, if the run was part of a campaign that had measured it."""
+    doubts: tuple[Doubt, ...] = ()
+    """The doubts that this run alone gives, at most one for each code."""
 
     @property
     def failure(self) -> Verdict | None:

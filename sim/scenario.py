@@ -340,7 +340,8 @@ class Scenario:
             Killpoint has refused is `unknown`.
         repeatable_ids: The modules, classes or functions, by their dotted names, in which `id` returns a repeatable number instead of
             the address.  Name only code whose results never meet those of other code.
-        check_hangs: Whether a run without faults fails if the system stops answering for good.  The default is True.
+        check_hangs: Whether a run fails if the system stops working for good, with or without faults.  The default is True.
+        waive: The codes of the doubts to accept.  See docs/reference/verdicts.md.
         mutants: Planted bugs by name.  Each is a subclass, given as `module:ClassName`.  See `planted`.
         drills: A list of `killpoint.Drill` objects, or `module:NAME` of one.  They are added to the default drills of a scenario with
             roles.
@@ -379,6 +380,7 @@ class Scenario:
     tolerated_refusals: ClassVar[Sequence[str]] = ()
     repeatable_ids: ClassVar[Sequence[str]] = ()
     check_hangs: ClassVar[bool] = True
+    waive: ClassVar[Collection[str]] = ()
     mutants: ClassVar[Mapping[str, str]] = {}
     drills: ClassVar[Sequence[object] | str] = ()
     minimal: ClassVar[int] = 0
@@ -637,7 +639,7 @@ def _check_name(scenario: type[Scenario], name: str, member: object) -> None:
     """Raise `ScenarioError` if an operation or a plain method would replace a member of `Scenario` that a run needs."""
     if isinstance(member, SetUp) and name in vars(Scenario):
         raise ScenarioError(f"{scenario.__name__}: a set-up cannot be called `{name}`, which Scenario uses: rename it")
-    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "shared_localhost", "minimal", "drills"):
+    if name not in vars(Scenario) or name.startswith("__") or name in ("run_for", "shared_localhost", "minimal", "drills", "waive"):
         return
     unused_hooks = [*(() if scenario.keys else ("compromise", "notice")), *(() if scenario.spares else ("added", "removed"))]
     if hasattr(member, "__killpoint_operation__") and name not in unused_hooks:

@@ -688,6 +688,7 @@ class Session:
             errors=world.errors.summarize(),
             pinned=self.pin(self.schedule),
             read_back=tuple(self._read_back_ids),
+            doubts=tuple(world.event_log.doubts.values()),
         )
 
 

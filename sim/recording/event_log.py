@@ -20,6 +20,7 @@ import msgspec
 from ...properties._support.interruption import Interrupted
 from ...properties.history import EVENTS, Event, Incident, Observe, Value
 from ...properties.verdict import Monitor, Property, Verdict, kinds_of, observations_of
+from ..base.doubts import Doubt
 from .digest import Digest, Tag, encode_detail
 from .monitoring import InterruptedMonitor, PropertyError, start_monitor, validate_feed_result, wrap_monitor_error
 from .outcomes import LogLine
@@ -83,6 +84,7 @@ class EventLog:
         self.violated: Monitor | None = None
         self.inconclusive: Verdict | None = None
         """The `unknown` verdict of a run that could not go on."""
+        self.doubts: dict[str, Doubt] = {}
         self.digest = Digest()
         self.note = self.digest.note
         self.failed: Exception | None = None
@@ -93,6 +95,10 @@ class EventLog:
         """Check all further events against `properties`."""
         self.properties = properties
         self.monitors = [start_monitor(prop) for prop in properties]
+
+    def add_doubt(self, doubt: Doubt) -> None:
+        """Keep the first doubt of each code for the record.  Doubts do not enter the digest."""
+        self.doubts.setdefault(doubt.code, doubt)
 
     def trace_to(self, trace: list[TraceEvent]) -> None:
         """Copy the trace so far to `trace`, and call its `append` with each further event."""
