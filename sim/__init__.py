@@ -23,7 +23,7 @@ Other packages import only the following modules, and from each only the names t
   `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
 - To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
-- To report errors: `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
+- To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
 - To reach a host's data: `disk`, `disk.digest`, `disk.states`, `interpose.filesystem.host_files`, `servers.contents`, `state`.
 - To follow its threads and tasks: `runtime`, `runtime.debugging`, `runtime.stacks`, `threaded`, `base.thread_observer`,
   `interpose.current`, `interpose.inspection`.

@@ -6,20 +6,51 @@ them with this one type, so that a grave doubt does not look like a harmless one
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from difflib import get_close_matches
 from enum import StrEnum
 
 import msgspec
 
-__all__ = ["Doubt", "Severity"]
+__all__ = ["CODES", "Doubt", "Severity", "check_waiver", "list_waived"]
+
+CODES = (
+    # The declaration
+    *("no-faults", "no-properties", "ignored-setting", "fault-not-applicable", "name-never-reported", "short-calm"),
+    # Operations
+    *("nothing-ok", "write-never-ok", "operation-never-ok", "no-calls", "unread-writes", "unreadable-key", "login-redirect"),
+    # Properties
+    *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
+    # Recovery
+    *("recovery-unconfirmed", "no-recovery", "stuck-clients", "stuck-operation"),
+    # The search
+    *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
+    *("stale-schedule", "crash-not-reached", "no-crashes", "main-unfinished"),
+    # Hosts
+    *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail"),
+    # The limits of the simulation
+    *("escape", "refused-call", "failed-after-refusal", "unlike-linux", "unseen-files", "unwatched-python", "process-host"),
+    *("uvloop-replaced", "hidden-files"),
+    # Threads and tasks
+    *("not-preempted", "no-overlap", "unfinished-work", "garbage-not-collected"),
+)
+"""Every code that `waive` accepts.  Users store them, so a code is never renamed or removed.  docs/reference/verdicts.md explains each."""
 
 
 class Severity(StrEnum):
-    """The effect of a doubt on the verdict of a search."""
+    """The effect of a doubt on the verdict of a search, gravest first."""
 
     UNKNOWN = "unknown"
     """The doubt voids a check, so the search is `unknown`."""
     WARNING = "warning"
     """The doubt weakens a check.  Only a strict search fails."""
+    NOTE = "note"
+    """The doubt names a limit that the user has chosen or cannot change.  Only a strict search fails."""
+
+    @property
+    def rank(self) -> int:
+        """The sort key that puts the gravest first."""
+        return list(Severity).index(self)
 
 
 class Doubt(msgspec.Struct, frozen=True):
@@ -36,3 +67,32 @@ class Doubt(msgspec.Struct, frozen=True):
     severity: Severity
     message: str
     remedy: str
+
+    @property
+    def text(self) -> str:
+        """The message and the remedy, as sentences."""
+        parts = [part for part in (self.message, self.remedy) if part]
+        return "  ".join(part if part.endswith((".", "?")) else f"{part}." for part in parts)
+
+    def __str__(self) -> str:
+        """Return `warning [no-faults]: `, followed by the text."""
+        return f"{self.severity} [{self.code}]: {self.text}"
+
+
+def list_waived(setting: object) -> list[str]:
+    """Return the codes in a scenario's `waive`, sorted.  An older scenario may have a member of its own with that name, which has none."""
+    if isinstance(setting, str):
+        return [setting]
+    if isinstance(setting, list | tuple | set | frozenset):
+        return sorted(code for code in setting if isinstance(code, str))
+    return []
+
+
+def check_waiver(setting: object) -> Iterator[str]:
+    """Yield a message for each unknown code in a scenario's `waive`."""
+    for code in list_waived(setting):
+        if code in CODES:
+            continue
+        near = get_close_matches(code.lower(), CODES, 1)
+        advice = f"did you mean {near[0]!r}?" if near else "a summary shows each code in brackets, as in [no-faults]"
+        yield f"`waive` names {code!r}, which is not the code of a doubt: {advice}"
