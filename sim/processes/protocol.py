@@ -50,7 +50,7 @@ HEADER = struct.Struct("4q")
 
 _MAX_SIZE = HEADER.size + 256
 _ATTACHED = socket.CMSG_SPACE(8)
-_CLOSE_ON_EXEC = int(socket.MSG_CMSG_CLOEXEC)
+_CLOSE_ON_EXEC = int(getattr(socket, "MSG_CMSG_CLOEXEC", 0))  # macOS has no process hosts, but imports this module
 
 
 class Flag(IntFlag):
