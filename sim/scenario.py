@@ -33,6 +33,7 @@ import re
 import sys
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from functools import cache, partial
 from pathlib import Path
 from random import Random
@@ -64,6 +65,7 @@ __all__ = [
     "CLIENTS",
     "HOSTS",
     "Client",
+    "Effect",
     "Failed",
     "OperationSpec",
     "Scenario",
@@ -188,6 +190,14 @@ class Client(SimHost):
         return self._random
 
 
+class Effect(StrEnum):
+    """The declared effect of an operation on the system's data."""
+
+    READ = "read"
+    WRITE = "write"
+    REMOVE = "remove"
+
+
 class OperationSpec(msgspec.Struct, frozen=True):
     """The declaration of one client operation.  See `operation` for the meaning of the fields.
 
@@ -201,6 +211,7 @@ class OperationSpec(msgspec.Struct, frozen=True):
     weight: float
     final: bool
     types: Mapping[str, object]
+    effect: Effect | None = None
 
 
 _Method = TypeVar("_Method", bound=Callable[..., Any])
@@ -210,6 +221,10 @@ def operation(
     *_misused: object, timeout: float = 2.0, weight: float | None = None, final: bool = False, **arguments: object
 ) -> Callable[[_Method], _Method]:
     """Mark a method of a scenario as a client operation.
+
+    The keyword `effect` declares what a call does to the data: `"read"` changes nothing, `"write"` leaves its key readable, and `"remove"`
+    may leave it missing.  By default, the effect is guessed from the method's name.  If the method itself has an argument named `effect`,
+    the keyword is the source of that argument.
 
     Args:
         timeout: The time limit in virtual seconds.  An operation that exceeds it has the outcome `info`.
@@ -222,7 +237,7 @@ def operation(
         A decorator that marks the method and returns it.
 
     Raises:
-        ScenarioError: The decorator was used without parentheses.
+        ScenarioError: The decorator was used without parentheses, or the effect is unknown.
     """
     if _misused:
         where = format_location(defined_at(_misused[0]))
@@ -230,10 +245,31 @@ def operation(
 
     def mark(method: _Method) -> _Method:
         share = weight if weight is not None else 0.0 if final else 1.0
-        method.__killpoint_operation__ = (timeout, share, final, arguments)  # type: ignore[attr-defined]
+        sources = dict(arguments)
+        effect = _pop_effect(method, sources)
+        method.__killpoint_operation__ = (timeout, share, final, sources, effect)  # type: ignore[attr-defined]
         return method
 
     return mark
+
+
+def _pop_effect(method: Callable[..., Any], keywords: dict[str, object]) -> Effect | None:
+    """Remove the declared effect from the keywords of `operation`, and return it.
+
+    `effect` is not a parameter of `operation`, because an argument of that name must keep its place in the history's tuple.
+    """
+    if "effect" not in keywords:
+        return None
+    parameter = inspect.signature(method).parameters.get("effect")
+    if parameter is not None and (parameter.default is parameter.empty or not isinstance(keywords["effect"], str)):
+        return None
+    declared = keywords.pop("effect")
+    if declared is None:
+        return None
+    if declared not in list(Effect):
+        where = format_location(defined_at(method))
+        raise ScenarioError(f'the effect of operation {method.__name__}{where} is "read", "write" or "remove", and not {declared!r}')
+    return Effect(str(declared))
 
 
 @dataclass(frozen=True)
@@ -415,13 +451,13 @@ class Scenario:
             for name, member in vars(base).items():
                 mark = getattr(member, "__killpoint_operation__", None)
                 if mark is not None and getattr(cls, name) is not None:  # a subclass removes an operation with None
-                    timeout, weight, final, arguments = mark
+                    timeout, weight, final, arguments, effect = mark
                     types = getattr(member, "__killpoint_types__", None)
                     if types is None:  # cached, because every run calls this method
                         types = {n: t for n, t in inspect.get_annotations(member, eval_str=True).items() if n in arguments}
                         member.__killpoint_types__ = types
                     # A subclass may override the method and inherit its `@operation` arguments.
-                    found[name] = OperationSpec(name, getattr(cls, name), arguments, timeout, weight, final, types)
+                    found[name] = OperationSpec(name, getattr(cls, name), arguments, timeout, weight, final, types, effect)
         return found
 
     @classmethod

@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
-from functools import partial
+from dataclasses import dataclass
 from random import Random
 
 from ...properties.history import Value
 from ...sim.execution import POOL, argument_pool
 from ...sim.noise import keyed_integer
 
-__all__ = ["POOL", "argument_drawer", "argument_pool", "draw_argument"]
+__all__ = ["POOL", "ArgumentDrawer", "argument_drawer", "argument_pool", "draw_argument"]
 
 SCHEDULES_PER_POOL = 250
 """A campaign collects new pools after this many schedules, so that a long one is not limited to `POOL` values."""
@@ -23,7 +23,18 @@ def draw_argument(random: Random, description: object, pool_seed: int = 0) -> Va
     return random.choice(argument_pool(description, pool_seed))
 
 
-def argument_drawer(seed: int, number: int) -> partial[Value]:
+@dataclass(frozen=True)
+class ArgumentDrawer:
+    """Draws arguments, with the examples of strategies that belong to one seed."""
+
+    pool_seed: int
+
+    def __call__(self, random: Random, description: object) -> Value:
+        """Draw one value."""
+        return draw_argument(random, description, self.pool_seed)
+
+
+def argument_drawer(seed: int, number: int) -> ArgumentDrawer:
     """Return `draw_argument`, bound to the pools of example values that schedule `number` of this seed uses."""
     block = number // SCHEDULES_PER_POOL
-    return partial(draw_argument, pool_seed=keyed_integer(seed, "pool", block) if seed or block else 0)
+    return ArgumentDrawer(keyed_integer(seed, "pool", block) if seed or block else 0)

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
+from dataclasses import dataclass, field
 from random import Random
 from typing import Protocol
 
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import find_unique
-from ...sim.scenario import OperationSpec, Scenario, Unique, any_key
+from ...sim.execution import can_share, find_unique
+from ...sim.scenario import Effect, OperationSpec, Scenario, Unique, any_key
 from ...sim.schedule import Action, Call
+from ..inspection.arguments import ArgumentDrawer
 from .keys import KeyDrawer
 from .plans import Intent
 
@@ -34,6 +36,25 @@ class Arguments(Protocol):
         ...
 
 
+@dataclass
+class _Subject:
+    """The arguments that related calls have drawn so far, by name.
+
+    Attributes:
+        keys: The values of `any_key`.
+        others: The other values, each with its source.
+    """
+
+    keys: dict[str, Value] = field(default_factory=dict)
+    others: dict[str, list[tuple[Value, object]]] = field(default_factory=dict)
+
+
+def _is_write(spec: OperationSpec) -> bool:
+    if spec.effect is None:
+        return bool(find_unique(spec))
+    return spec.effect is not Effect.READ
+
+
 class CallDrawer:
     """Draws calls of `operations`, which this schedule picks in proportion to `weights`."""
 
@@ -46,9 +67,9 @@ class CallDrawer:
         self._clients = scenario.client_names()
         self._operations = operations
         self._weights = weights
-        self._is_write = [bool(find_unique(spec)) for spec in operations]
+        self._is_write = [_is_write(spec) for spec in operations]
         self._unique = 0
-        self._subjects: dict[int, dict[str, Value]] = {}
+        self._subjects: dict[int, _Subject] = {}
 
     def continue_after(self, unique: int, keys: KeyDrawer) -> None:
         """Draw the later calls of a run that has used the `unique` numbers up to this one, and these keys."""
@@ -66,36 +87,47 @@ class CallDrawer:
         (spec,) = random.choices(self._operations, self._weights)
         return self.call(at, spec, random)
 
-    def call(self, at: float, spec: OperationSpec, random: Random, shared: dict[str, Value] | None = None) -> Call:
+    def call(self, at: float, spec: OperationSpec, random: Random, shared: _Subject | None = None) -> Call:
         """Draw a call of one operation, reusing and extending the argument values in `shared`.
 
         Host names are never shared, because calls about the same key should reach different hosts.
         """
+        shared = shared or _Subject()
         values: dict[str, Value] = {}
         for name, description in spec.arguments.items():
             if isinstance(description, Unique):
                 self._unique += 1
                 values[name] = description.make_value(self._unique)
             elif description is any_key:
-                values[name] = self._keys.draw(spec, name, random, shared)
-            elif shared is not None and name in shared:
-                values[name] = shared[name]
+                values[name] = self._keys.draw(spec, name, random, shared.keys)
             else:
-                value = values[name] = self.arguments(random, description)
-                if shared is not None and not (isinstance(value, str) and value in self._hosts):
-                    shared[name] = value
+                values[name] = self._reuse_or_draw(description, random, shared.others.setdefault(name, []))
         return Call(at, random.choice(self._clients), spec.name, values)
+
+    def can_share(self, value: Value, origin: object, source: object) -> bool:
+        """Return True if an argument with this `source` may take a value that the schedule has drawn from `origin`."""
+        pool_seed = self.arguments.pool_seed if isinstance(self.arguments, ArgumentDrawer) else 0
+        return can_share(value, origin, source, pool_seed)
+
+    def _reuse_or_draw(self, source: object, random: Random, drawn: list[tuple[Value, object]]) -> Value:
+        for value, origin in drawn:
+            if self.can_share(value, origin, source):
+                return value
+        value = self.arguments(random, source)
+        if not (isinstance(value, str) and value in self._hosts):
+            drawn.append((value, source))
+        return value
 
     def fill_in(self, intent: Intent, random: Random) -> Call:
         """Draw the operation and the arguments of a planned call."""
         spec = self._pick(self._guess(random, writes=intent.changing), random)
-        shared = self._subjects.setdefault(intent.subject, {}) if random.random() < 0.85 else None
+        shared = self._subjects.setdefault(intent.subject, _Subject()) if random.random() < 0.85 else None
         return msgspec.structs.replace(self.call(intent.at, spec, random, shared), client=intent.client)
 
     def writes_then_reads(self, first: float, gap: float, random: Random) -> list[Call]:
         """Draw one or two writes and then reads, `gap` seconds apart.  Clients take turns and usually share their arguments."""
         clients = random.sample(self._clients, len(self._clients))
-        shared: dict[str, Value] | None = {} if random.random() < 0.8 else None
+        shared = _Subject() if random.random() < 0.8 else None
         calls: list[Call] = []
         for _ in range(random.choice([1, 1, 2])):
             writes, reads = self._guess(random, writes=True), self._guess(random, writes=False)
@@ -109,7 +141,7 @@ class CallDrawer:
     def _guess(self, random: Random, *, writes: bool) -> Sequence[int]:
         """Return the indices of the writes, or of the reads.
 
-        An operation with a `unique` argument counts as a write.  That is only a guess, so all operations are returned now and then.
+        Without a declared effect, only a `unique` argument marks a write.  That is a guess, so all operations are returned now and then.
         """
         every = range(len(self._operations))
         indices = [index for index in every if self._is_write[index] == writes]

@@ -7,7 +7,7 @@ from random import Random
 
 from ...properties.history import Value
 from ...sim.execution import list_chosen_keys, list_writers
-from ...sim.scenario import OperationSpec, Unique, any_key
+from ...sim.scenario import Effect, OperationSpec, Unique, any_key
 
 __all__ = ["KeyDrawer"]
 
@@ -50,9 +50,11 @@ class KeyDrawer:
 def _list_creators(operations: Mapping[str, OperationSpec]) -> dict[str, str]:
     """Return the argument that gets a fresh key, by the name of the operation.
 
-    If some writes carry a value, only they get fresh keys.  A write such as `delete(key)` would do nothing with one.
+    If some writes carry a value, only they and the declared writes get fresh keys.  `delete(key)` would do nothing with one.
     """
-    writers = [spec for spec in list_writers(operations) if spec.weight > 0]
+    writers = [spec for spec in list_writers(operations) if spec.weight > 0 and spec.effect is not Effect.REMOVE]
     with_unique = [spec for spec in writers if any(isinstance(description, Unique) for description in spec.arguments.values())]
     with_value = [spec for spec in writers if len(spec.arguments) > len(list_chosen_keys(spec))]
-    return {spec.name: list_chosen_keys(spec)[-1] for spec in with_unique or with_value or writers}
+    declared = [spec for spec in writers if spec.effect is Effect.WRITE]
+    creators = declared + (with_unique or with_value)
+    return {spec.name: list_chosen_keys(spec)[-1] for spec in creators or writers}

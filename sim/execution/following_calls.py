@@ -16,6 +16,7 @@ from ...properties.history import Invoke, Value
 from ..scenario import OperationSpec
 from ..schedule import Call, Trigger
 from .keys import is_read, list_chosen_keys, list_pooled_keys, list_readers, name_arguments
+from .shared_arguments import can_share
 
 if TYPE_CHECKING:
     from ..world import World
@@ -81,9 +82,11 @@ class FollowingCalls:
             return {}
         spec = self._operations[writes[-1].function]
         written = self._key_names[spec.name]
-        if spec.arguments[written] != self._operations[call.operation].arguments[name]:  # the two arguments have different keys
+        origin, source = spec.arguments[written], self._operations[call.operation].arguments[name]
+        if origin != source:  # the two arguments have different keys
             return {}
-        return {name: name_arguments(spec, writes[-1].argument)[written]}
+        key = name_arguments(spec, writes[-1].argument)[written]
+        return {name: key} if can_share(key, origin, source) else {}
 
     def _list_writes(self, *, is_interrupted: bool) -> Iterator[Invoke]:
         """Iterate over the writes, the latest first."""

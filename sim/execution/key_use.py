@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from ...properties.history import History, Operation
 from ..record import KeyUse
-from ..scenario import OperationSpec, Unique
+from ..scenario import Effect, OperationSpec, Unique
 from .keys import is_read, list_chosen_keys, list_pooled_keys, list_readers, name_arguments
 from .written_keys import list_written_keys
 
@@ -72,7 +72,7 @@ def _count_overwritten(operations: Mapping[str, OperationSpec], hosts: Collectio
         if operation.function in reads:
             if operation.ok:
                 key.read.add(repr(operation.result))
-        elif arguments:
+        elif arguments and operations[operation.function].effect is not Effect.REMOVE:
             values = set(map(repr, arguments.values()))
             key.written |= values
             if operation.ok:

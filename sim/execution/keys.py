@@ -1,7 +1,7 @@
 """Find the keys in a scenario's operations, and decide which operations read them and which write them.
 
-Operations do not declare whether they read, so this module goes by their arguments and names.  A wrong guess cannot cause a false alarm,
-because it only changes which of the scenario's own operations are called, and which warnings a summary has.
+An operation's declared `effect` decides.  Without one, this module guesses from its arguments and its name.  Most guesses only change which
+operations are called and which warnings a summary has.  A verdict can depend on `is_known_write`, so that guess is the most cautious.
 """
 
 from __future__ import annotations
@@ -12,9 +12,19 @@ from functools import cache
 from typing import TypeGuard
 
 from ...properties.history import Value
-from ..scenario import OperationSpec, Unique, any_key
+from ..scenario import Effect, OperationSpec, Unique, any_key
 
-__all__ = ["is_pool", "is_read", "list_chosen_keys", "list_pooled_keys", "list_readers", "list_writers", "may_remove", "name_arguments"]
+__all__ = [
+    "is_known_write",
+    "is_pool",
+    "is_read",
+    "list_chosen_keys",
+    "list_pooled_keys",
+    "list_readers",
+    "list_writers",
+    "may_remove",
+    "name_arguments",
+]
 
 _READ_WORDS = frozenset("get read fetch lookup look load find select query show view peek head stat exists contains balance".split())  # noqa: SIM905
 _WRITE_WORDS = frozenset(
@@ -25,6 +35,10 @@ _REMOVAL_WORDS = frozenset(
     "delete del remove rm unlink unset erase drop discard destroy purge clear flush truncate reset evict expire ttl invalidate revoke "  # noqa: SIM905
     "pop take dequeue consume move rename release unlock cancel abort close".split()
 )
+_STORE_WORDS = frozenset("put set write store save create insert upsert append add push inc incr increment".split())  # noqa: SIM905
+"""The writes after which their key exists.  An `update` or a `touch` of a missing key may succeed without creating it."""
+_HIDING_WORDS = frozenset("archive archived deleted removed hidden trash tombstone expiry expires expiration expired".split())  # noqa: SIM905
+"""The words with which a write may still make its key unreadable, as in `set_expiry`."""
 
 
 def is_pool(description: object) -> TypeGuard[Sequence[Value]]:
@@ -38,7 +52,9 @@ def list_chosen_keys(spec: OperationSpec) -> list[str]:
 
 
 def is_read(spec: OperationSpec) -> bool:
-    """Return True if the operation is `final`, or is named like a read and has no `unique` argument."""
+    """Return True if the operation is declared as a read, is `final`, or is named like a read and has no `unique` argument."""
+    if spec.effect is not None:
+        return spec.effect is Effect.READ
     if spec.final:
         return True
     if _has_unique(spec):
@@ -47,12 +63,23 @@ def is_read(spec: OperationSpec) -> bool:
     return bool(words & _READ_WORDS) and not words & _WRITE_WORDS
 
 
+def is_known_write(spec: OperationSpec) -> bool:
+    """Return True if the operation is declared as a write, or is named like one that cannot remove its key."""
+    if spec.effect is not None:
+        return spec.effect is Effect.WRITE
+    words = _split_words(spec.name)
+    if spec.final or words & _READ_WORDS or not words & _STORE_WORDS:  # `get_set` may read a set
+        return False
+    words = words.union(*map(_split_words, spec.arguments))  # as in `put(key, ttl)`
+    return not words & (_REMOVAL_WORDS | _HIDING_WORDS)
+
+
 def list_readers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]:
     """Return the operations that read an `any_key` back.  The first rule that matches any operation decides.
 
     1. Those that are `final`.
-    2. Those that are named like a read, and draw their other arguments from listed values.
-    3. Those that take only the key and are not named like a write, if another operation writes a `unique` value.
+    2. Those that are declared as a read or named like one, and draw their other arguments from listed values.
+    3. Those that take only the key, declare no effect and are not named like a write, if another operation writes a `unique` value.
     """
     keyed = [spec for spec in operations.values() if list_chosen_keys(spec)]
     finals = [spec for spec in keyed if spec.final]
@@ -62,7 +89,8 @@ def list_readers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]
     reads = [spec for spec in drawn if is_read(spec) and all(map(is_pool, spec.arguments.values()))]
     if reads or not any(map(_has_unique, keyed)):
         return reads
-    return [spec for spec in drawn if len(spec.arguments) == 1 and not _split_words(spec.name) & _WRITE_WORDS]
+    undeclared = [spec for spec in drawn if spec.effect is None]
+    return [spec for spec in undeclared if len(spec.arguments) == 1 and not _split_words(spec.name) & _WRITE_WORDS]
 
 
 def list_writers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]:
@@ -72,12 +100,14 @@ def list_writers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]
 
 
 def may_remove(spec: OperationSpec) -> bool:
-    """Return True if the operation is named like a removal, or if it takes only keys and its name does not say what it does."""
+    """Return True if the operation is declared as a removal, is named like one, or takes only keys and has an unclear name."""
+    if spec.effect is not None:
+        return spec.effect is Effect.REMOVE
     words = _split_words(spec.name)
-    if words & _REMOVAL_WORDS:
+    if words & (_REMOVAL_WORDS | _HIDING_WORDS):
         return True
     takes_only_keys = 0 < len(list_chosen_keys(spec)) == len(spec.arguments)
-    return takes_only_keys and not words & _WRITE_WORDS
+    return takes_only_keys and not words & (_WRITE_WORDS | _STORE_WORDS)
 
 
 def list_pooled_keys(operations: Mapping[str, OperationSpec], hosts: Collection[str]) -> list[str]:

@@ -1,7 +1,8 @@
 """Make the calls of a directed run, and keep track of their outcomes.
 
-Operations are divided into writes and reads by their names and arguments.  A wrong guess only makes calls less well aimed.  A call can be
-**about** an earlier write, and then takes that write's key.  That serves `any_key` and fixed keys alike, and does nothing without keys.
+Operations are divided into writes and reads by their declared effects, or else by their names and arguments.  A wrong guess only makes
+calls less well aimed.  A call can be **about** an earlier write, and then takes that write's key.  That serves `any_key` and fixed keys
+alike, and does nothing without keys.
 """
 
 from __future__ import annotations
@@ -11,7 +12,7 @@ from dataclasses import dataclass
 
 from ....properties.history import OK, Outcome, Value
 from ....sim.execution import find_unique, is_pool, is_read, list_chosen_keys, list_readers
-from ....sim.scenario import OperationSpec
+from ....sim.scenario import Effect, OperationSpec
 from ....sim.schedule import Call
 from ..context import Context
 from .live_run import LiveRun
@@ -113,9 +114,9 @@ class Callers:
             return {list_chosen_keys(spec)[-1]: write.arguments[list_chosen_keys(earlier)[-1]]}
         key = {}
         for name, description in spec.arguments.items():
-            if name not in write.arguments or name in find_unique(spec):
+            if name not in write.arguments:
                 continue
-            if is_pool(description) and write.arguments[name] not in description:
+            if not self._ctx.calls.can_share(write.arguments[name], earlier.arguments[name], description):
                 continue
             if not self._readers or any(name in reader.arguments for reader in self._readers):
                 key[name] = write.arguments[name]
@@ -128,7 +129,7 @@ def _divide(operations: Mapping[str, OperationSpec]) -> tuple[list[OperationSpec
     keyed_readers = list_readers(operations)
     reads = [spec for spec in drawn if is_read(spec) or spec in keyed_readers]
     if not reads:  # such as a queue, whose `take` shows what `put` has left
-        reads = [spec for spec in drawn if not find_unique(spec)]
+        reads = [spec for spec in drawn if not find_unique(spec) and spec.effect is not Effect.WRITE]
     writes = [spec for spec in drawn if spec not in reads]
     if not writes:
         return drawn, []
