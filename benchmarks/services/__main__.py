@@ -2,7 +2,7 @@
 
     python benchmarks/services [--schedules N] [--seed N] [NAME ...]
 
-Each other file in this folder has the scenarios `Broken` and `Corrected`. They use only what the README and the reference of servers teach,
+Each other file in this folder has the scenarios `Broken` and `Corrected`. They use little more than the README teaches,
 so the table shows what a new user would see. The exit code is 1 if a broken service passes, a correction does not, or a search has no verdict.
 """
 
@@ -30,7 +30,9 @@ def explore(scenario: str, schedules: int, seed: int) -> subprocess.CompletedPro
     """Search a scenario in a new process, and discard its failing schedule."""
     with tempfile.TemporaryDirectory() as out:
         options = [f"--examples={schedules}", f"--seed={seed}", f"--out={out}", "--jobs=1", "--json"]
-        return subprocess.run([sys.executable, "-m", "killpoint", "explore", scenario, *options], capture_output=True, text=True, check=False)
+        return subprocess.run(
+            [sys.executable, "-m", "killpoint", "explore", scenario, *options], capture_output=True, text=True, check=False
+        )
 
 
 def describe(search: subprocess.CompletedProcess[str]) -> str:
