@@ -28,7 +28,7 @@ if TYPE_CHECKING:
 __all__ = ["DatagramLink", "Handshake", "Link", "StreamLink"]
 
 _CHUNK = 1 << 17
-_NO_SIGNAL = int(socket.MSG_NOSIGNAL)
+_NO_SIGNAL = int(getattr(socket, "MSG_NOSIGNAL", 0))  # older versions of macOS lack it
 _ENDED = POLLHUP | POLLERR
 _SO_TIMESTAMP = 29
 _TIMESTAMP_SPACE = socket.CMSG_SPACE(16)

@@ -24,7 +24,7 @@ from .stuck import TurnWatch, await_end
 __all__ = ["Lockstep", "Process"]
 
 _PARKED, _THREAD_ENDED, _WOKE, _SIGNALLED, _EXECUTED, _STARTED, _KILLED = map(int, list(Report)[:7])
-_NO_SIGNAL = int(socket.MSG_NOSIGNAL)
+_NO_SIGNAL = int(getattr(socket, "MSG_NOSIGNAL", 0))  # older versions of macOS lack it
 _CHUNK = 1 << 16
 
 

@@ -13,13 +13,15 @@ from killpoint.sim.base.platform import NEWEST_PYTHON, OLDEST_PYTHON
 
 # A sitecustomize module, so that child processes lose the names too.
 MACOS = """
-import os, select, selectors, signal, socket, sys, time
+import errno, fcntl, mmap, os, resource, select, selectors, signal, socket, sys, tempfile, time
 import trio  # which has its own back end there
 
 def hide(module, *names):
     for name in dir(module):
         if name.startswith(names):
             delattr(module, name)
+    if hasattr(module, "__all__"):
+        module.__all__ = [name for name in module.__all__ if hasattr(module, name)]
 
 hide(select, "epoll", "EPOLL", "POLLRDHUP", "POLLMSG")
 hide(selectors, "EpollSelector")
@@ -27,8 +29,18 @@ hide(socket, "SO_DOMAIN", "SO_PROTOCOL", "SO_PEERCRED", "TCP_USER_TIMEOUT", "TCP
 hide(os, "fdatasync", "posix_fallocate", "posix_fadvise", "getrandom", "pipe2", "memfd_", "eventfd", "sched_getaffinity", "splice")
 hide(os, "O_TMPFILE", "O_PATH", "O_NOATIME", "O_RSYNC", "copy_file_range", "getxattr", "setxattr", "listxattr", "removexattr")
 del os.O_DIRECT
-hide(signal, "sigwaitinfo", "sigtimedwait", "SIGRT", "SIGPWR")
-hide(time, "CLOCK_BOOTTIME", "CLOCK_TAI")
+tempfile._O_TMPFILE_WORKS = False  # trio has imported it already
+hide(socket, "MSG_CMSG_CLOEXEC", "MSG_NOSIGNAL", "MSG_CONFIRM", "MSG_ERRQUEUE", "MSG_FASTOPEN", "SOCK_CLOEXEC", "SOCK_NONBLOCK")
+hide(socket, "AF_NETLINK", "AF_PACKET", "SCM_CREDENTIALS", "SO_PASS", "SO_MARK", "SO_PRIORITY", "SO_BINDTODEVICE", "SO_INCOMING")
+hide(socket, "TCP_INFO", "TCP_CONGESTION", "TCP_DEFER_ACCEPT", "TCP_LINGER2", "TCP_SYNCNT", "TCP_WINDOW_CLAMP", "IP_BIND", "IP_RECVERR")
+hide(os, "pidfd_", "P_PIDFD", "waitid", "timerfd_", "unshare", "setns", "getres", "setres", "sched_set", "sched_getparam", "sched_getsch")
+hide(os, "XATTR_", "MFD_", "EFD_", "GRND_", "RWF_", "CLONE_", "POSIX_FADV", "O_LARGEFILE", "RTLD_DEEPBIND", "ST_NODEV", "ST_RELATIME")
+hide(fcntl, "F_SETSIG", "F_GETSIG", "F_OFD_", "F_SETPIPE", "F_GETPIPE", "F_ADD_SEALS", "F_GET_SEALS", "F_SEAL", "F_NOTIFY", "FICLONE")
+hide(resource, "prlimit", "RUSAGE_THREAD", "RLIMIT_MSGQUEUE", "RLIMIT_NICE", "RLIMIT_RT", "RLIMIT_SIGPENDING", "RLIMIT_OFILE")
+hide(errno, "EBADFD", "ENONET", "EREMOTEIO", "EUCLEAN", "ENOMEDIUM", "ERESTART", "EDEADLOCK")
+hide(mmap, "MAP_POPULATE", "MAP_STACK", "MADV_HUGEPAGE", "MADV_DONTFORK")
+hide(signal, "sigwaitinfo", "sigtimedwait", "SIGRT", "SIGPWR", "SIGPOLL", "SIGCLD", "SIGSTKFLT", "pidfd_", "struct_siginfo")
+hide(time, "CLOCK_BOOTTIME", "CLOCK_TAI", "pthread_getcpuclockid")
 selectors.DefaultSelector = selectors.SelectSelector
 """
 WINDOWS = f"""{MACOS}
@@ -107,6 +119,15 @@ import sys
 from importlib.metadata import entry_points
 sys.exit(entry_points(group="console_scripts")[{command!r}].load()())
 """
+
+
+@pytest.mark.slow
+def test_every_export_and_the_first_example_work_without_the_names_that_only_linux_has(run_on, tmp_path):
+    example = re.search(r"```python\n(.*?)```", (ROOT / "README.md").read_text(encoding="utf-8"), re.DOTALL)[1]
+    (tmp_path / "test_readme.py").write_text(f"from killpoint import *\n{example}")
+    done = run_on(MACOS, "pytest test_readme.py --killpoint-seed=1")
+    assert "Linearizable(Register) fails" in done.stdout, done.stdout + done.stderr
+    assert "confirmed in a fresh process" in done.stdout
 
 
 @pytest.mark.slow
