@@ -24,6 +24,9 @@ class RevocationEnforced:
     The order of these events decides, so a thief gains nothing by backdating a token.  The verdict is `unknown` if a key was stolen but the
     run did not test its revocation, or if a token of a revoked key was accepted and no host reported signing it.
 
+    A system that has lost more hosts for good than it tolerates need not revoke or verify.  Such a run is not `unknown`, but another run
+    of the search must then test a revocation.
+
     The evidence has the kind `accepted-after-revocation`.  Cost: constant per event.
 
     Attributes:
@@ -57,6 +60,11 @@ class _RevocationMonitor:
         self._unsigned: tuple[Value, Value] | None = None
         self._late_tokens = 0
         self._has_accepted = False
+        self._owes_progress = True
+
+    def excuse_progress(self) -> None:
+        """Note that the system has more permanent damage than it tolerates."""
+        self._owes_progress = False
 
     def feed(self, event: Event) -> Verdict | None:
         if isinstance(event, Incident) and event.kind == "strike" and event.detail.get("fault") == "compromise-key":
@@ -98,6 +106,8 @@ class _RevocationMonitor:
         gap = self._describe_coverage_gap()
         if gap:
             return Verdict(self._property.name, Status.UNKNOWN, gap)
+        if any(key not in self._tested for key in self._stolen):
+            return Verdict(self._property.name, Status.VALID, "too many hosts were lost for good to test the revocation")
         reason = "no token that was signed after a revocation was accepted" if self._revoked else "no key was stolen or revoked"
         return Verdict(self._property.name, Status.VALID, reason)
 
@@ -105,6 +115,9 @@ class _RevocationMonitor:
         prop = self._property
         observed = {prop.signed: bool(self._signed), prop.revoked: bool(self._revoked), prop.accepted: self._has_accepted}
         needs = tuple(Need.for_observation(name, met=met) for name, met in observed.items())
+        is_excused = self._stolen and not self._owes_progress
+        if is_excused or self._tested:
+            needs += (Need("a rejected token that was signed after a revocation", met=bool(self._tested)),)
         return Judged(self._late_tokens, "revoked token", needs)
 
     def _describe_coverage_gap(self) -> str:
@@ -112,6 +125,8 @@ class _RevocationMonitor:
         prop = self._property
         if self._unsigned is not None:
             return f"a token of a revoked key was accepted, but no host observed {prop.signed}={render(self._unsigned)}"
+        if not self._owes_progress:
+            return ""
         for key in self._stolen:
             if key not in self._revoked:
                 return f"the key {render(key)} was stolen, but no host observed {prop.revoked}={render(key)}"

@@ -21,6 +21,7 @@ __all__ = [
     "check_events",
     "check_same_read",
     "count_judged",
+    "excuse_progress",
     "finish_monitor",
     "replay_events",
     "start_monitor",
@@ -68,6 +69,15 @@ def validate_feed_result(prop: Property | None, monitor: Monitor, verdict: objec
         f"feed() of the property {who} returned {said}{where}, after {_describe_event(event)}: "
         "it must return an invalid Verdict as soon as nothing can repair the run, else None"
     )
+
+
+def excuse_progress(monitors: Sequence[Monitor]) -> None:
+    """Notify the monitors that have a method of this name that the system has more permanent damage than it tolerates."""
+    for monitor in monitors:
+        if hasattr(monitor, "list_parts"):
+            excuse_progress([part for _, part in monitor.list_parts()])
+        elif hasattr(monitor, "excuse_progress"):
+            monitor.excuse_progress()
 
 
 def finish_monitor(prop: Property, monitor: Monitor, events: Sequence[Event]) -> Verdict:
