@@ -423,9 +423,13 @@ class Scenario:
     _clients_share_host: ClassVar[bool] = False
     _set_ups: ClassVar[Mapping[str, SetUp]] = {}
 
-    def __init_subclass__(cls, *, shared_memory: bool | None = None) -> None:
+    def __init_subclass__(cls, *, shared_memory: bool | None = None, **misplaced: object) -> None:
         """Reject a subclass that uses a name of `Scenario` for something else."""
         super().__init_subclass__()
+        if misplaced:
+            keyword = next(iter(misplaced))
+            advice = f"write `{keyword} = ...` in the class body" if keyword in vars(Scenario) else "the only one is `shared_memory`"
+            raise ScenarioError(f"{cls.__name__}: `{keyword}` is not a class keyword: {advice}")
         if shared_memory is not None:
             if type(shared_memory) is not bool:
                 raise ScenarioError(f"{cls.__name__}: `shared_memory` is True or False, and not {shared_memory!r}")

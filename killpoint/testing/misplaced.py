@@ -1,10 +1,11 @@
-"""Refuse declarations on a state machine or its `TestCase` that take effect only on a scenario."""
+"""Refuse declarations on a state machine or its `TestCase` that take effect only elsewhere."""
 
 from __future__ import annotations
 
-from ..sim.execution import list_properties_in
+from ..sim.execution import list_misplaced, list_properties_in
 from ..sim.fault import FaultMix
 from ..sim.scenario import Scenario, ScenarioError
+from .errors import warn_without_failing
 
 __all__ = ["refuse_misplaced_checks"]
 
@@ -13,8 +14,20 @@ def refuse_misplaced_checks(owner: type, label: str, scenario: type[Scenario]) -
     """Check the attributes of `owner`, which is a machine or a test case.  `label` names it in the message.
 
     Raises:
-        ScenarioError: An attribute holds a property, a mix of faults or an operation.  Names that begin with _ are not checked.
+        ScenarioError: An attribute holds a property, a mix of faults, an operation or a setting that belongs elsewhere.  Names that
+            begin with _ are not checked.
     """
+    _refuse_declarations(owner, label, scenario)
+    for setting in list_misplaced(owner, scenario):
+        if setting.is_certain:
+            raise ScenarioError(setting.describe(label))
+        warn_without_failing(setting.describe(label))
+    machine = getattr(owner, "killpoint_machine", None)
+    if machine is not None:  # it may have got attributes since its definition
+        refuse_misplaced_checks(machine, machine.__name__, scenario)
+
+
+def _refuse_declarations(owner: type, label: str, scenario: type[Scenario]) -> None:
     for kind in owner.__mro__:
         for name, value in vars(kind).items():
             if name.startswith("_"):
@@ -25,6 +38,13 @@ def refuse_misplaced_checks(owner: type, label: str, scenario: type[Scenario]) -
                 problem = f"holds faults that would never be injected: move them to {scenario.__name__}.faults"
             elif hasattr(value, "__killpoint_operation__"):
                 problem = f"is an operation that would never be called: move it to {scenario.__name__}"
+            elif name == "pytestmark" and _has_marker_settings(value):
+                problem = f"has arguments of `killpoint`, which only test functions take: move them to machine(...) or {scenario.__name__}"
             else:
                 continue
             raise ScenarioError(f"`{name}` of {label} {problem}")
+
+
+def _has_marker_settings(marks: object) -> bool:
+    listed = marks if isinstance(marks, list | tuple) else [marks]
+    return any(getattr(mark, "name", None) == "killpoint" and getattr(mark, "kwargs", None) for mark in listed)

@@ -11,6 +11,7 @@ from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
 from .reloading import find_stateful_packages, has_apps
 from .schedule_validation import find_unknown_names, find_unknown_names_in
+from .settings import MARKER_SETTINGS, describe_place, list_misplaced
 from .shared_arguments import can_share, share_arguments
 from .shared_state import shared_state_of
 from .stuck import CycleWatch, describe_call, report_busy, report_stuck
@@ -21,5 +22,5 @@ __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "
 __all__ += ["find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "has_apps", "is_pool", "is_read", "is_server"]
 __all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
 __all__ += ["classify_message", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
-__all__ += ["can_share", "is_known_write", "share_arguments"]
+__all__ += ["MARKER_SETTINGS", "can_share", "describe_place", "is_known_write", "list_misplaced", "share_arguments"]
 __all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "find_unique", "number_in_order", "prepare_hosts", "restrict_noise"]

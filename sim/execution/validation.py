@@ -15,10 +15,12 @@ from importlib.util import find_spec
 from weakref import WeakSet
 
 from ...properties.verdict import Property
+from ..base.doubts import check_waiver
 from ..fault import FaultMix
 from ..fs.models import MODELS
 from ..scenario import Scenario, SetUp, unique
 from .keys import is_pool, list_chosen_keys
+from .settings import list_misplaced
 
 __all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnings", "scenario_problems"]
 
@@ -37,6 +39,7 @@ RECENT = (
     "repeatable_ids",
     "message_noise",
     "shared_localhost",
+    "waive",
 )
 """Declarations whose misspellings get only a warning, because scenarios that are older may have such names for attributes of their own."""
 
@@ -123,6 +126,7 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
             yield f"setting {name!r} is a sequence of values to draw from, the simplest first, and not {values!r}"
     yield from _check_placement(scenario)
     yield from _check_error_options(scenario)
+    yield from check_waiver(scenario.waive)
     yield from _misnamed_operations([*scenario.properties, *scenario.liveness], list(scenario.operations()))
     for name, spec in scenario.operations().items():
         yield from _check_operation(name, spec.function, tuple(spec.arguments))
@@ -148,7 +152,10 @@ def _is_property(value: object) -> bool:
 
 
 def _check_placement(scenario: type[Scenario]) -> Iterator[str]:
-    """Report properties and Hypothesis rules in places where nothing would run them."""
+    """Report settings, properties and Hypothesis rules in places where nothing would use them."""
+    for setting in list_misplaced(scenario, scenario):
+        if setting.is_certain:
+            yield setting.describe("a scenario")
     listed: list[object] = []
     for kind in scenario.__mro__:
         listed += [*list_properties_in(vars(kind).get("properties")), *list_properties_in(vars(kind).get("liveness"))]
@@ -241,11 +248,15 @@ def _check_loop(scenario: type[Scenario]) -> Iterator[str]:
 
 
 def list_spelling_warnings(scenario: type[Scenario]) -> list[str]:
-    """Return a warning for each attribute that looks like a misspelling of one of the `RECENT` declarations."""
+    """Return a warning for each attribute that looks like a misplaced setting, or like a misspelt `RECENT` declaration."""
     lines = list(_check_spelling(scenario, RECENT))
     shared: object = scenario.shared_localhost
     if not isinstance(shared, bool | None) and not callable(shared):
         lines.append(f"`shared_localhost` has no effect, because it is {_kind(shared)}: set it to True or False")
+    waived: object = scenario.waive
+    if not isinstance(waived, str | list | tuple | set | frozenset) and not callable(waived):
+        lines.append(f"`waive` has no effect, because it is {_kind(waived)}: set it to a list of codes")
+    lines += [setting.describe("a scenario") for setting in list_misplaced(scenario, scenario)]
     return lines
 
 
