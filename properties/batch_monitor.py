@@ -111,7 +111,8 @@ class BatchMonitor:
             need = Need.for_operation(name, met=True) if name in names else Need.for_failures(name, calls)
             needs[need.what] = need
         needs[decisive.what] = decisive
-        return Judged(len(succeeded) if decisive.met else 0, "operation", tuple(needs.values()))
+        count = len(succeeded) if decisive.met else 0
+        return Judged(count, "operation", tuple(needs.values()), self._revealing.count_writes(called), self._revealing.is_preset)
 
     def _has_succeeded(self, invoke: Invoke) -> bool:
         complete = self._completed.get(invoke.operation)

@@ -71,6 +71,8 @@ class Judged(msgspec.Struct, frozen=True):
         count: How many things it judged.
         unit: What it counts, as a noun whose plural ends in s, such as `read`.
         needs: What must happen in some run.
+        writes: For a property that compares reads with writes, how many calls may have written.  Otherwise None.
+        is_preset: Whether the object may hold data from the start, so that reads check something even without writes.
 
     Example:
         >>> first = Judged(0, "read", (Need.for_operation("get", met=False),))
@@ -82,6 +84,8 @@ class Judged(msgspec.Struct, frozen=True):
     count: int
     unit: str
     needs: tuple[Need, ...] = ()
+    writes: int | None = None
+    is_preset: bool = False
 
     def add(self, other: Judged) -> Judged:
         """Return the sum of two counts.  A need is met if it is met in either."""
@@ -89,7 +93,10 @@ class Judged(msgspec.Struct, frozen=True):
         for need in other.needs:
             known = needs.get(need.what)
             needs[need.what] = need if known is None else known.add(need)
-        return Judged(self.count + other.count, self.unit, tuple(needs[what] for what in sorted(needs)))
+        writes = None
+        if self.writes is not None and other.writes is not None:  # older results files lack the count
+            writes = self.writes + other.writes
+        return Judged(self.count + other.count, self.unit, tuple(needs[what] for what in sorted(needs)), writes, self.is_preset)
 
 
 class EventCounts:

@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 
+from ..properties._support.phrases import join_first
 from ..properties.history import Operation, Outcome
+from ..sim.base.doubts import Doubt, Severity
 from ..sim.record import HandledError, Handling, Record
 from .formatting import clean, format_count
 
 __all__ = [
     "describe_call_errors",
-    "describe_differences",
     "describe_errors",
-    "describe_refusals",
-    "describe_tails",
     "difference_lines",
     "file_lines",
+    "find_error_doubts",
     "label_call_error",
     "label_error",
     "tail_lines",
@@ -61,53 +61,48 @@ def describe_call_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
 
 
 def describe_errors(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return a line for each of the most frequent exceptions that hosts logged, ignored or tolerated, and for hidden files."""
+    """Return a line for each of the most frequent exceptions that hosts logged, ignored or tolerated."""
     lines = []
     for handling, heading in _HEADINGS.items():
         ordered = sorted(errors.get(handling, {}).items(), key=lambda item: (-item[1], item[0]))
         lines += [f"{heading}: {clean(label, 300)} ({format_count(times, 'time')})" for label, times in ordered[:_SHOWN]]
         if len(ordered) > _SHOWN:
             lines.append(f"{heading}: exceptions at {format_count(len(ordered) - _SHOWN, 'more line')}")
-    return lines + _describe_hidden(errors)
+    return lines
 
 
-def describe_refusals(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return a sentence for each line at which the program caught the refusal of a call."""
-    labels = sorted(errors.get(Handling.REFUSED, {}))
-    return [f"A call cannot be simulated, and the program went on without it: {clean(label, 300)}." for label in labels]
-
-
-def describe_differences(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return a sentence for each difference from Linux that process hosts have met."""
-    return [f"{clean(label, 300)}." for label in sorted(errors.get(Handling.DIFFERS, {}))]
+def find_error_doubts(errors: Mapping[str, Mapping[str, int]]) -> Iterator[Doubt]:
+    """Yield the doubts about caught refusals, differences from Linux, old tails of files, and hidden files."""
+    for label in sorted(errors.get(Handling.REFUSED, {})):
+        message = f"A call cannot be simulated, and the program went on without it: {clean(label, 300)}."
+        yield Doubt("refused-call", Severity.WARNING, message, "Replace the call if it matters.")
+    for label in sorted(errors.get(Handling.DIFFERS, {})):
+        yield Doubt("unlike-linux", Severity.WARNING, f"{clean(label, 300)}.", "Check that the program does not depend on it.")
+    yield from _warn_about_tails(sorted(errors.get(Handling.TAIL, {})))
+    # The system's files are left out, because libraries try many in vain.
+    if hidden := [clean(label, 200) for label in sorted(errors.get(Handling.HIDDEN, {})) if not label.startswith(_SYSTEM)]:
+        message = f"Hosts asked for real files that their disks lack: {join_first(hidden, _SHOWN)}."
+        yield Doubt("hidden-files", Severity.NOTE, message, "To provide one, give it in `files` of killpoint.app.")
 
 
 def difference_lines(record: Record) -> list[str]:
-    """Return the sentences of `describe_differences` for the report of one run."""
+    """Return a sentence for each difference from Linux that the process hosts of a run have met."""
     return [f"{clean(label_error(error), 300)}." for error in record.errors if error.handling is Handling.DIFFERS]
 
 
-def describe_tails(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return a warning if `host.disk.write` has left the end of a file's old content."""
-    return _warn_about_tails(sorted(errors.get(Handling.TAIL, {})))
-
-
 def tail_lines(record: Record) -> list[str]:
-    """Return the warning of `describe_tails` for the report of one run."""
-    return _warn_about_tails([error.error for error in record.errors if error.handling is Handling.TAIL])
+    """Return a warning if `host.disk.write` has left the end of a file's old content in a run."""
+    paths = [error.error for error in record.errors if error.handling is Handling.TAIL]
+    return [doubt.text for doubt in _warn_about_tails(paths)]
 
 
-def _warn_about_tails(paths: Sequence[str]) -> list[str]:
+def _warn_about_tails(paths: Sequence[str]) -> list[Doubt]:
     if not paths:
         return []
     more = f" and {format_count(len(paths) - 1, 'more file')}" if len(paths) > 1 else ""
     advice = "To replace a file, write a new one and rename it.  To keep the tail on purpose, pass `offset=0`."
-    return [f'host.disk.write does not truncate: a shorter write left the old tail of "{clean(paths[0], 200)}"{more}.  {advice}']
-
-
-def _describe_hidden(errors: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return the lines of a summary about hidden files.  Those of the system are left out, because libraries try many in vain."""
-    return _list_hidden([label for label in sorted(errors.get(Handling.HIDDEN, {})) if not label.startswith(_SYSTEM)])
+    message = f'host.disk.write does not truncate: a shorter write left the old tail of "{clean(paths[0], 200)}"{more}.'
+    return [Doubt("write-tail", Severity.WARNING, message, advice)]
 
 
 def file_lines(record: Record) -> list[str]:

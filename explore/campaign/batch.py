@@ -7,6 +7,7 @@ died.  All types here can be sent to other processes and machines.
 from __future__ import annotations
 
 import gc
+from copy import deepcopy
 from functools import cache
 from typing import NamedTuple
 
@@ -89,9 +90,10 @@ def run_batch(campaign: Campaign, first: int, examples: int) -> Batch:
     """
     scenario = _load_scenario(campaign.scenario, campaign.faults, campaign.persistence)
     batch = Batch(first)
+    empty = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
 
     def count(number: int, record: Record) -> None:
-        tally = make_empty_tally(scenario, campaign.mutant, campaign.nemesis)
+        tally = deepcopy(empty)
         tally.add(record)
         batch.tallies.append(tally)
         if record.failure is not None:

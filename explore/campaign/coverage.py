@@ -18,12 +18,15 @@ from random import Random
 
 from ...report.campaigns.stats import Tally
 from ...report.formatting import format_count
+from ...sim.base.doubts import list_waived
+from ...sim.execution import is_read, list_readers
 from ...sim.fault import Fault, draw_from_mix
 from ...sim.scenario import Scenario
 from ..inspection.conditions import declared_conditions
 from ..nemeses.base import NemesisLike
 from ..nemeses.context import fault_mix
 from ..nemeses.selection import requested
+from .preflight import find_declaration_doubts
 
 __all__ = ["Novelty", "make_empty_tally", "situations"]
 
@@ -45,7 +48,16 @@ def make_empty_tally(scenario: type[Scenario], mutant: str | None = None, nemesi
     tally.conditions = dict.fromkeys(declared_conditions(scenario.mutant(mutant)), 0)
     tally.nemeses = {each.name: 0 for each in requested(scenario.mutant(mutant), nemesis)}
     tally.has_chosen_nemeses = bool(tally.nemeses)
+    tally.writers = _list_writers(scenario.mutant(mutant))
+    tally.given_doubts = list(find_declaration_doubts(scenario.mutant(mutant)))
+    tally.waive = list_waived(scenario.mutant(mutant).waive)
     return tally
+
+
+def _list_writers(scenario: type[Scenario]) -> list[str]:
+    operations = scenario.operations()
+    readers = {spec.name for spec in list_readers(operations)}
+    return [name for name, spec in operations.items() if not is_read(spec) and name not in readers]
 
 
 def _sample_kinds(scenario: type[Scenario], mutant: str | None) -> Iterator[str]:

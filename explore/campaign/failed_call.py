@@ -21,13 +21,16 @@ __all__ = ["save_failed_call"]
 SCHEDULES = 4
 """The number of schedules that are looked at.  Each costs up to two runs."""
 
+_CODES = ("nothing-ok", "write-never-ok", "need-unmet")
+"""The doubts that a failed call can explain."""
+
 
 def save_failed_call(scenario: type[Scenario], reference: str, tally: Tally, draw: Callable[[int], Schedule], folder: Path) -> list[str]:
     """Save a call with the most frequent message, if the search tested nothing.  Return the line with its command, or no line.
 
     `draw` returns the search's schedule with a number.  The file is in a subfolder of `folder`, because it is not a failure to replay.
     """
-    if tally.has_failed or not tally.call_errors or not (tally.dead or tally.unmet):
+    if tally.has_failed or not tally.call_errors or not any(doubt.code in _CODES for doubt in tally.doubts):
         return []
     counts = {(function, label): times for function, labels in tally.call_errors.items() for label, times in labels.items()}
     function, label = max(counts, key=counts.__getitem__)

@@ -1,13 +1,17 @@
-"""Warn before a campaign about faults that can never be injected and properties that can never fail."""
+"""Find the doubts that a scenario's declaration gives before anything runs."""
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
 from ...properties.invariants.recovery import Progress
+from ...report.doubts import format_doubt
+from ...sim.base.doubts import Doubt, Severity, list_waived
 from ...sim.execution import list_readers, list_spelling_warnings
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
 
-__all__ = ["list_guard_warnings", "preflight_warnings"]
+__all__ = ["find_declaration_doubts", "list_guard_warnings", "preflight_warnings"]
 
 ALONE = {
     "disk-swap": "there is no other disk to swap with; use disk-loss to give the host an empty disk",
@@ -24,20 +28,46 @@ def list_guard_warnings(scenario: type[Scenario]) -> tuple[str, ...]:
 
 
 def preflight_warnings(scenario: type[Scenario]) -> list[str]:
-    """Return a warning for a likely misspelling, a fault kind that cannot be injected, and `Progress` without a final operation."""
-    lines = list_spelling_warnings(scenario)
-    if len(scenario.hosts) == 1:
-        kinds = dict.fromkeys(scenario.faults.names())
-        lines += [f"{kind} cannot be injected, as {scenario.label()} has one host: {why}" for kind, why in ALONE.items() if kind in kinds]
-    lines += list_guard_warnings(scenario)
-    servers = [name for name, _ in find_process_hosts(scenario) if name in scenario.hosts]
+    """Return the lines to show before a search, so that the user need not wait for its summary to correct a mistake."""
+    doubts = [*_check_settings(scenario), *_check_progress(scenario)]
+    waived = list_waived(scenario.waive)
+    return [*(format_doubt(doubt) for doubt in doubts if doubt.code not in waived), *list_guard_warnings(scenario)]
+
+
+def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
+    """Yield a doubt for each setting that has no effect, and if there are no faults or no properties."""
+    yield from _check_settings(scenario)
+    if not scenario._private_hooks().serves_clients:  # a script or a marked test declares neither
+        return
+    # Programs without operations check themselves, and are often searched only for races.
+    severity = Severity.WARNING if scenario.operations() else Severity.NOTE
+    if not scenario.faults.names():
+        yield Doubt("no-faults", severity, "The scenario has no faults.", "Set `faults`, for example to `faults.kills()`.")
+    if not scenario.properties and not scenario.liveness:
+        yield Doubt(
+            "no-properties", severity, "The scenario has no properties, so only exceptions and hangs can fail.", "Set `properties`."
+        )
+
+
+def _check_settings(scenario: type[Scenario]) -> Iterator[Doubt]:
+    for message in list_spelling_warnings(scenario):
+        yield Doubt("ignored-setting", Severity.WARNING, message, "Correct or remove it.")
+    for kind, why in ALONE.items():
+        if len(scenario.hosts) == 1 and kind in scenario.faults.names():
+            message = f"{kind} cannot be injected, as {scenario.label()} has one host: {why}."
+            yield Doubt("fault-not-applicable", Severity.WARNING, message, "Replace it in `faults`.")
+    servers = dict.fromkeys(name for name, _ in find_process_hosts(scenario) if name in scenario.hosts)
     refused = list_refused_kinds(scenario.faults)
     if servers and refused:
-        why = "the disk and the memory of process hosts are not simulated; use kill or power-loss to test their recovery"
-        lines.append(f"{', '.join(refused)} cannot be injected into {', '.join(dict.fromkeys(servers))}: {why}")
+        why = "the disk and the memory of process hosts are not simulated"
+        message = f"{', '.join(refused)} cannot be injected into {', '.join(servers)}: {why}."
+        yield Doubt("fault-not-applicable", Severity.NOTE, message, "Use kill or power-loss to test their recovery.")
+
+
+def _check_progress(scenario: type[Scenario]) -> Iterator[Doubt]:
+    """Predict the unmet need of a `Progress` without a final operation.  The search itself reports it from its counts."""
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     operations = scenario.operations()
     if checks_progress and not any(operation.final for operation in operations.values()) and not list_readers(operations):
-        what = "it checks the calls made after all faults have ended, and there are none"
-        lines.append(f"Progress cannot fail: {what}; give {scenario.label()} an @operation(final=True)")
-    return lines
+        message = "Progress cannot fail: it checks the calls made after all faults have ended, and there are none."
+        yield Doubt("need-unmet", Severity.WARNING, message, f"Give {scenario.label()} an @operation(final=True).")

@@ -13,6 +13,7 @@ from weakref import WeakKeyDictionary
 
 import msgspec
 
+from ...sim.base.doubts import Doubt, Severity
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
@@ -30,9 +31,11 @@ __all__ = ["ENDED", "UNFINISHED", "draw_schedule", "find_points"]
 ENDED = "ended"
 """The kill point that the host reaches after `main` returns."""
 
-UNFINISHED = (
-    "main() had not returned, so the rest of it was not tested.  "
-    f"It may take one virtual second on trio, and wait {MAX_EVENTS:,} times otherwise.  Shorten its waits, or make it end."
+UNFINISHED = Doubt(
+    "main-unfinished",
+    Severity.UNKNOWN,
+    "main() had not returned, so the rest of it was not tested.",
+    f"It may take one virtual second on trio, and wait {MAX_EVENTS:,} times otherwise.  Shorten its waits, or make it end.",
 )
 
 SECOND_FAULT = 0.25

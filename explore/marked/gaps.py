@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 
 from ...report.formatting import clean, format_count
+from ...sim.base.doubts import Doubt, Severity
 from ...sim.base.thread_observer import observe_threads
 from ...sim.record import Record
 from ...sim.schedule import CollectionNoise, DelayNoise, Schedule
@@ -55,12 +56,17 @@ class GapFinder:
         self._has_forced |= any(isinstance(each, DelayNoise) and each.what == "timeout" for each in record.noise)
         self._has_collected |= any(isinstance(each, CollectionNoise) for each in record.noise)
 
-    def list_warnings(self) -> list[str]:
-        """Return a sentence for each gap."""
-        warnings = [self._describe_overlap(), self._describe_unfinished()]
+    def list_doubts(self) -> list[Doubt]:
+        """Return a warning for each gap."""
+        doubts = []
+        if message := self._describe_overlap():
+            doubts.append(Doubt("no-overlap", Severity.WARNING, message, "Let two threads or tasks run at once, in several runs."))
+        if message := self._describe_unfinished():
+            doubts.append(Doubt("unfinished-work", Severity.WARNING, message, "Join or await them, or their errors are missed."))
         if not self._has_collected and self._scenario.find_schedules(self._seed).leaves_garbage:
-            warnings.append("It leaves garbage with finalizers, but no run could start a garbage collection.")
-        return [warning for warning in warnings if warning]
+            message = "It leaves garbage with finalizers, but no run could start a garbage collection."
+            doubts.append(Doubt("garbage-not-collected", Severity.WARNING, message, "Call gc.collect() where a finalizer could do harm."))
+        return doubts
 
     def _describe_overlap(self) -> str:
         if self._overlap.found:
@@ -82,7 +88,7 @@ class GapFinder:
         phrases = [clean(phrase, 160) + self._describe_share(runs) for phrase, runs in ordered[:_SHOWN]]
         if len(ordered) > _SHOWN:
             phrases.append(f"{len(ordered) - _SHOWN:,} more")
-        return f"Still unfinished when the test returned: {', '.join(phrases)}.  Join or await them, or their errors are missed."
+        return f"Still unfinished when the test returned: {', '.join(phrases)}."
 
     def _describe_share(self, runs: int) -> str:
         return "" if runs == self._runs else f" in {runs:,} of {format_count(self._runs, 'run')}"

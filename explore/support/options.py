@@ -45,6 +45,7 @@ class ExploreOptions:
         statistics: Leave Hypothesis's statistics in the notes.
         absolute: Name files by their absolute paths in commands.
         clusters: If a list, each new `Cluster` adds itself, so that the plugin can finish it.
+        strict: Fail on every doubt that is not waived.
     """
 
     profile: str = "default"
@@ -67,6 +68,7 @@ class ExploreOptions:
     statistics: bool = False
     absolute: bool = False
     clusters: list[Any] | None = None
+    strict: bool = False
 
     @property
     def schedules(self) -> int:

@@ -70,6 +70,8 @@ def build_parser() -> argparse.ArgumentParser:
             choices=("error", "warn"),
             help="when a simulated host reaches the real world, raise an error (default) or allow it and warn",
         )
+    for name in ("explore", "campaign", "crashes"):
+        commands.choices[name].add_argument("--strict", action="store_true", help="exit with 2 on any doubt that is not waived")
     return parser
 
 

@@ -25,6 +25,7 @@ def run(options: Namespace) -> int:
         refuse_unwritable(options.html, options.file)
     with Results(options.file) as results:
         report = results.report()
+        report.tally.is_strict = options.strict
         show_report(report, plain=options.json)
         if options.html is not None:
             write_atomically(options.html, [campaign_page(report).encode()])
@@ -41,7 +42,9 @@ def show_report(report: CampaignReport, *, plain: bool) -> None:
     if plain:
         head = {"scenario": report.scenario, "mutant": report.mutant, "verdict": report.tally.status.value}
         counts = {"seeds": report.seeds, "summary": json.loads(as_json(report.tally))}
-        print_json({**head, **counts, "failures": [msgspec.structs.asdict(group) for group in report.groups]})
+        print_json(
+            {**head, **counts, "doubts": report.tally.doubts, "failures": [msgspec.structs.asdict(group) for group in report.groups]}
+        )
         return
     result_console().print(summary_table(report.tally), soft_wrap=False)
     show(["", *seed_lines(report.seeds), *failure_lines(report)])

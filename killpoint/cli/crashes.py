@@ -242,7 +242,7 @@ class _Sweep:
         if begun.verdict is Status.UNKNOWN:
             gaps.append(f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}.")
         if self.scenario._private_hooks().is_unfinished(boundary.event for boundary in begun.boundaries):
-            gaps.append(UNFINISHED)
+            gaps.append(UNFINISHED.text)
         if not tally.total:
             gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host reached an injection point'}.")
         return gaps + self._vacuity

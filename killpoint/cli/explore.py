@@ -35,6 +35,7 @@ from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally, as_json
 from ..report.campaigns.summary import short_summary, summary_table
+from ..report.doubts import make_stale_doubt
 from ..report.formatting import clean, format_count, format_speed
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
@@ -69,6 +70,7 @@ class _Campaign:
         self.scenario = scenario
         self.tally = make_empty_tally(scenario, options.mutant, options.nemesis)
         self.tally.scenario = options.scenario
+        self.tally.is_strict = options.strict
         self.next: int = options.start
         self.novelty = Novelty()
         self.fixed = 0
@@ -218,11 +220,6 @@ class _Campaign:
             self._progress.update(self._task, advance=1, told=told)
             self._pulse.tell("exploring", self.tally.schedules, self.examples - self.options.start, told)
 
-    @property
-    def status(self) -> Status:
-        """The verdict of the campaign.  A pass becomes unknown if a plain script's `main` was still running when the faults ended."""
-        return Status.UNKNOWN if self.tally.status is Status.VALID and self.scenario._private_hooks().is_unfinished() else self.tally.status
-
     def slowness(self) -> str:
         """Return a line with the schedule rate and the bottleneck if the campaign was slow, or an empty string."""
         return why_slow(self.tally.schedules, self.tally.wall_seconds + self._extra_seconds, self._found)
@@ -239,6 +236,7 @@ class _Campaign:
                     self.fixed += 1
                 else:
                     self.stale.append(f"{saved.path}: {saved.stale}")
+                    self.tally.given_doubts.append(make_stale_doubt(self.stale[-1]))
         return None
 
     def shrink(self, record: Record, interrupt: Interruptible) -> Finding:
@@ -279,6 +277,7 @@ class _Campaign:
         words += ["--persistence", options.persistence] if options.persistence else []
         words += ["--jobs", str(options.jobs)] if options.jobs is not None else []
         words += ["--dask", options.dask] if options.dask else []
+        words += ["--strict"] if options.strict else []
         words += ["--verbose"] if options.verbose else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
         return shlex.join([*words, "--start", str(self.next if start is None else start)])
@@ -295,7 +294,7 @@ def run(options: Namespace) -> int:
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
         if scenario._private_hooks().is_unfinished():
-            raise UsageError(f"--results cannot be used with this script, because {UNFINISHED}")
+            raise UsageError(f"--results cannot be used with this script, because {UNFINISHED.text}")
         return run_into_results(options, scenario, MINUTE)
     interrupt = Interruptible()
     with interrupt, abandon_runs(is_interrupted), progress_bar(quiet=options.json) as progress:
@@ -310,10 +309,12 @@ def run(options: Namespace) -> int:
         if known is not None:
             known.discard_draft()
         stopped = bool(interrupt)
+    if finding is None and campaign.tally.schedules and scenario._private_hooks().is_unfinished():
+        campaign.tally.given_doubts.append(UNFINISHED)
     (_print_json if options.json else _print)(campaign, finding, stopped=stopped and finding is None)
     if finding is not None:
         return FAILED
-    return INTERRUPTED if stopped else exit_code_for(campaign.status)
+    return INTERRUPTED if stopped else exit_code_for(campaign.tally.status)
 
 
 def refuse_unwritable_folder(folder: Path) -> None:
@@ -334,7 +335,8 @@ def refuse_unwritable_folder(folder: Path) -> None:
 def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopped: bool) -> None:
     console = result_console()
     options = campaign.options
-    show(campaign.stale, console)
+    if finding is not None:  # otherwise they are among the doubts
+        show(campaign.stale, console)
     if isinstance(finding, SavedFailure):
         show([*finding.lines(), f"Continue: {campaign.command(300)}, or delete {shlex.quote(str(finding.path))}"], console)
         return
@@ -353,8 +355,6 @@ def _print(campaign: _Campaign, finding: Finding | SavedFailure | None, *, stopp
     if not stopped:
         show(describe_failed_call(options, campaign.scenario, campaign.tally), console)
     show(filter(None, [str(campaign.novelty), campaign.slowness()]), console)
-    if campaign.status is not campaign.tally.status:
-        show([f"Unknown: {UNFINISHED}"], console)
     if stopped:
         told = f"Interrupted after {format_count(campaign.tally.schedules, 'schedule')}.  To continue:"
         show(["", told, f"    {campaign.command(options.examples)}"], console)
@@ -374,7 +374,8 @@ def _print_json(campaign: _Campaign, finding: Finding | SavedFailure | None, *, 
             "next": campaign.next,
             "interrupted": stopped,
             "stale": campaign.stale,
-            "verdict": (Status.INVALID if finding is not None else campaign.status).value,
+            "verdict": (Status.INVALID if finding is not None else campaign.tally.status).value,
+            "doubts": campaign.tally.doubts if campaign.tally.schedules or finding is None else [],
             "summary": json.loads(as_json(campaign.tally)),
             "lately": {"schedules": later, "with_something_new": fresh},
             "failure": None if finding is None else _plain_failure(campaign, finding),

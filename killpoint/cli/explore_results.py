@@ -85,6 +85,7 @@ def run_into_results(options: Namespace, scenario: type[Scenario], limit: float)
                 progress.update(task, advance=len(batch.tallies), told=told)
                 pulse.tell("exploring", before + schedules, total or before + schedules, told)
         report = results.report()
+        report.tally.is_strict = options.strict
         show_report(report, plain=options.json)
         if not interrupt and not options.json:
             show(describe_failed_call(options, scenario, report.tally))

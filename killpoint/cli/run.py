@@ -15,11 +15,13 @@ from ..properties.history import Outcome
 from ..properties.readers.jsonl import write_history
 from ..real.run import SCHEDULE, run_for_real
 from ..report.campaigns.stats import as_json
-from ..report.failures.shared_state import describe_shared_state
+from ..report.doubts import format_doubt
+from ..report.failures.shared_state import find_shared_state_doubts
 from ..report.formatting import format_count
 from ..report.text import run_lines, verdict_summary_lines
 from ..run import Timeline, reference_from, scenario_of
 from ..sim import codec
+from ..sim.base.doubts import list_waived
 from ..sim.execution import ClientSendTrace
 from ..sim.record import Record
 from ..sim.scenario import Scenario
@@ -112,8 +114,10 @@ def _format_report(report: FailureReport, folder: Path | None, scenario: type[Sc
         lines += [f"    {function}: {told}"] if told else []
     lines += ["", f"Schedule ({schedule.budget}; seed {schedule.seed}):", *run_lines(record), ""]
     lines += verdict_summary_lines(record) + report.lines(None)
+    doubts = list(record.doubts)
     if report.shared_cause is None:
-        lines += describe_shared_state(counts.shared_state)
+        doubts += find_shared_state_doubts(counts.shared_state)
+    lines += [format_doubt(doubt) for doubt in doubts if doubt.code not in list_waived(scenario.waive)]
     if folder is not None:
         quoted = shlex.quote(str(folder / SCHEDULE))
         lines += ["", f"In {folder}: {HISTORY}, {SCHEDULE}, and each host's disk and output"]

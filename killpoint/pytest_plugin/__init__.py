@@ -51,6 +51,8 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     add("--killpoint-profile", choices=tuple(PROFILES), help="schedules per test: 25, 150 to 1,000 within a minute, or 5,000")
     add("--killpoint-examples", type=int, metavar="N", help="run N schedules per test, whatever else is set")
     add("--killpoint-nemesis", metavar="NAMES", help="draw schedules with these nemeses only, separated by commas")
+    add("--killpoint-strict", action="store_true", help="fail a test on any doubt that is not waived")
+    parser.addini("killpoint_strict", "always apply --killpoint-strict", type="bool", default=False)
     add("--killpoint-require-sometimes", action="store_true", help="fail a test if one of its host.sometimes conditions never holds")
     add("--killpoint-fail-on-unknown", action="store_true", help="fail a test if a property could not be decided in some run")
     add("--killpoint-replay", type=Path, metavar="FILE", help="run only this schedule in the selected test")
@@ -73,6 +75,10 @@ def pytest_configure(config: pytest.Config) -> None:
         raise pytest.UsageError(f"--killpoint-replay: there is no file {replay}")
     if corpus is not None and not corpus.is_dir():
         raise pytest.UsageError(f"--killpoint-corpus: there is no folder {corpus}")
+    try:
+        config.getini("killpoint_strict")
+    except (TypeError, ValueError) as error:
+        raise pytest.UsageError(f"killpoint_strict must be true or false: {error}") from None
     examples = config.getoption("killpoint_examples")
     if config.getoption("killpoint_determinism") < 0:
         raise pytest.UsageError(f"--killpoint-determinism: {config.getoption('killpoint_determinism')} is not a number of schedules")
@@ -305,6 +311,7 @@ def _options(item: pytest.Item) -> ExploreOptions:
         nemesis=config.getoption("killpoint_nemesis"),
         require_sometimes=config.getoption("killpoint_require_sometimes"),
         fail_on_unknown=config.getoption("killpoint_fail_on_unknown"),
+        strict=config.getoption("killpoint_strict") or config.getini("killpoint_strict"),
         statistics=config.getoption("hypothesis_show_statistics", False),
         replay=config.getoption("killpoint_replay"),
         corpus=_corpus(config),

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections import Counter
 from collections.abc import Iterable, Sequence
@@ -39,7 +40,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
     if config.option.verbose >= (1 if is_suite else 0):
         lines += _describe_explored(passed)
     else:
-        lines += [line for key in ("limited", "threads") for line in _list_notes(key, passed)]  # the details would contain them
+        lines += [f"slow: {nodeid}: {notes['slow']}" for nodeid, notes in passed if "slow" in notes]  # the details would contain them
     interrupted = config.stash.get(INTERRUPTED, None)
     if interrupted is not None:
         lines += _describe_explored([interrupted], "interrupted: ")
@@ -48,8 +49,7 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
         lines += [f"errors: {nodeid}: {line}" for line in notes.get("errors", "").splitlines()]
     if config.option.tbstyle in ("no", "line"):
         lines += [notes["replay"] for _, notes in failed if "replay" in notes]
-    for key in ("vacuous", "shared", "unknown", "stale"):
-        lines += _list_notes(key, passed)
+    lines += _list_doubts(passed)
     lines += _list_never_replayed(terminal, config, tests, corpus)
     seeds = dict.fromkeys(notes["seed"] for _, notes in (*failed, *passed) if "seed" in notes)
     if len(seeds) == 1:
@@ -62,17 +62,23 @@ def write_summary(terminal: TerminalReporter, config: pytest.Config, tests: Iter
             terminal.write_line(line if line.isprintable() else line.encode("unicode_escape").decode())
 
 
-def _list_notes(key: str, passed: Notes) -> list[str]:
-    """Return a line for each test with this kind of note.  Many tests with the same text share one line."""
-    tests: dict[str, list[str]] = {}
-    for nodeid, notes in passed:
-        if key in notes:
-            tests.setdefault(notes[key], []).append(nodeid)
+def _list_doubts(passed: Notes) -> list[str]:
+    """Return a line for each doubt of each test, gravest first.  Many tests with the same doubt share one line."""
+    noted = [(nodeid, fields) for nodeid, notes in passed for fields in json.loads(notes.get("doubts", "[]"))]
+    if not noted:
+        return []
+    from ..sim.base.doubts import Doubt, Severity  # noqa: PLC0415  # projects without Killpoint tests must not pay for it
+
+    tests: dict[Doubt, list[str]] = {}
+    for nodeid, fields in noted:
+        doubt = Doubt(fields["code"], Severity(fields["severity"]), fields["message"], fields["remedy"])
+        tests.setdefault(doubt, []).append(nodeid.removesuffix("::runTest"))
     lines = []
-    for text, nodeids in tests.items():
+    for doubt in sorted(tests, key=lambda doubt: doubt.severity.rank):
+        nodeids = tests[doubt]
         if len(nodeids) > _DETAILED:
-            nodeids = [f"{nodeids[0]} and {len(nodeids) - 1:,} more tests"]  # noqa: PLW2901
-        lines += [f"{key}: {nodeid}: {text}" for nodeid in nodeids]
+            nodeids = [f"{nodeids[0]} and {len(nodeids) - 1:,} more tests"]
+        lines += [f"{doubt.severity} [{doubt.code}]: {nodeid}: {doubt.text}" for nodeid in nodeids]
     return lines
 
 
@@ -101,7 +107,7 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
 def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = ["checked", "novelty", "threads"]
+    details = ["checked", "novelty", "slow", "waived"]
     if len(explored) <= _DETAILED:
         details = ["struck", *details, "failover", "background"]
     lines = []

@@ -16,12 +16,12 @@ from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
 from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
-from ..report.formatting import clean, format_count
+from ..report.formatting import format_count
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
-from ..sim.runtime import NO_REFUSAL
 from .config import NO_SETTINGS, Config, configure
-from .errors import NeverHeldError, NotDeterministicError, NothingSucceededError, UndecidedError, UntestedError
+from .doubts import list_failing, make_doubt_error
+from .errors import NotDeterministicError
 from .guard_warnings import warn_about_guards
 from .misplaced import refuse_misplaced_checks
 from .numbered import explore_numbered
@@ -68,7 +68,8 @@ def _run_test(kind: type[BaseMachine], config: Config) -> BaseException | None:
         return _explore(kind, config, regressions) or _check_determinism(kind, config)
     if not regressions.replayed:
         raise unittest.SkipTest("the settings leave out Phase.generate, and there is no saved schedule to replay")
-    return None
+    failing = list_failing(regressions.doubts, config.options)
+    return make_doubt_error(failing) if failing else None
 
 
 def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) -> BaseException | None:
@@ -80,6 +81,8 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
     config.options.notes["seed"] = str(config.seed)
     progress = Progress(config, kind.expected(), kind._background_switch)
     tally = progress.tally
+    tally.is_strict = config.options.strict
+    tally.given_doubts += regressions.doubts
     first = FirstFailure(kind.scenario, config.options, config.name)
     found: StepsFailure | Record | None
     try:
@@ -108,21 +111,10 @@ def _explore(kind: type[BaseMachine], config: Config, regressions: Regressions) 
             raise AuthorError(f"{error}.  {which}; {progress.again} reproduces it") from error
         regressions.remember(failed)
         return failed
-    if tally.dead is not None:
-        return NothingSucceededError("\n".join([tally.dead, *tally.unreached_lines, *_describe_calls(kind, config, tally)]))
-    if tally.is_untested or tally.unreached:
-        gaps = [*tally.unreached_lines, *tally.unmet]
-        return UntestedError(
-            "\n".join([*gaps, *_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
-        )
-    must_decide = kind.fail_on_unknown or config.options.fail_on_unknown or NO_REFUSAL in tally.reasons
-    if "unknown" in config.options.notes and must_decide:
-        return UndecidedError(f"Some verdicts were unknown.  {config.options.notes['unknown']}\nSeed:     {progress.again}")
-    if tally.never_held and (kind.require_sometimes or config.options.require_sometimes):
-        names = ", ".join(f'"{clean(name, 80)}"' for name in tally.never_held)
-        advice = "run more schedules, or add the faults and calls that lead there"
-        return NeverHeldError(f"These conditions held in none of {tally.schedules:,} runs: {names}; {advice}.\nSeed:     {progress.again}")
-    return None
+    failing = list_failing(tally.doubts, config.options, fail_on_unknown=kind.fail_on_unknown, require_sometimes=kind.require_sometimes)
+    if not failing:
+        return None
+    return make_doubt_error(failing, [*_describe_calls(kind, config, tally), f"Tried:    {reporter.tried}", f"Seed:     {progress.again}"])
 
 
 def _describe_calls(kind: type[BaseMachine], config: Config, tally: Tally) -> list[str]:

@@ -36,7 +36,7 @@ from ..sim.schedule import MODELS, QUORUM_SAFE, UNLIMITED, Action, Boundary, Cal
 from ..sim.session import LINGER, Session, run
 from .errors import ClusterError, PropertyFailedError, UndecidedError, is_failure
 from .guard_warnings import warn_about_guards
-from .script_gaps import warn_about_gaps
+from .script_gaps import note_undecided, report_script_doubts
 from .scripts import is_final_attempt, save_script, script_path
 
 __all__ = ["Cluster", "PendingCall"]
@@ -593,15 +593,12 @@ class Cluster:
             self._raise_if_violated()
         finally:
             self._unreported = False
-        undecided = [verdict for verdict in record.verdicts if verdict.status is Status.UNKNOWN]
-        if undecided and self._check and self._saves and self._options.fail_on_unknown:
-            raise UndecidedError("\n".join(map(str, undecided)))
         unreached = [each for each in record.strikes if each.action in self._awaited and not each.struck]
         if self._check and unreached:
             strike = unreached[0]
             raise ClusterError(f"{strike.fault} (step {strike.action + 1}) {strike_text(strike, at_length=True)}")
         if self._check and self._saves:
-            warn_about_gaps(record, self._kind, self._options)
+            report_script_doubts(record, self._kind, self._options)
 
     def _finish(self) -> Record:
         if self._record is None:
@@ -618,9 +615,7 @@ class Cluster:
                 record = record if any(strike.effect == "over-budget" for strike in safe.strikes) else safe
             self._record = record
             if self._saves and record.status is Status.UNKNOWN:
-                for verdict in record.verdicts:
-                    if verdict.status is Status.UNKNOWN:
-                        self._options.add_note("unknown", f"{verdict.name}: {verdict.reason.rstrip('.')}.")
+                note_undecided(record, self._kind, self._options)
         return self._record
 
     def _calm_at(self) -> float:

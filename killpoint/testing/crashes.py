@@ -88,6 +88,7 @@ def check_crashes(
     values = {"kinds": kinds if kinds is None or isinstance(kinds, str) else ",".join(kinds), "persistence": persistence}
     numbers = {"states": states, "samples": samples, "most": most, "operations": operations, "seed": seed, "jobs": jobs}
     flags = {"again": again, "exhaustive": exhaustive, "noise": noise, "together": together, "fail-fast": fail_fast}
+    flags["strict"] = options.strict
     folder = Path(out or options.folder / "crashes")  # the plugin expects a machine to replay each file of the folder above
     command = [sys.executable, "-P", "-m", "killpoint", "crashes", f"--out={options.portable(folder)}"]
     command += [f"--{name}={value}" for name, value in {**values, **numbers, "mutant": mutant}.items() if value is not None]

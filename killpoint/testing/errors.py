@@ -48,6 +48,8 @@ class PropertyFailedError(AssertionError):
 class NothingSucceededError(AssertionError):
     """No operation succeeded in any run, so the properties held vacuously."""
 
+    in_its_own_words = True
+
 
 class NotDeterministicError(AssertionError):
     """Two runs of the same schedule differ.  The message has the first event that differs and its likely cause."""
@@ -68,7 +70,7 @@ class UndecidedError(AssertionError):
 
 
 class UntestedError(AssertionError):
-    """A property depends on an operation or an observation that never occurred or never succeeded, so it could not have failed."""
+    """A doubt voids a check, as a write that never succeeded does, or a strict test has any doubt."""
 
     in_its_own_words = True
 

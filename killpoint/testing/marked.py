@@ -22,12 +22,14 @@ from ..explore.marked.scenario import CONCURRENT, MarkedTest
 from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import PROFILES, ExploreOptions
 from ..properties._support.gc_control import gc_frozen
-from ..properties.verdict import Status
 from ..report.campaigns.stats import Tally
+from ..report.campaigns.threaded_code import describe_slow_starts
+from ..report.doubts import describe_waived, make_stale_doubt
 from ..report.formatting import clean, format_count
 from ..report.handled import describe_errors
 from ..report.text import failing_lines
 from ..sim import codec
+from ..sim.base.doubts import Doubt, Severity, list_waived
 from ..sim.base.frames import is_program
 from ..sim.base.user_errors import SimulatorError
 from ..sim.processes import prepare_process_hosts
@@ -37,7 +39,8 @@ from ..sim.runtime.debugging import ignoring_breakpoints
 from ..sim.runtime.watchdog import watchdog
 from ..sim.schedule import Noise, Schedule
 from ..sim.session import Session
-from .errors import NotDeterministicError, PropertyFailedError, UndecidedError, warn_without_failing
+from .doubts import list_failing, make_doubt_error, note_doubts
+from .errors import NotDeterministicError, PropertyFailedError, warn_without_failing
 from .guard_warnings import warn_about_guards
 from .leaks import finding_leaks
 from .reports import Reporter
@@ -56,6 +59,7 @@ _SLOW_RUN = 0.1
 """The real seconds per run from which shrinking is announced."""
 
 _SKIPS = (pytest.skip.Exception, pytest.xfail.Exception, unittest.SkipTest)
+_LEAK_REMEDY = "Set that state up in the test or in a fixture."
 _UNSUPPORTED = "cannot be simulated"
 _LIMITS = ("crash:NeverYields", "crash:Flood", "crash:LivelockError", "crash:Unfinished")
 """The kinds of evidence of a test that exceeds a limit of the simulator."""
@@ -110,7 +114,7 @@ class MarkedSearch:
         if self._examples is None and options.profile != "default":
             self._examples = PROFILES[options.profile]
         self._most, self._least = (SERVER_EXAMPLES, SERVER_LEAST) if scenario.outsiders else (EXAMPLES, LEAST)
-        self._tally = Tally(needs_calls=False)
+        self._tally = Tally(needs_calls=False, waive=list_waived(scenario.waive))
         self._gaps = GapFinder(scenario, options.seed)
         self._leaks: list[str] = []
         self._concurrent = True
@@ -172,7 +176,7 @@ class MarkedSearch:
         self._concurrent = record.statistics.conditions.get(CONCURRENT, True)
         if self._leaks:
             self._reporter.notes.append(f"The test {self._describe_leaks()}")
-        if self._leaks and self._explicit:
+        if self._leaks and self._explicit and "shared-state" not in self._tally.waive:
             warn_without_failing(f"{self._scenario.label()} {self._describe_leaks()}")
         return None
 
@@ -216,8 +220,11 @@ class MarkedSearch:
         raise NotExploredError("depends on earlier runs", reason)
 
     def _describe_leaks(self) -> str:
+        return f"{self._describe_changes()}  {_LEAK_REMEDY}"
+
+    def _describe_changes(self) -> str:
         names = ", ".join(f"`{clean(name, 80)}`" for name in self._leaks[:3])
-        return f"changes {names}, so only its first run starts from the original state.  Set that state up in the test or in a fixture."
+        return f"changes {names}, so only its first run starts from the original state."
 
     # -- saved schedules --------------------------------------------------------------------------
 
@@ -228,7 +235,7 @@ class MarkedSearch:
         saved = SavedFailure(path, self._scenario, execute=self._run_and_catch)
         failed = self._replay(saved)
         if failed is None and saved.stale is not None:
-            self._options.add_note("stale", f"{path}: {saved.stale}")
+            note_doubts(self._options, [make_stale_doubt(f"{path}: {saved.stale}")])
             raise unittest.SkipTest(self._options.notes["stale"])
         return failed
 
@@ -284,6 +291,7 @@ class MarkedSearch:
             self._note_search()
             return self._shrink(record)
         self._write_notes()
+        self._report_doubts()
         self._check_determinism()
         return None
 
@@ -314,20 +322,23 @@ class MarkedSearch:
         if timed_out := self._gaps.timed_out:
             summary += f", of which {timed_out:,} ended in a timeout that was made to expire"
         options.notes["summary"] = summary
-        if tally.unpreempted:
-            options.notes["threads"] = "  ".join(tally.unpreempted)
+        if slow := describe_slow_starts(tally.threaded_code):
+            options.notes["slow"] = "  ".join(slow)
         if tally.errors:
             options.notes["errors"] = "\n".join(describe_errors(tally.errors))
+
+    def _report_doubts(self) -> None:
+        """Note the doubts of a search without a failure, and raise those that fail the test."""
+        tally, options = self._tally, self._options
         tally.conditions.clear()  # they are the marker's own, and the gaps describe them
-        warnings = [*self._gaps.list_warnings(), *tally.warnings]
+        tally.given_doubts += self._gaps.list_doubts()
         if self._leaks:
-            warnings.append(f"It {self._describe_leaks()}")
-        for warning in warnings:
-            options.add_note("vacuous", warning)
-        if tally.status is Status.UNKNOWN:
-            options.notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())
-            if options.fail_on_unknown or NO_REFUSAL in tally.reasons:
-                raise UndecidedError(f"Some verdicts were unknown.  {options.notes['unknown']}")
+            tally.given_doubts.append(Doubt("shared-state", Severity.WARNING, f"It {self._describe_changes()}", _LEAK_REMEDY))
+        note_doubts(options, tally.doubts)
+        if tally.waived:
+            options.notes["waived"] = describe_waived(tally.waived)
+        if failing := list_failing(tally.doubts, options):
+            raise make_doubt_error(failing, place="marker")
 
     def _check_determinism(self) -> None:
         options, reference = self._options, self._scenario.reference

@@ -10,11 +10,14 @@ from ..explore.campaign.coverage import Novelty
 from ..report.campaigns.checked import describe_judged
 from ..report.campaigns.failover import describe_failover
 from ..report.campaigns.stats import Tally
-from ..report.failures.shared_state import describe_shared_state
+from ..report.campaigns.threaded_code import describe_slow_starts
+from ..report.doubts import describe_waived
 from ..report.formatting import format_count
 from ..report.handled import describe_errors
+from ..sim.base.doubts import Doubt, Severity
 from ..sim.record import Record
 from .config import Config
+from .doubts import note_doubts
 from .hypothesis_adapter import Statistics
 
 __all__ = ["Progress", "events_of"]
@@ -73,20 +76,16 @@ class Progress:
         ]
         if undecided and not failed:
             parts.append(f"{format_count(undecided, 'verdict')} unknown")
-        idle = [f"{name}() never ran: check its precondition and its bundles." for name, runs in self.steps.items() if not runs]
-        if not failed and self._is_out_of_time():
-            idle.append(self._describe_shortfall())
-        notes = {"summary": ", ".join(parts), "struck": tally.in_short, "vacuous": " ".join([*tally.warnings, *idle])}
+        self._add_own_doubts()
+        note_doubts(options, tally.doubts)
+        notes = {"summary": ", ".join(parts), "struck": tally.in_short, "waived": describe_waived(tally.waived)}
         notes["errors"] = "\n".join([*describe_errors(tally.errors), *tally.call_error_lines])
         notes["failover"] = describe_failover(tally.failover)
         notes["background"] = tally.describe_background(self._background_switch)
-        notes["shared"] = "".join(describe_shared_state(tally.shared_state))
         if not failed:
             notes["checked"] = describe_judged(tally.judged)
-            notes["threads"] = "  ".join(tally.unpreempted)
+            notes["slow"] = "  ".join(describe_slow_starts(tally.threaded_code))
             notes["novelty"] = self._novelty_line()
-        if undecided and not failed:
-            notes["unknown"] = " ".join(f"{name}: {reason.rstrip('.')}." for name, reason in tally.reasons.items())
         if options.statistics:
             notes["statistics"] = self.statistics.describe(options.node, self._stop_reason(failed=failed))
         options.notes.update({key: text for key, text in notes.items() if text})
@@ -94,12 +93,19 @@ class Progress:
     def _is_out_of_time(self) -> bool:
         return self.tally.schedules < self.config.least and self.seconds >= self.config.limit
 
-    def _describe_shortfall(self) -> str:
-        config = self.config
-        return (
-            f"Only {self.tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s, "
-            "so little was tried; set examples= or --killpoint-examples to run more."
-        )
+    def _add_own_doubts(self) -> None:
+        """Give the tally what only the test knows: its rules and invariants, and its time limit."""
+        tally, config = self.tally, self.config
+        if self.steps:  # the user's rules and invariants are checks too
+            tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code != "no-properties"]
+        for name, runs in self.steps.items():
+            if not runs:
+                remedy = "Check its precondition and its bundles."
+                tally.given_doubts.append(Doubt("rule-never-ran", Severity.WARNING, f"{name}() never ran.", remedy))
+        if self._is_out_of_time():
+            message = f"Only {tally.schedules:,} of the usual {config.least:,} schedules ran within the time limit of {config.limit:g} s."
+            remedy = "Set examples= or --killpoint-examples to run more."
+            tally.given_doubts.append(Doubt("few-schedules", Severity.WARNING, message, remedy))
 
     def _novelty_line(self) -> str:
         later, fresh = self._novelty.lately

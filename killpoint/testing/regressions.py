@@ -11,10 +11,13 @@ from hypothesis import Phase
 
 from ..explore.catalog import refers_to
 from ..explore.findings.regressions import SavedFailure, saved_failures
+from ..report.doubts import make_stale_doubt
 from ..sim import codec
+from ..sim.base.doubts import Doubt, list_waived
 from ..sim.schedule import EXT4
 from ..sim.session import run
 from .config import Config
+from .doubts import note_doubts
 from .errors import PropertyFailedError
 from .reports import Reporter
 from .stateful import STEPS, StepsFailure, replay_steps
@@ -38,6 +41,7 @@ class Regressions:
         self._reporter = Reporter(kind.scenario, config.options, config.name)
         self._key = f"{codec.FORMAT} {kind.__module__} {config.name} {kind.scenario.label()} {kind.mutant} {kind.budget}".encode()
         self._key += b" ext4" if kind.scenario.persistence == EXT4 else b""
+        self.doubts: list[Doubt] = []
         self.replayed = 0
 
     def replay_file(self, path: Path) -> BaseException | None:
@@ -98,8 +102,9 @@ class Regressions:
                 stale = f"its steps cannot be repeated, because {outcome}, so it no longer tests anything."
         if saved.record.failure is None:
             stale = stale or saved.stale
-            if stale is not None:
-                self._options.add_note("stale", f"{saved.path}: {stale}")
+            if stale is not None and "stale-schedule" not in list_waived(self._kind.scenario.waive):
+                self.doubts.append(make_stale_doubt(f"{saved.path}: {stale}"))
+                note_doubts(self._options, self.doubts)
             return None
         if saved.shrunk or not self._config.has_phase(Phase.shrink):
             return self._reporter.report_saved(saved)

@@ -1,37 +1,72 @@
-"""Warn about what a scripted run did not check.  A script tests one story, so such gaps do not fail it."""
+"""Report the doubts of a scripted run.  A script tests one story, so what it has not tried does not fail it."""
 
 from __future__ import annotations
 
 import warnings
 
+import msgspec
+
 from ..explore.support.options import ExploreOptions
+from ..report.campaigns.doubts import OF_ONE_RUN, find_unmet_needs
 from ..report.campaigns.stats import Tally
-from ..report.handled import describe_errors, describe_refusals
+from ..report.doubts import format_doubt
+from ..report.handled import describe_errors
+from ..sim.base.doubts import Doubt, Severity, list_waived
 from ..sim.record import Record
 from ..sim.scenario import Scenario
+from .doubts import UNDECIDED, list_failing, make_doubt_error, note_doubts
 from .errors import KillpointWarning
 
-__all__ = ["warn_about_gaps"]
+__all__ = ["note_undecided", "report_script_doubts"]
+
+__tracebackhide__ = True  # pytest shows the user's frames only
 
 _SHOWN = 3
 """The most properties whose needs are spelt out.  A large scenario has many that one script does not touch."""
 
 
-def warn_about_gaps(record: Record, scenario: type[Scenario], options: ExploreOptions) -> None:
-    """Name the untested properties and the caught refusals of a finished script: in pytest's summary, or else as a `KillpointWarning`."""
-    tally = Tally()
-    tally.expect(functions=scenario.operations())
-    tally.add(record)
-    unmet = tally.unmet
-    gaps = [*describe_refusals(tally.errors), *tally.unused_servers, *tally.unreached_lines, *unmet[:_SHOWN]]
-    if len(unmet) > _SHOWN:
-        gaps.append(f"{len(unmet) - _SHOWN} more are not tested either.")
+def note_undecided(record: Record, scenario: type[Scenario], options: ExploreOptions) -> None:
+    """Name the unknown verdicts of a run in pytest's summary."""
+    note_doubts(options, [doubt for doubt in _count(record, scenario).doubts if doubt.code in UNDECIDED])
+
+
+def report_script_doubts(record: Record, scenario: type[Scenario], options: ExploreOptions) -> None:
+    """Name the doubts of a finished script: in pytest's summary, or else as a `KillpointWarning`.
+
+    Raises:
+        AssertionError: A doubt voids a check, or the test is strict.
+    """
+    tally = _count(record, scenario)
+    doubts = _select(tally)
+    if failing := list_failing(doubts, options):
+        raise make_doubt_error(failing)
     if options.clusters is None:
-        if gaps:
-            warnings.warn("  ".join(gaps), KillpointWarning, stacklevel=4)
+        if lines := [format_doubt(doubt) for doubt in doubts if doubt.code not in UNDECIDED and doubt.severity is not Severity.NOTE]:
+            warnings.warn("\n".join(lines), KillpointWarning, stacklevel=4)
         return
-    for gap in gaps:
-        options.add_note("vacuous", gap)
+    note_doubts(options, doubts)
     lines = [*options.notes.get("errors", "").splitlines(), *describe_errors(tally.errors)]
     if lines:
         options.notes["errors"] = "\n".join(dict.fromkeys(lines))
+
+
+def _count(record: Record, scenario: type[Scenario]) -> Tally:
+    tally = Tally(waive=list_waived(scenario.waive))
+    tally.expect(functions=scenario.operations())
+    tally.add(record)
+    return tally
+
+
+def _select(tally: Tally) -> list[Doubt]:
+    """Return the doubts that apply to a single run."""
+    doubts, unmet = [], []
+    for doubt in tally.doubts:
+        if doubt.code == "host-unreached":  # the script may have kept the listener down
+            doubts.append(msgspec.structs.replace(doubt, severity=Severity.WARNING))
+        elif doubt.code in (*OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
+            doubts.append(doubt)
+    if "need-unmet" not in tally.waive:
+        unmet = list(find_unmet_needs(tally))
+    if len(unmet) > _SHOWN:
+        unmet[_SHOWN:] = [msgspec.structs.replace(unmet[0], message=f"{len(unmet) - _SHOWN} more are not tested either.")]
+    return doubts + unmet

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
-from ..history import Operation, Value
+from ..history import Invoke, Operation, Value
 from ..judged import Need
 from ..specification import Call, Specification, UnknownFunctionError
 from .independent import Independent
-from .registers import MultiRegister
+from .registers import UNKNOWN, MultiRegister
 from .sets import Set, answer_of
 from .versioned_register import VersionedRegister
 
@@ -32,6 +32,12 @@ UPDATES = frozenset({"add", "dec", "decr", "decrement", "inc", "incr", "incremen
 
 READS = frozenset({"r", "read"})
 
+_QUERIES = frozenset({"assign", "audit", "contains", "get", "lookup", "read", "revoked", "subscribe"})
+"""The functions of the built-in models and workloads that change no data."""
+
+_REMOVALS = frozenset({"delete", "dequeue", "drain", "poll", "pop", "release", "remove", "revoke"})
+"""The functions that cannot change an empty object."""
+
 
 @dataclass(frozen=True)
 class RevealingOperations:
@@ -41,11 +47,26 @@ class RevealingOperations:
         functions: Their function names.  Empty allows any function.
         condition: A further test of a successful operation.
         description: A noun phrase for messages.  By default it lists `functions`.
+        needs_writes: Whether the results are compared with the clients' writes.
+        is_preset: Whether the object may hold data from the start.
     """
 
     functions: tuple[str, ...] = ()
     condition: Callable[[Operation], bool] | None = None
     description: str = ""
+    needs_writes: bool = True
+    is_preset: bool = False
+
+    def count_writes(self, calls: Iterable[Invoke]) -> int | None:
+        """Count the calls that may have changed the initial state, whatever their outcome.  Return None if none is needed."""
+        return sum(map(self._may_write, calls)) if self.needs_writes else None
+
+    def _may_write(self, call: Invoke) -> bool:
+        if call.function in _QUERIES:
+            return False
+        if call.function in _REMOVALS:
+            return self.is_preset
+        return call.function != "txn" or not _only_reads(call.argument)
 
     def build_need(self, succeeded: Iterable[Operation]) -> Need:
         """Return the need that one of these successful operations is revealing."""
@@ -56,6 +77,12 @@ class RevealingOperations:
         if self.functions and operation.function not in self.functions:
             return False
         return self.condition is None or self.condition(operation)
+
+
+def _only_reads(transaction: Value) -> bool:
+    if not isinstance(transaction, tuple):
+        return False
+    return all(isinstance(part, tuple) and part and part[0] in (*READS, "poll") for part in transaction)
 
 
 def _has_read(operation: Operation) -> bool:
@@ -70,7 +97,7 @@ def _has_version(operation: Operation) -> bool:
     return operation.function != "write" or (isinstance(operation.result, tuple) and operation.result != operation.argument)
 
 
-ANY_OPERATION = RevealingOperations()
+ANY_OPERATION = RevealingOperations(needs_writes=False)
 READING_TRANSACTIONS = RevealingOperations(condition=_has_read, description="transaction that reads")
 
 _BY_MODEL: dict[type, RevealingOperations] = {
@@ -93,13 +120,22 @@ def functions_of(specification: Specification) -> tuple[str, ...]:
 def find_revealing(specification: Specification) -> RevealingOperations:
     """Return the operations of a built-in model whose results depend on its state.  In a user's model, any operation may."""
     if not type(specification).__module__.startswith(f"{__package__}."):
-        return ANY_OPERATION
+        return RevealingOperations(is_preset=True)
     if isinstance(specification, Independent):
         return find_revealing(specification.each)
-    if type(specification) in _BY_MODEL:
-        return _BY_MODEL[type(specification)]
-    functions = functions_of(specification)
-    return RevealingOperations(tuple(function for function in functions if function not in BLIND_WRITES and function not in UPDATES))
+    revealing = _BY_MODEL.get(type(specification))
+    if revealing is None:
+        functions = functions_of(specification)
+        revealing = RevealingOperations(tuple(function for function in functions if function not in BLIND_WRITES | UPDATES))
+    return replace(revealing, is_preset=_is_preset(specification))
+
+
+def _is_preset(specification: Specification) -> bool:
+    """Return True if a built-in model starts with data.  A system that has lost everything also returns None, 0 or ""."""
+    if isinstance(specification, MultiRegister) and specification.initial_values:
+        return True
+    value = getattr(specification, "initial_value", None)
+    return value is not UNKNOWN and bool(value)
 
 
 def contains_read(transaction: Value) -> bool:

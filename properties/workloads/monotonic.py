@@ -65,6 +65,7 @@ class Monotonic(Workload):
 
     functions: ClassVar[frozenset[str]] = frozenset({"add", "read"})
     revealing: ClassVar[tuple[str, ...]] = ("read",)
+    _needs_writes: ClassVar[bool] = False  # the system may advance the values by itself
     lasting: ClassVar[frozenset[str]] = frozenset({"nonmonotonic", "duplicate", "aborted-read"})
 
     def _check_operations(self, operations: Sequence[Operation]) -> Verdict:

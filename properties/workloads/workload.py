@@ -40,6 +40,7 @@ class Workload(ABC):
     unfit: ClassVar[frozenset[str]] = frozenset()
     lasting: ClassVar[frozenset[str]] = frozenset()
     revealing: ClassVar[tuple[str, ...]] = ()
+    _needs_writes: ClassVar[bool] = True
     _checker_kind = "workload"  # see `registry.Checker.kind`
 
     @property
@@ -52,7 +53,7 @@ class Workload(ABC):
         return BatchMonitor(self, growth=2, for_good=self._is_permanent, revealing=self._find_revealing())
 
     def _find_revealing(self) -> RevealingOperations:
-        return RevealingOperations(self.revealing)
+        return RevealingOperations(self.revealing, needs_writes=bool(self.revealing) and self._needs_writes)
 
     def judge(self, operations: Iterable[Operation]) -> Verdict:
         """Check a history against the workload.

@@ -91,6 +91,10 @@ def campaign_page(report: CampaignReport) -> str:
             (name, _format_counts(counts), "" if counts.get("valid") and not counts.get("invalid") else tally.reasons.get(name, ""))
             for name, counts in sorted(tally.properties.items())
         ],
+        doubts=[
+            *((doubt.severity.value, doubt.code, doubt.message, doubt.remedy) for doubt in tally.doubts),
+            *(("waived", doubt.code, doubt.message, doubt.remedy) for doubt in tally.waived),
+        ],
         faults=_total_rows(tally.struck),
         operations=_total_rows(tally.operations),
         points=[(name, f"{number:,}") for name, number in _largest_first(tally.boundaries)],

@@ -2,10 +2,11 @@
 
 from __future__ import annotations
 
+from ...sim.base.doubts import Doubt, Severity
 from ...sim.record import FailoverTime
 from ..formatting import clean
 
-__all__ = ["describe_failover", "list_failover_warnings"]
+__all__ = ["describe_failover", "find_failover_doubts"]
 
 
 def describe_failover(failover: FailoverTime | None) -> str:
@@ -20,10 +21,9 @@ def describe_failover(failover: FailoverTime | None) -> str:
     return "No failover was measured: after a kill, calls succeeded at once or not at all."
 
 
-def list_failover_warnings(failover: FailoverTime | None) -> list[str]:
+def find_failover_doubts(failover: FailoverTime | None) -> list[Doubt]:
     """Return a warning if the recovery phase is too short for a failover."""
     if failover is None or failover.seconds is None or failover.seconds < failover.calm:
         return []
-    return [
-        f"The final operations begin after {failover.calm:g} s of recovery, before a failover ends.  Set `calm = {3 * failover.seconds:.3g}`."
-    ]
+    message = f"The final operations begin after {failover.calm:g} s of recovery, before a failover ends."
+    return [Doubt("short-calm", Severity.WARNING, message, f"Set `calm = {3 * failover.seconds:.3g}`.")]

@@ -2,37 +2,39 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+
+from ...sim.base.doubts import Doubt, Severity
 from ...sim.record import KeyUse
 from ..formatting import clean, format_count
 
-__all__ = ["describe_key_use", "describe_unreadable"]
+__all__ = ["find_key_doubts", "find_unreadable_doubts"]
 
 FEW = 50
 """Fewer writes or keys are too few for a share."""
 
 
-def describe_key_use(use: KeyUse) -> list[str]:
-    """Return a warning for each reason why most writes were never read."""
-    warnings = []
+def find_key_doubts(use: KeyUse) -> Iterator[Doubt]:
+    """Yield a warning for each reason why most writes were never read."""
     if use.writes >= FEW and use.overwritten > use.writes / 2:
-        warnings.append(
-            f"{use.overwritten / use.writes:.0%} of the writes were overwritten before any read returned them, which hides lost writes.  "
-            "Give the reads and writes an argument `key=any_key`, or append instead of overwriting."
+        message = (
+            f"{use.overwritten / use.writes:.0%} of the writes were overwritten before any read returned them, which hides lost writes."
         )
+        remedy = "Give the reads and writes an argument `key=any_key`, or append instead of overwriting."
+        yield Doubt("unread-writes", Severity.WARNING, message, remedy)
     if use.without_reader:
-        warnings.append("No key was read back, because no operation is known to read `any_key`.  Give one `final=True`.")
+        message = "No key was read back, because no operation is known to read `any_key`."
+        yield Doubt("unread-writes", Severity.WARNING, message, "Give one `final=True`.")
     if use.keys >= FEW and use.unread > use.keys / 2:
-        warnings.append(
-            f"{use.unread / use.keys:.0%} of the written keys could not be read back, which hides lost writes.  "
-            "Return None for a missing key, and raise `calm` if the system needs more time to recover."
-        )
-    return warnings
+        message = f"{use.unread / use.keys:.0%} of the written keys could not be read back, which hides lost writes."
+        remedy = "Return None for a missing key, and raise `calm` if the system needs more time to recover."
+        yield Doubt("unread-writes", Severity.WARNING, message, remedy)
 
 
-def describe_unreadable(runs: int, example: str) -> list[str]:
+def find_unreadable_doubts(runs: int, example: str) -> list[Doubt]:
     """Return a warning if any runs had an acknowledged key that could not be read."""
     if not runs:
         return []
     problem = f"In {format_count(runs, 'run')}, an acknowledged key could not be read after recovery, while other keys could"
-    remedy = "To fail such a run, return None for a missing key, or add Progress() to `liveness`"
-    return [f"{problem} ({clean(example, 200)}).  Its data may be lost.  {remedy}."]
+    remedy = "To fail such a run, return None for a missing key, or add Progress() to `liveness`."
+    return [Doubt("unreadable-key", Severity.WARNING, f"{problem} ({clean(example, 200)}).  Its data may be lost.", remedy)]

@@ -1,478 +1,63 @@
-"""Count what a campaign exercised, and warn about what it did not.
-
-"No failure found" means little by itself.  A `Tally` therefore counts injected faults by kind and by the phase of their target, faults
-without effect, operation outcomes, hits on injection points, and verdicts.
-
-A campaign is *vacuous* where it tested nothing, like a Jepsen test that passes because every request failed.  There is a warning for each
-fault kind that never changed anything, each operation that never succeeded, each property that judged nothing, and each host that had
-exited when a run ended.  The verdict is unknown if operations were called and none succeeded, or if no run met a need of a property.
-
-A `Tally` keeps counts, never records.  Tallies can be merged, so workers count separately.
-"""
+"""Give a search its verdict, from its counts and its doubts."""
 
 from __future__ import annotations
 
-from collections import Counter
-from collections.abc import Iterable, Mapping
-
 import msgspec
 
-from ...properties.history import Complete, Invoke, Observe, Outcome
-from ...properties.judged import Judged
-from ...properties.verdict import Status, Verdict
-from ...sim.record import Contact, FailoverTime, Handling, KeyUse, Record, Unreached
-from ...sim.recording import list_last_output
-from ...sim.schedule import READ_BACK, STEP, UNLIMITED, Action, Inject, Trigger
-from ..formatting import clean, format_count
-from ..handled import describe_call_errors, describe_differences, describe_refusals, describe_tails, label_call_error, label_error
-from ..unreached import describe_unreached
-from .checked import describe_idle, describe_unmet
-from .failover import list_failover_warnings
-from .key_use import describe_key_use, describe_unreadable
-from .threaded_code import describe_unpreempted
+from ...properties.verdict import Status
+from ...sim.base.doubts import Doubt, Severity
+from .counts import NO_PHASE, Counts
+from .doubts import SOON, find_doubts
 
-__all__ = ["NO_PHASE", "Tally", "as_json"]
-
-NO_PHASE = "no phase"
-
-SOON = 20
-"""A campaign that fails within this many schedules gets no warnings about what it had no time to try."""
-
-FEW = 10
-"""A campaign of fewer schedules gets only a warning for a need of a property that no run met."""
-
-_MESSAGES = 50
-"""The most messages that are counted for one operation."""
-
-_ENDINGS = ("heal", "restart", "resume", "notice-theft")
-"""The kinds that only end another fault."""
-
-_BADNESS = (Status.VALID, Status.UNKNOWN, Status.INVALID)
+__all__ = ["NO_PHASE", "SOON", "Tally", "as_json"]
 
 
-class Tally(msgspec.Struct):
-    """Counts accumulated over many runs.
+class Tally(Counts):
+    """The counts of a search, with its doubts and its verdict.
 
     Attributes:
-        struck: The number of injected faults, by fault kind and by the phase of the target.
-        idle: The number of faults without effect, by kind and by reason: `nothing`, `over-budget`, `never-reached` or `run-ended`.
-        operations: The number of operations, by function and outcome.
-        properties: The number of verdicts, by property name and status.
-        aims: For each role, phase and kill point that the scenario names, the number of runs in which it occurred.
-        absent: For each expected host, the number of runs in which its program had returned before the end.
-        last_output: For each of those hosts, the last row of its output in the first such run that had any.
-        escapes: For each place where a host reached the real world, the number of runs in which it did.
-        ineffective: The number of injected faults that changed nothing, by kind.
-        judged: What each property judged, by name.
-        liveness: The names of the properties that are checked only in some runs.
-        observed: The names of the hosts' observations, sorted.
-        errors: The number of exceptions that did not end a program, by their handling and then by type and line.
-        threaded_code: The number of runs that showed a fact about the code of threads, by `CodeUse` and then by package or host.
-        shared_state: The attributes of shared modules that runs have changed.
-        call_errors: For each operation that never succeeded, the number of calls that ended with each `Failed` or `Unknown` message.
-        servers: For each real server, the number of runs in which a host sent it a request.
-        unlimited: The number of faults that were injected in runs without a budget, by kind.
-        key_use: How many writes were never read.
-        unreadable_runs: The number of runs in which an acknowledged key could not be read after recovery.
-        first_unreadable: The failed read of the first such run.
-        unreached: The attempts to reach another host that failed because of a loopback address, and succeeded in no run.
-        reached: The ports that hosts reached in some run.
-        mix: The fault kinds that the scenario's mix draws, or None if they are not known.
-        wall_seconds: The wall-clock time.  The caller sets it, because this module reads no clock.
+        is_strict: Whether every doubt makes the search unknown.
     """
 
-    scenario: str = ""
-    schedules: int = 0
-    virtual_seconds: float = 0.0
-    wall_seconds: float = 0.0
-    events: int = 0
-    messages: int = 0
-    dropped: int = 0
-    busy: int = 0
-    struck: dict[str, dict[str, int]] = {}
-    idle: dict[str, dict[str, int]] = {}
-    operations: dict[str, dict[str, int]] = {}
-    boundaries: dict[str, int] = {}
-    aims: dict[str, int] = {}
-    absent: dict[str, int] = {}
-    escapes: dict[str, int] = {}
-    properties: dict[str, dict[str, int]] = {}
-    reasons: dict[str, str] = {}
-    """For each property that was not always valid, the reason of its first invalid verdict, or else of its first unknown one."""
-    nemeses: dict[str, int] = {}
-    """The number of schedules that each nemesis contributed to."""
-    conditions: dict[str, int] = {}
-    """The number of runs in which each `host.sometimes` condition held."""
-    needs_calls: bool = True
-    """False for a plain script, which does its work without client calls."""
-    ineffective: dict[str, int] = {}
-    judged: dict[str, Judged] = {}
-    liveness: list[str] = []
-    observed: list[str] = []
-    errors: dict[str, dict[str, int]] = {}
-    threaded_code: dict[str, dict[str, int]] = {}
-    last_output: dict[str, str] = {}
-    shared_state: list[str] = []
-    call_errors: dict[str, dict[str, int]] = {}
-    servers: dict[str, int] = {}
-    unlimited: dict[str, int] = {}
-    key_use: KeyUse = KeyUse()
-    unreadable_runs: int = 0
-    first_unreadable: str = ""
-    mix: list[str] | None = None
-    failover: FailoverTime | None = None
-    has_chosen_nemeses: bool = False
-    """Whether the user has named or written a nemesis.  Only then does an idle fault beyond the mix leave something untested."""
-    unreached: list[Unreached] = []
-    reached: list[Contact] = []
-
-    def expect(
-        self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
-    ) -> None:
-        """Register the faults, operations and hosts to expect, so that their absence causes a warning.
-
-        `hosts` should run until the end.  `aims` look like `role leader`, `phase commit` or `kill point after-append`.
-        """
-        for aim in aims:
-            self.aims.setdefault(aim, 0)
-        for kind in faults:
-            self.struck.setdefault(kind, {})
-        for function in functions:
-            self.operations.setdefault(function, {})
-        for host in hosts:
-            self.absent.setdefault(host, 0)
-
-    def _expect_kill_point(self, action: Action) -> None:
-        """Register the kill point that a fault waited for in vain, because a nemesis may have misspelt it."""
-        if not isinstance(action, Inject) or action.boundary is None or isinstance(action.boundary, Trigger):
-            return
-        event = action.boundary.event
-        if event.partition(":")[0] not in ("send", "deliver", "disk", READ_BACK) and event not in (STEP, *self.boundaries):
-            self.aims.setdefault(f"kill point {event}", 0)
-
-    def add(self, record: Record) -> None:
-        """Count one run.  Cost: one pass over its events and faults."""
-        self.scenario = self.scenario or record.schedule.scenario
-        self.schedules += 1
-        self.virtual_seconds += max(record.ended, 0.0)  # a run can end in its set-up
-        self.events += record.statistics.events
-        self.messages += record.statistics.messages_sent
-        self.dropped += record.statistics.messages_dropped
-        self.busy += record.statistics.busy
-        self.key_use = self.key_use.add(record.statistics.key_use)
-        self.unreadable_runs += bool(record.statistics.unreadable)
-        self.first_unreadable = self.first_unreadable or record.statistics.unreadable
-        for strike in record.strikes:
-            phases = self.struck.setdefault(strike.fault, {})
-            if strike.struck:
-                _count(phases, strike.phase or NO_PHASE)
-                if record.schedule.budget == UNLIMITED:
-                    _count(self.unlimited, strike.fault)
-                if not strike.effective:
-                    _count(self.ineffective, strike.fault)
-            else:
-                _count(self.idle.setdefault(strike.fault, {}), strike.effect)
-                self._expect_kill_point(record.schedule.actions[strike.action])
-        attempted = {strike.action for strike in record.strikes}
-        for number, action in enumerate(record.schedule.actions):
-            if isinstance(action, Inject) and number not in attempted:
-                self.struck.setdefault(action.fault.kind(), {})
-                _count(self.idle.setdefault(action.fault.kind(), {}), "run-ended")
-        pending: dict[int, str] = {}
-        running: dict[str | None, bool] = {}
-        escaped: dict[str, int] = {}
-        seen = {f"kill point {name}" for name in record.statistics.boundaries}
-        observed = set(self.observed)
-        for event in record.history:
-            if isinstance(event, Observe):
-                observed.update(event.values)
-                seen.update(f"{name} {event.values[name]}" for name in ("role", "phase") if name in event.values)
-            elif isinstance(event, Invoke):
-                pending[event.operation] = event.function
-            elif isinstance(event, Complete):
-                _count(self.operations.setdefault(pending.pop(event.operation), {}), event.outcome.value)
-            elif event.kind in ("start", "restart", "exit"):
-                running[event.host] = event.kind != "exit" or "error" in event.detail
-            elif event.kind == "escape":
-                escaped[f"{event.detail['what']} at {event.detail['where']}"] = 1
-        self.observed = sorted(observed)
-        self._add_call_errors(record)
-        self._add_judged(record.judged)
-        self._add_contacts(record.statistics.unreached, record.statistics.reached)
-        for error in record.errors:
-            if record.failure is None or error.handling is not Handling.REFUSED:  # in a failing run, a refusal may be what ended it
-                _count(self.errors.setdefault(error.handling.value, {}), label_error(error), error.times)
-        for function in pending.values():
-            _count(self.operations.setdefault(function, {}), Outcome.INFO.value)
-        for place in escaped:
-            _count(self.escapes, place)
-        for aim in self.aims:
-            self.aims[aim] += aim in seen
-        for host in self.absent:
-            self.absent[host] += not running.get(host, True)
-            if not running.get(host, True) and host not in self.last_output:
-                self._note_last_output(host, record)
-        for boundary, crossed in record.statistics.boundaries.items():
-            _count(self.boundaries, boundary, crossed)
-        for use, name in record.statistics.threaded_code:
-            _count(self.threaded_code.setdefault(use.value, {}), name)
-        self.shared_state = list(dict.fromkeys([*self.shared_state, *record.statistics.shared_state]))
-        for name in record.statistics.servers:
-            _count(self.servers, name, name not in record.statistics.unused_servers)
-        self.failover = self.failover or record.failover
-        for name in record.nemeses:
-            _count(self.nemeses, name)
-        for name, held in record.statistics.conditions.items():
-            _count(self.conditions, name, int(held))
-        for verdict in _worst_per_name(record.verdicts):
-            counts = self.properties.setdefault(verdict.name, {})
-            _count(counts, verdict.status.value)
-            if verdict.status is Status.INVALID and counts[verdict.status.value] == 1:
-                self.reasons[verdict.name] = verdict.reason
-            elif verdict.status is not Status.VALID:
-                self.reasons.setdefault(verdict.name, verdict.reason)
-
-    def _add_call_errors(self, record: Record) -> None:
-        if not all(outcomes.get("ok") for outcomes in self.operations.values()):
-            for operation in record.history.operations:
-                if operation.outcome is not Outcome.OK:
-                    _count(self.call_errors.setdefault(operation.function, {}), label_call_error(operation))
-        self._trim_call_errors()
-
-    def _trim_call_errors(self) -> None:
-        """Keep only the frequent messages of the operations that never succeeded.  Messages may all differ."""
-        self.call_errors = {
-            function: dict(Counter(counts).most_common(_MESSAGES))
-            for function, counts in self.call_errors.items()
-            if not self.operations.get(function, {}).get("ok")
-        }
-
-    def _note_last_output(self, host: str, record: Record) -> None:
-        if output := list_last_output(host, record.history, record.logs):
-            self.last_output[host] = output[-1]
-
-    def _add_contacts(self, unreached: Iterable[Unreached], reached: Iterable[Contact]) -> None:
-        known = {*self.reached, *reached}
-        self.reached = sorted(known)
-        self.unreached = [attempt for attempt in sorted({*self.unreached, *unreached}) if attempt.contact not in known]
-
-    def _add_judged(self, more: Mapping[str, Judged]) -> None:
-        for name, judged in more.items():
-            self.judged[name] = self.judged[name].add(judged) if name in self.judged else judged
-
-    def merge(self, other: Tally) -> None:
-        """Add the counts of another tally.  `wall_seconds` is added too, so the caller must correct it for parallel workers."""
-        self.scenario = self.scenario or other.scenario
-        for name in ("schedules", "virtual_seconds", "wall_seconds", "events", "messages", "dropped", "busy"):
-            setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("struck", "idle", "operations", "properties", "errors", "threaded_code", "call_errors"):
-            mine: dict[str, dict[str, int]] = getattr(self, name)
-            theirs: dict[str, dict[str, int]] = getattr(other, name)
-            for key, counts in theirs.items():
-                into = mine.setdefault(key, {})
-                for inner, number in counts.items():
-                    _count(into, inner, number)
-        for name in ("aims", "absent", "escapes", "boundaries", "nemeses", "conditions", "ineffective", "servers", "unlimited"):
-            for key, number in getattr(other, name).items():
-                _count(getattr(self, name), key, number)
-        self._trim_call_errors()
-        self.reasons = {**other.reasons, **self.reasons}
-        self.last_output = {**other.last_output, **self.last_output}
-        self._add_judged(other.judged)
-        self._add_contacts(other.unreached, other.reached)
-        self.key_use = self.key_use.add(other.key_use)
-        self.unreadable_runs += other.unreadable_runs
-        self.first_unreadable = self.first_unreadable or other.first_unreadable
-        self.failover = self.failover or other.failover
-        self.has_chosen_nemeses |= other.has_chosen_nemeses
-        if self.mix is None:
-            self.mix = other.mix
-        self.liveness = list(dict.fromkeys([*self.liveness, *other.liveness]))
-        self.shared_state = list(dict.fromkeys([*self.shared_state, *other.shared_state]))
-        self.observed = sorted({*self.observed, *other.observed})
+    is_strict: bool = False
 
     @property
-    def has_failed(self) -> bool:
-        """True if a property failed in any run."""
-        return any(counts.get("invalid") for counts in self.properties.values())
+    def doubts(self) -> list[Doubt]:
+        """The doubts that are not waived, gravest first."""
+        return [doubt for doubt in find_doubts(self) if doubt.code not in self.waive]
 
     @property
-    def faults_text(self) -> str:
-        """The number of injected faults and, if it is lower, of those that changed something: `12 faults injected (9 effective)`."""
-        injected = sum(sum(phases.values()) for phases in self.struck.values())
-        effective = injected - sum(self.ineffective.values())
-        text = f"{format_count(injected, 'fault')} injected"
-        return text if effective == injected else f"{text} ({effective:,} effective)"
+    def waived(self) -> list[Doubt]:
+        """The doubts that arose, and that the scenario accepts."""
+        return [doubt for doubt in find_doubts(self) if doubt.code in self.waive]
 
     @property
-    def background_kinds(self) -> list[str]:
-        """The fault kinds in this tally that the scenario's mix does not draw, sorted."""
-        if self.mix is None or not any(self.nemeses.values()):
-            return []
-        added = self.struck.keys() - {*self.mix, *_ENDINGS}
-        if "partition" in self.mix:
-            added.discard("split")  # a partition of chosen hosts
-        return sorted(added)
-
-    def describe_background(self, options: str) -> str:
-        """Return a note on the added faults and the `options` that turn them off, or an empty string if there were none."""
-        if not self.background_kinds:
-            return ""
-        kinds = ", ".join(clean(kind, 40) for kind in self.background_kinds)
-        return f"Faults added to the scenario's mix: {kinds}.  To turn off those of the default nemeses, use {options}."
+    def blocking(self) -> list[Doubt]:
+        """The doubts that rule out a pass."""
+        return [doubt for doubt in self.doubts if doubt.prevents_pass(strict=self.is_strict)]
 
     @property
-    def unmet(self) -> list[str]:
-        """One sentence for each property with a need that no run met."""
-        return describe_unmet(self.judged, self.operations, self.observed)
-
-    @property
-    def unreached_lines(self) -> list[str]:
-        """The warnings about hosts that tried and never reached each other."""
-        return describe_unreached(self.unreached)
-
-    @property
-    def is_untested(self) -> bool:
-        """True if a property could not have failed in any run, and there were enough runs to be sure of that."""
-        return self.schedules >= FEW and bool(self.unmet)
-
-    @property
-    def in_short(self) -> str:
-        """One line with the injected faults and the successful operations: `kill 12, pause 0; read 90 of 93 ok`."""
-        struck = [f"{clean(kind, 24)} {sum(phases.values()):,}" for kind, phases in sorted(self.struck.items())]
-        succeeded = [
-            f"{clean(function, 24)} {outcomes.get('ok', 0):,} of {sum(outcomes.values()):,} ok"
-            for function, outcomes in sorted(self.operations.items())
-        ]
-        return "; ".join(", ".join(part) for part in (struck, succeeded) if part)
-
-    @property
-    def unpreempted(self) -> list[str]:
-        """The lines that name the code that ran in several threads and was never preempted.  There are none after a failure."""
-        if self.has_failed:
-            return []
-        return describe_unpreempted(self.threaded_code)
-
-    @property
-    def never_held(self) -> list[str]:
-        """The names of the `host.sometimes` conditions that held in no run, sorted."""
-        return sorted(name for name, runs in self.conditions.items() if not runs)
-
-    @property
-    def dead(self) -> str | None:
-        """A warning if operations were called and none of them succeeded, or else None."""
-        called = sum(number for outcomes in self.operations.values() for number in outcomes.values())
-        if not called or any(outcomes.get("ok") for outcomes in self.operations.values()):
-            return None
-        none = f"none of {called:,} operations was ok" if called > 1 else "the only operation was not ok"
-        return f"The system never served a client: {none}, so nothing was tested."
+    def warnings(self) -> list[str]:
+        """The text of each doubt that is more than a note."""
+        return [doubt.text for doubt in self.doubts if doubt.severity is not Severity.NOTE]
 
     @property
     def status(self) -> Status:
         """The overall verdict.
 
-        It is invalid if a property failed in any run.  Otherwise it is unknown if a verdict was unknown, no schedule ran, every
-        operation was unsuccessful, a property is untested, or hosts never reached each other.
+        It is invalid if a property failed in any run.  Otherwise it is unknown if no schedule ran, a verdict was unknown, or a doubt
+        rules out a pass.
         """
-        statuses = [status for counts in self.properties.values() for status, number in counts.items() if number]
-        statuses += [Status.UNKNOWN.value] if self.dead is not None or not self.schedules or self.is_untested else []
-        if self.unreached:
-            statuses.append(Status.UNKNOWN.value)
-        return next((status for status in (Status.INVALID, Status.UNKNOWN) if status.value in statuses), Status.VALID)
-
-    @property
-    def warnings(self) -> list[str]:
-        """One sentence for each thing that the campaign did not exercise."""
-        if not self.schedules:
-            return ["No schedule was run to its end."]
-        found = []
-        # A violation ends the search.  If that happened early, low coverage is expected and needs no warning.
-        cut_short = self.schedules <= SOON and self.has_failed
-        unasked = [] if self.has_chosen_nemeses else self.background_kinds
-        for kind in sorted(self.struck.keys() - unasked):
-            injected = sum(self.struck[kind].values())
-            if injected and injected == self.ineffective.get(kind) and not cut_short:
-                found.append(f"{kind} was injected {format_count(injected, 'time')}, but never changed anything.")
-            if not injected:
-                idle = self.idle.get(kind, {})
-                tried = sum(idle.values()) - idle.get("run-ended", 0)
-                attempts = format_count(tried, "attempt")
-                if tried or not cut_short:
-                    found.append(f"{kind} was never injected{f' in {attempts}' if tried else ': it was never tried'}.")
-            found += self._describe_budget(kind, injected)
-        for function in sorted(self.operations):
-            if not self.operations[function].get("ok"):
-                tried = sum(self.operations[function].values())
-                if tried or not cut_short:
-                    found.append(f"No {function} was ok{f' of {tried:,}' if tried else ': it was never called'}.")
-        if not cut_short or any(outcomes.get("ok") for outcomes in self.operations.values()):
-            found += self.unused_servers
-        found += list_failover_warnings(self.failover)
-        for aim, number in self.aims.items():
-            if not number and self.schedules > SOON and aim.removeprefix("kill point ") not in self.boundaries:
-                found.append(f"The scenario names the {aim}, but no host ever reported it.  Check the spelling.")
-        if not cut_short:
-            found += [f'The condition "{clean(name, 80)}" never held.' for name in self.never_held]
-            found += [f"The nemesis {clean(name, 40)} drew no schedule." for name, number in self.nemeses.items() if not number]
-        for host, number in self.absent.items():
-            if number:
-                runs = f"{number:,} of {format_count(self.schedules, 'run')}"
-                output = f"  Its last output: {clean(self.last_output[host], 200)}" if host in self.last_output else ""
-                found.append(f"{host} was not running at the end of {runs}: its program had returned.{output}")
-        for place, number in sorted(self.escapes.items()):
-            found.append(f"Hosts reached the real world in {number:,} of {format_count(self.schedules, 'run')}: {place}.")
-        found += [*describe_refusals(self.errors), *describe_differences(self.errors), *describe_tails(self.errors), *self.unreached_lines]
-        if not self.has_failed and self.dead is None:
-            found += [*self.unmet, *describe_idle(self.judged), *self._describe_skipped(), *describe_key_use(self.key_use)]
-            found += describe_unreadable(self.unreadable_runs, self.first_unreadable)
-        found += [self.dead] if self.dead is not None and not cut_short else []
-        return found if self.operations or not self.needs_calls else [*found, "No operation was called."]
-
-    @property
-    def unused_servers(self) -> list[str]:
-        """One sentence for each real server that got no request in any run."""
-        advice = "Check the address that the programs use; an app gets only the variables in its `env`"
-        return [f"No host ever connected to the server {clean(name, 40)}.  {advice}." for name, runs in self.servers.items() if not runs]
-
-    @property
-    def call_error_lines(self) -> list[str]:
-        """The most frequent messages of the operations that never succeeded.  There are none after a failure."""
-        return [] if self.has_failed else describe_call_errors(self.call_errors)
-
-    def _describe_budget(self, kind: str, injected: int) -> list[str]:
-        """Return a warning if the budget held back every fault of a kind, or every one in the runs that check liveness."""
-        refused = self.idle.get(kind, {}).get("over-budget", 0)
-        if not refused or injected > self.unlimited.get(kind, 0):
-            return []
-        times = format_count(refused, "time")
-        if not injected:
-            return [f"{kind} was always over budget ({times}).  Raise `tolerates`, or use the unlimited budget."]
-        if not self.has_failed and any(sum(self.properties.get(name, {}).values()) < self.schedules for name in self.liveness):
-            return [
-                f"{kind} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it.  Raise `tolerates`."
-            ]
-        return []
-
-    def _describe_skipped(self) -> list[str]:
-        skipped = [clean(name, 80) for name in self.liveness if name not in self.properties]
-        return [f"{', '.join(skipped)} judged nothing: liveness is checked only in quorum-safe runs."] if skipped else []
+        if self.has_failed:
+            return Status.INVALID
+        if not self.schedules or self.blocking or any(doubt.code == "undecided" for doubt in self.doubts):
+            return Status.UNKNOWN
+        return Status.VALID
 
 
 def as_json(tally: Tally) -> str:
-    """Return the tally as one line of JSON, with its verdict and its warnings."""
-    data = {"verdict": tally.status.value, "warnings": tally.warnings, **msgspec.structs.asdict(tally)}
+    """Return the tally as one line of JSON, with its verdict and its doubts."""
+    data = msgspec.structs.asdict(tally)
+    del data["run_doubts"], data["given_doubts"]  # `doubts` and `waived` have them
+    data |= {"verdict": tally.status.value, "warnings": tally.warnings, "doubts": tally.doubts, "waived": tally.waived}
     return msgspec.json.encode(data, order="deterministic").decode("utf-8")
-
-
-def _worst_per_name(verdicts: Iterable[Verdict]) -> Iterable[Verdict]:
-    """Return the worst verdict for each name.  Names can repeat: a property may be listed twice, and `NoCrash` is always added."""
-    found: dict[str, Verdict] = {}
-    for verdict in verdicts:
-        known = found.setdefault(verdict.name, verdict)
-        if _BADNESS.index(verdict.status) > _BADNESS.index(known.status):
-            found[verdict.name] = verdict
-    return found.values()
-
-
-def _count(counts: dict[str, int], key: str, number: int = 1) -> None:
-    counts[key] = counts.get(key, 0) + number

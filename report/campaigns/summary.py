@@ -11,12 +11,14 @@ from rich.table import Table
 from rich.text import Text
 
 from ...properties.verdict import Status
-from ..failures.shared_state import describe_shared_state
+from ...sim.base.doubts import Severity
+from ..doubts import advise_waiver, describe_waived, format_doubt, list_codes
 from ..formatting import clean, format_count
 from ..handled import describe_errors
 from .checked import describe_judged
 from .failover import describe_failover
 from .stats import NO_PHASE, Tally
+from .threaded_code import describe_slow_starts
 
 __all__ = ["short_summary", "summary_table"]
 
@@ -32,12 +34,13 @@ _MEANINGS = {
 """Explanations of columns.  Each is printed below its table if the column has a nonzero count."""
 FEWER = "fewer verdicts than runs: liveness is checked only if the faults left a quorum and no other property failed"
 _STYLES = {Status.VALID: "bold green", Status.INVALID: "bold red", Status.UNKNOWN: "bold yellow"}
+_DOUBT_STYLES = {Severity.UNKNOWN: "bold yellow", Severity.WARNING: "yellow", Severity.NOTE: "dim"}
 
 
 def short_summary(tally: Tally) -> RenderableType:
     """Return the size of the campaign, its faults and operations, what each property judged, and the verdict.
 
-    Warnings and the reasons for unknown verdicts come before the last line.  The reasons for failures are left to the caller.
+    The doubts come before the last line.  The reasons for failures are left to the caller.
     """
     called = sum(sum(outcomes.values()) for outcomes in tally.operations.values())
     succeeded = sum(outcomes.get("ok", 0) for outcomes in tally.operations.values())
@@ -144,28 +147,23 @@ def _kill_points(tally: Tally) -> Text | None:
 
 
 def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
-    """Return the warnings, the reasons of unknown properties or (if `failures`) of failed ones, and the verdict line."""
-    colour = "red" if tally.status is Status.INVALID else "yellow"
+    """Return the doubts, the reasons of failed properties if `failures` is set, and the verdict line."""
     background = tally.describe_background("--faults KINDS or --nemesis NAMES")
     notes = (
         describe_failover(tally.failover),
         background,
         *describe_errors(tally.errors),
-        *tally.unpreempted,
-        *describe_shared_state(tally.shared_state),
+        *([] if tally.has_failed else describe_slow_starts(tally.threaded_code)),
+        describe_waived(tally.waived),
     )
     lines: list[RenderableType] = [Text(line) for line in notes if line]
-    lines += [Text(f"! {warning}", style="yellow") for warning in tally.warnings]
+    lines += [Text(format_doubt(doubt), style=_DOUBT_STYLES[doubt.severity]) for doubt in tally.doubts]
     lines += [Text(line) for line in tally.call_error_lines]
-    # The first violation stops a run and leaves its other properties unknown, so omit those after a failure.
-    # The short summary has no table, so it still names a property that was also unknown in an earlier run.
-    told = {
-        name: reason
-        for name, reason in tally.reasons.items()
-        if tally.status is not Status.INVALID
-        or (failures if tally.properties[name].get("invalid") else not failures and tally.properties[name].get("unknown", 0) > 1)
-    }
-    lines += [Text(f"{clean(name, 60)}: {clean(reason, 600)}", style=colour) for name, reason in told.items()]
+    for name, reason in tally.reasons.items():
+        if failures and tally.properties[name].get("invalid"):
+            lines.append(Text(f"{clean(name, 60)}: {clean(reason, 600)}", style="red"))
+    if tally.schedules and not tally.has_failed and tally.blocking:
+        lines.append(Text(advise_waiver(tally.blocking)))
     return [*lines, Text.assemble("verdict ", (tally.status.value, _STYLES[tally.status]), f"  {_explain_verdict(tally)}")]
 
 
@@ -176,12 +174,11 @@ def _explain_verdict(tally: Tally) -> str:
     failed = [name for name, counts in tally.properties.items() if counts.get("invalid")]
     if failed:
         return f"{len(failed)} {of} failed: {', '.join(clean(name, 60) for name in failed)}"
-    if tally.dead is not None:
+    codes = list_codes(tally.blocking)
+    if "nothing-ok" in codes:
         return "vacuous: no operation was ever ok, so the properties were not tested"
-    if tally.unreached:
-        return f"none {of} failed, but some hosts never reached each other (see above)"
-    if tally.is_untested:
-        return f"none {of} failed, but {len(tally.unmet)} could not have failed (see above)"
+    if codes and every:
+        return f"none {of} failed, but doubts remain: {', '.join(codes)}"
     undecided = [name for name, counts in tally.properties.items() if counts.get("unknown")]
     if undecided:
         return f"none {of} failed, {len(undecided)} undecided: {', '.join(clean(name, 60) for name in undecided)}"

@@ -1,34 +1,87 @@
-"""Describe the code that ran in several threads and was never preempted, where a campaign cannot have found a race."""
+"""Name the code that a search could not preempt or watch."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping
+from collections.abc import Iterator, Mapping
+
+import msgspec
 
 from ...properties._support.phrases import join_first
+from ...sim.base.doubts import Doubt, Severity
 from ...sim.record import CodeUse
 from ..formatting import clean
 
-__all__ = ["describe_unpreempted"]
+__all__ = ["describe_slow_starts", "find_code_doubts"]
 
 _SHOWN = 8
-_ONLY_AT_CALLS = (
-    "Races in shared memory or between two lines were not explored on {}, whose processes and threads switch only at system calls."
-)
+
+_TEMPLATES = {
+    CodeUse.SHARED: Doubt(
+        "not-preempted",
+        Severity.NOTE,
+        "Ran in several threads, but no run preempted it: {}.",
+        "Run more schedules, or name it in `preempt_packages`.",
+    ),
+    CodeUse.EXCLUDED: Doubt(
+        "not-preempted",
+        Severity.NOTE,
+        "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}.",
+        "Include it to find its races.",
+    ),
+    CodeUse.OPTED_OUT: Doubt(
+        "not-preempted",
+        Severity.NOTE,
+        "The threads of {} were not preempted, because `preemption` is False.",
+        "Turn it on to find their races.",
+    ),
+    CodeUse.TRIO_WORKERS: Doubt(
+        "not-preempted",
+        Severity.NOTE,
+        "The worker threads of trio on {} were not preempted: they switch only when they block.",
+        "Test their code in plain threads.",
+    ),
+    CodeUse.PROCESSES: Doubt(
+        "process-host",
+        Severity.NOTE,
+        "Process hosts ({}) get no memory faults, and no disk faults except power losses.",
+        "Use an in-process app for those.",
+    ),
+    CodeUse.CONCURRENT_PROCESSES: Doubt(
+        "process-host",
+        Severity.NOTE,
+        "Races in shared memory or between two lines were not explored on {}, whose processes and threads switch only at system calls.",
+        "Use an in-process app for those.",
+    ),
+    CodeUse.UNSEEN_FILES: Doubt(
+        "unseen-files",
+        Severity.UNKNOWN,
+        "A program on {} changed files without the C library, so they all counted as synced.",
+        "Link it dynamically.",
+    ),
+    CodeUse.UNWATCHED_PYTHON: Doubt(
+        "unwatched-python",
+        Severity.WARNING,
+        "The exceptions of a Python on {} were not judged: it had -E, -I or -S, or was too old.",
+        "Use a supported Python without these options.",
+    ),
+    CodeUse.UVLOOP: Doubt(
+        "uvloop-replaced", Severity.NOTE, "uvloop was replaced by asyncio's loop on {}.", "Test code that depends on it in a real run."
+    ),
+}
+"""The doubt that each fact gives.  The names of the packages or hosts replace the braces."""
 
 
-def describe_unpreempted(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
-    """Return one line for each reason why such code was not preempted, and for each cause of slow starts.  `uses` is `Tally.threaded_code`."""
-    missed = uses.get(CodeUse.SHARED, {}).keys() - uses.get(CodeUse.PREEMPTED, {}).keys()
-    sentences: tuple[tuple[Collection[str], str], ...] = (
-        (missed, "Ran in several threads, but no run preempted it: {}.  Run more schedules, or name it in `preempt_packages`."),
-        (uses.get(CodeUse.EXCLUDED, {}), "Ran in several threads, but `preempt_packages` or `preempt_exclude` leaves it out: {}."),
-        (uses.get(CodeUse.OPTED_OUT, {}), "The threads of {} were not preempted, because `preemption` is False."),
-        (uses.get(CodeUse.TRIO_WORKERS, {}), "The worker threads of trio on {} were not preempted: they switch only when they block."),
-        (uses.get(CodeUse.PROCESSES, {}), "Process hosts ({}) get no memory faults, and no disk faults except power losses."),
-        (uses.get(CodeUse.CONCURRENT_PROCESSES, {}), _ONLY_AT_CALLS),
-        (uses.get(CodeUse.UNSEEN_FILES, {}), "A program on {} changed files without the C library, so they all counted as synced."),
-        (uses.get(CodeUse.UNWATCHED_PYTHON, {}), "The exceptions of a Python on {} were not judged: it had -E, -I or -S, or was too old."),
-        (uses.get(CodeUse.UVLOOP, {}), "uvloop was replaced by asyncio's loop on {}."),
-    )
-    lines = [sentence.format(join_first([clean(name, 40) for name in sorted(names)], _SHOWN)) for names, sentence in sentences if names]
-    return lines + [f"Starts are slow: {clean(text, 240)}." for text in sorted(uses.get(CodeUse.SLOW_IMPORT, {}))[:_SHOWN]]
+def find_code_doubts(uses: Mapping[str, Mapping[str, int]]) -> Iterator[Doubt]:
+    """Yield a doubt for each reason why code was not preempted or watched.  `uses` is `Tally.threaded_code`."""
+    for use, template in _TEMPLATES.items():
+        names = set(uses.get(use, {}))
+        if use is CodeUse.SHARED:
+            names -= uses.get(CodeUse.PREEMPTED, {}).keys()
+        if names:
+            listed = join_first([clean(name, 40) for name in sorted(names)], _SHOWN)
+            yield msgspec.structs.replace(template, message=template.message.format(listed))
+
+
+def describe_slow_starts(uses: Mapping[str, Mapping[str, int]]) -> list[str]:
+    """Return a line for each cause of slow starts."""
+    return [f"Starts are slow: {clean(text, 240)}." for text in sorted(uses.get(CodeUse.SLOW_IMPORT, {}))[:_SHOWN]]

@@ -7,9 +7,10 @@ from collections.abc import Sequence
 import msgspec
 
 from ...properties._support.phrases import join_first
+from ...sim.base.doubts import Doubt, Severity
 from ..formatting import clean
 
-__all__ = ["SharedStateCause", "describe_shared_state", "shared_cause_lines"]
+__all__ = ["SharedStateCause", "find_shared_state_doubts", "shared_cause_lines"]
 
 _SHOWN = 4
 _ADVICE = "Keep it in an object that the host creates, or run the host with killpoint.app and name any package in `reload`."
@@ -31,11 +32,12 @@ def _list_names(names: Sequence[str]) -> str:
     return join_first([clean(name, 100) for name in names], _SHOWN)
 
 
-def describe_shared_state(names: Sequence[str]) -> list[str]:
-    """Return the line of a campaign's summary that names the shared attributes that its runs changed, or no line."""
+def find_shared_state_doubts(names: Sequence[str]) -> list[Doubt]:
+    """Return a warning that names the shared attributes that runs have changed, if there are any."""
     if not names:
         return []
-    return [f"Shared state: runs changed {_list_names(names)}, which all hosts share and no kill resets.  This can hide bugs.  {_ADVICE}"]
+    message = f"Runs changed {_list_names(names)}, which all hosts share and no kill resets.  This can hide bugs."
+    return [Doubt("shared-state", Severity.WARNING, message, _ADVICE)]
 
 
 def shared_cause_lines(cause: SharedStateCause | None) -> list[str]:

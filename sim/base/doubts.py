@@ -27,7 +27,7 @@ CODES = (
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
     *("stale-schedule", "crash-not-reached", "no-crashes", "main-unfinished"),
     # Hosts
-    *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail"),
+    *("host-unreached", "host-exited", "server-unused", "shared-state", "write-tail", "restart-without-fault"),
     # The limits of the simulation
     *("escape", "refused-call", "failed-after-refusal", "unlike-linux", "unseen-files", "unwatched-python", "process-host"),
     *("uvloop-replaced", "hidden-files"),
@@ -73,6 +73,10 @@ class Doubt(msgspec.Struct, frozen=True):
         """The message and the remedy, as sentences."""
         parts = [part for part in (self.message, self.remedy) if part]
         return "  ".join(part if part.endswith((".", "?")) else f"{part}." for part in parts)
+
+    def prevents_pass(self, *, strict: bool) -> bool:
+        """Return True if a search with this doubt must not pass."""
+        return strict or self.severity is Severity.UNKNOWN
 
     def __str__(self) -> str:
         """Return `warning [no-faults]: `, followed by the text."""

@@ -1,0 +1,62 @@
+"""Hand the doubts of a test to the pytest plugin, and decide whether they fail the test."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Iterable, Sequence
+
+import msgspec
+
+from ..explore.support.options import ExploreOptions
+from ..report.doubts import advise_waiver, format_doubt
+from ..sim.base.doubts import Doubt
+from .errors import NeverHeldError, NothingSucceededError, UndecidedError, UntestedError
+
+__all__ = ["UNDECIDED", "list_failing", "make_doubt_error", "note_doubts"]
+
+UNDECIDED = ("undecided", "never-decided", "failed-after-refusal")
+"""The codes of `unknown` verdicts."""
+
+_ERRORS: dict[str, type[AssertionError]] = {
+    "nothing-ok": NothingSucceededError,
+    "condition-never-held": NeverHeldError,
+    **dict.fromkeys(UNDECIDED, UndecidedError),
+}
+
+_PROPERTIES = {
+    "shared-state": "shared",
+    "stale-schedule": "stale",
+    **dict.fromkeys(UNDECIDED, "unknown"),
+    **dict.fromkeys(("not-preempted", "process-host", "uvloop-replaced"), "threads"),
+}
+"""The released JUnit properties that hold the text of a doubt.  For all other codes it is `vacuous`."""
+
+
+def note_doubts(options: ExploreOptions, doubts: Sequence[Doubt]) -> None:
+    """Add doubts to the test's notes.  They are stored as JSON, because xdist and JUnit XML carry only plain values."""
+    if not doubts:
+        return
+    known = json.loads(options.notes.get("doubts", "[]"))
+    for doubt in doubts:
+        fields = msgspec.structs.asdict(doubt)
+        if fields not in known:
+            known.append(fields)
+        options.add_note(_PROPERTIES.get(doubt.code, "vacuous"), doubt.text)
+    options.notes["doubts"] = json.dumps(known)
+
+
+def list_failing(
+    doubts: Iterable[Doubt], options: ExploreOptions, *, fail_on_unknown: bool = False, require_sometimes: bool = False
+) -> list[Doubt]:
+    """Return the doubts that fail a test.  The keywords are the attributes of a machine."""
+    demanded = {
+        "undecided": fail_on_unknown or options.fail_on_unknown,
+        "condition-never-held": require_sometimes or options.require_sometimes,
+    }
+    return [doubt for doubt in doubts if doubt.prevents_pass(strict=options.strict or demanded.get(doubt.code, False))]
+
+
+def make_doubt_error(failing: Sequence[Doubt], details: Iterable[str] = (), *, place: str = "scenario") -> AssertionError:
+    """Return the error that lists the doubts.  The first one decides its type.  `place` is what takes `waive`."""
+    kind = _ERRORS.get(failing[0].code, UntestedError)
+    return kind("\n".join([*map(format_doubt, failing), advise_waiver(failing, place), *details]))

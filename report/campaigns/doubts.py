@@ -1,0 +1,221 @@
+"""Find the doubts that the counts of a search give.
+
+A search can pass because it tested nothing, like a Jepsen test in which every request failed.  But a short search also misses things by
+chance.  So a doubt voids a check only once chance no longer explains it, and is a warning until then.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from ...properties.judged import FAILURE_LIMIT
+from ...sim.base.doubts import Doubt, Severity
+from ...sim.runtime import NO_REFUSAL
+from ..failures.shared_state import find_shared_state_doubts
+from ..formatting import clean, format_count
+from ..handled import find_error_doubts
+from ..unreached import find_unreached_doubts
+from .checked import describe_idle, describe_unmet
+from .counts import Counts
+from .failover import find_failover_doubts
+from .key_use import find_key_doubts, find_unreadable_doubts
+from .threaded_code import find_code_doubts
+
+__all__ = ["OF_ONE_RUN", "SOON", "find_doubts", "find_unmet_needs"]
+
+SOON = 20
+"""A search that fails within this many schedules gets no doubts about what it had no time to try."""
+
+FEW = 10
+"""In fewer schedules, something may never happen by chance."""
+
+_MANY_CALLS, _SEVERAL_RUNS = 30, 3
+"""This many unsuccessful calls void a check even in fewer than `FEW` schedules, unless one or two long outages can explain them."""
+
+OF_ONE_RUN = frozenset({"refused-call", "server-unused", "host-unreached", "unseen-files", "unwatched-python", "hidden-files"})
+"""The codes that do not depend on how much was tried.  A script and a crash sweep report them too."""
+
+_MORE = "Run more schedules, or add the faults and calls that lead there."
+_SEE_ERRORS = "Correct the cause of the calls' errors."
+
+
+def find_doubts(counts: Counts) -> list[Doubt]:
+    """Return all doubts, waived or not, gravest first."""
+    if not counts.schedules:
+        return [Doubt("few-schedules", Severity.UNKNOWN, "No schedule was run to its end.", "Give the search more time.")]
+    doubts = [
+        *_check_faults(counts),
+        *_check_operations(counts),
+        *_check_hosts(counts),
+        *_check_names(counts),
+        *find_failover_doubts(counts.failover),
+        *find_error_doubts(counts.errors),
+        *find_unreached_doubts(counts.unreached),
+        *find_shared_state_doubts(counts.shared_state),
+        *_check_verdicts(counts),
+        *_list_run_doubts(counts),
+    ]
+    if not counts.has_failed:
+        if counts.dead is None:
+            doubts += _check_properties(counts)
+            doubts += find_key_doubts(counts.key_use)
+            doubts += find_unreadable_doubts(counts.unreadable_runs, counts.first_unreadable)
+        doubts += find_code_doubts(counts.threaded_code)
+        doubts += _list_given(counts)
+    return sorted(doubts, key=lambda doubt: doubt.severity.rank)
+
+
+def _is_cut_short(counts: Counts) -> bool:
+    """Return True if a violation has ended the search so early that low coverage is expected."""
+    return counts.schedules <= SOON and counts.has_failed
+
+
+def _describe_share(runs: int, counts: Counts) -> str:
+    return f"{runs:,} of {format_count(counts.schedules, 'run')}"
+
+
+def _list_run_doubts(counts: Counts) -> Iterator[Doubt]:
+    for code, doubt in sorted(counts.run_doubts.items()):
+        if counts.schedules == 1:
+            yield doubt
+        else:
+            share = _describe_share(counts.doubtful_runs[code], counts)
+            yield msgspec.structs.replace(doubt, message=f"{doubt.message.removesuffix('.')} (in {share}).")
+
+
+def _list_given(counts: Counts) -> list[Doubt]:
+    if any(counts.struck.values()):  # a nemesis or a rule can inject faults without a mix
+        return [doubt for doubt in counts.given_doubts if doubt.code != "no-faults"]
+    return counts.given_doubts
+
+
+def _check_faults(counts: Counts) -> Iterator[Doubt]:
+    unasked = [] if counts.has_chosen_nemeses else counts.background_kinds
+    remedy = "Run more schedules, or remove it from `faults`."
+    for kind in sorted(counts.struck.keys() - unasked):
+        injected = sum(counts.struck[kind].values())
+        idle = counts.idle.get(kind, {})
+        tried = sum(idle.values()) - idle.get("run-ended", 0)
+        if not injected and tried:
+            yield Doubt("fault-never-injected", Severity.WARNING, f"{kind} was never injected in {format_count(tried, 'attempt')}.", remedy)
+        elif _is_cut_short(counts):
+            continue
+        elif not injected:
+            yield Doubt("fault-never-injected", Severity.WARNING, f"{kind} was never injected: it was never tried.", remedy)
+        elif injected == counts.ineffective.get(kind):
+            message = f"{kind} was injected {format_count(injected, 'time')}, but never changed anything."
+            yield Doubt("fault-ineffective", Severity.WARNING, message, remedy)
+        yield from _check_budget(counts, kind, injected)
+
+
+def _check_budget(counts: Counts, kind: str, injected: int) -> Iterator[Doubt]:
+    """Yield a doubt if the budget held back every fault of a kind, or every one in the runs that check liveness."""
+    refused = counts.idle.get(kind, {}).get("over-budget", 0)
+    if not refused or injected > counts.unlimited.get(kind, 0):
+        return
+    times = format_count(refused, "time")
+    if not injected:
+        message = f"{kind} was always over budget ({times})."
+        yield Doubt("fault-over-budget", Severity.WARNING, message, "Raise `tolerates`, or use the unlimited budget.")
+    elif not counts.has_failed and any(sum(counts.properties.get(name, {}).values()) < counts.schedules for name in counts.liveness):
+        message = f"{kind} was always over budget in quorum-safe runs ({times}), so liveness was not checked under it."
+        yield Doubt("fault-over-budget", Severity.WARNING, message, "Raise `tolerates`.")
+
+
+def _check_operations(counts: Counts) -> Iterator[Doubt]:
+    if counts.dead is not None and not _is_cut_short(counts):
+        yield Doubt("nothing-ok", Severity.UNKNOWN, counts.dead, _SEE_ERRORS)
+    if counts.needs_calls and not counts.operations:
+        yield Doubt("no-calls", Severity.WARNING, "No operation was called.", "Add an @operation with a positive weight.")
+    for function, outcomes in sorted(counts.operations.items()):
+        if outcomes.get("ok"):
+            continue
+        code = "write-never-ok" if function in (counts.writers or ()) else "operation-never-ok"
+        if calls := sum(outcomes.values()):
+            is_void = code == "write-never-ok" and _is_beyond_chance(counts, calls)
+            yield Doubt(code, Severity.UNKNOWN if is_void else Severity.WARNING, f"No {function} was ok of {calls:,}.", _SEE_ERRORS)
+        elif not _is_cut_short(counts):
+            yield Doubt(code, Severity.WARNING, f"No {function} was ok: it was never called.", "Run more schedules, or raise its weight.")
+
+
+def _is_beyond_chance(counts: Counts, calls: int) -> bool:
+    """Return True if bad luck cannot explain that a write has failed in all of its `calls`."""
+    if any(counts.operations.get(name, {}).get("ok") for name in counts.writers or ()):
+        # A write such as `cas` or `cancel` succeeds only after the right other write, so it needs more evidence.
+        return counts.schedules >= FEW and calls >= _MANY_CALLS
+    if counts.schedules >= FEW:
+        return calls >= FAILURE_LIMIT
+    return counts.schedules >= _SEVERAL_RUNS and calls >= _MANY_CALLS
+
+
+def _check_hosts(counts: Counts) -> Iterator[Doubt]:
+    if not _is_cut_short(counts) or any(outcomes.get("ok") for outcomes in counts.operations.values()):
+        remedy = "Check the address that the programs use; an app gets only the variables in its `env`."
+        for name, runs in counts.servers.items():
+            if not runs:
+                yield Doubt("server-unused", Severity.WARNING, f"No host ever connected to the server {clean(name, 40)}.", remedy)
+    for host, runs in counts.absent.items():
+        if runs:
+            message = f"{host} was not running at the end of {_describe_share(runs, counts)}: its program had returned."
+            if host in counts.last_output:
+                message += f"  Its last output: {clean(counts.last_output[host], 200)}"
+            yield Doubt("host-exited", Severity.WARNING, message, "Let it keep serving.")
+    for place, runs in sorted(counts.escapes.items()):
+        message = f"Hosts reached the real world in {_describe_share(runs, counts)}: {place}."
+        yield Doubt("escape", Severity.WARNING, message, "Replace the call, or runs may not replay.")
+
+
+def _check_names(counts: Counts) -> Iterator[Doubt]:
+    """Yield a doubt for each role, phase, kill point, condition and nemesis that never occurred."""
+    if _is_cut_short(counts):
+        return
+    for aim, runs in counts.aims.items():
+        if not runs and counts.schedules > SOON and aim.removeprefix("kill point ") not in counts.boundaries:
+            message = f"The scenario names the {aim}, but no host ever reported it."
+            yield Doubt("name-never-reported", Severity.WARNING, message, "Check the spelling.")
+    for name in counts.never_held:
+        yield Doubt("condition-never-held", Severity.WARNING, f'The condition "{clean(name, 80)}" never held.', _MORE)
+    for name, schedules in counts.nemeses.items():
+        if not schedules:
+            remedy = "`killpoint nemeses SCENARIO` shows whether it applies."
+            yield Doubt("nemesis-unused", Severity.WARNING, f"The nemesis {clean(name, 40)} drew no schedule.", remedy)
+
+
+def _check_verdicts(counts: Counts) -> Iterator[Doubt]:
+    # The first violation stops a run, and leaves its other properties unknown.
+    expected = sum(verdicts.get("invalid", 0) for verdicts in counts.properties.values())
+    for name, verdicts in counts.properties.items():
+        undecided = verdicts.get("unknown", 0)
+        if undecided <= expected or verdicts.get("invalid"):
+            continue
+        message = f"{clean(name, 60)}: {clean(counts.reasons.get(name, 'unknown'), 600)}"
+        if name == NO_REFUSAL:
+            yield Doubt("failed-after-refusal", Severity.UNKNOWN, message, "Replace the call, or tolerate it.")
+        elif name in counts.judged and undecided >= FEW and not verdicts.get("valid"):
+            yield Doubt("never-decided", Severity.UNKNOWN, message, "Remove the cause: no run decided this property.")
+        else:
+            yield Doubt("undecided", Severity.WARNING, message, f"Remove the cause to decide {_describe_share(undecided, counts)}.")
+
+
+def find_unmet_needs(counts: Counts) -> Iterator[Doubt]:
+    """Yield a doubt for each property with a need that no run met."""
+    severity = Severity.UNKNOWN if counts.schedules >= FEW else Severity.WARNING
+    for message in describe_unmet(counts.judged, counts.operations, counts.observed):
+        yield Doubt("need-unmet", severity, message, "Provide it, or remove the property.")
+
+
+def _check_properties(counts: Counts) -> Iterator[Doubt]:
+    yield from find_unmet_needs(counts)
+    for name, judged in counts.judged.items():
+        if judged.count and judged.writes == 0:
+            is_certain = counts.schedules >= FEW or counts.writers == []
+            severity = Severity.UNKNOWN if is_certain and not judged.is_preset else Severity.WARNING
+            message = f"{clean(name, 80)} saw only the initial state: no write was ever called."
+            yield Doubt("never-written", severity, message, "Add a write, or check that it has its @operation.")
+    for message in describe_idle(counts.judged):
+        yield Doubt("judged-nothing", Severity.WARNING, message, _MORE)
+    if skipped := [clean(name, 80) for name in counts.liveness if name not in counts.properties]:
+        message = f"{', '.join(skipped)} judged nothing: liveness is checked only in quorum-safe runs."
+        yield Doubt("judged-nothing", Severity.WARNING, message, "Use the quorum-safe budget.")

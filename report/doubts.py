@@ -1,0 +1,39 @@
+"""Word the doubts of a search in the same way for the command line and for pytest."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Collection, Iterable
+
+from ..sim.base.doubts import Doubt, Severity
+from .formatting import clean
+
+__all__ = ["advise_waiver", "describe_waived", "format_doubt", "list_codes", "make_stale_doubt"]
+
+_LONGEST = 1000
+"""The most characters of one doubt.  Its message may quote a program's error, and JSON has all of it."""
+
+
+def format_doubt(doubt: Doubt) -> str:
+    """Return the doubt as one printable line."""
+    return clean(str(doubt), _LONGEST)
+
+
+def list_codes(doubts: Iterable[Doubt]) -> list[str]:
+    """Return each code once, in order."""
+    return list(dict.fromkeys(doubt.code for doubt in doubts))
+
+
+def advise_waiver(doubts: Iterable[Doubt], place: str = "scenario") -> str:
+    """Return the sentence that shows how to accept these doubts."""
+    return f"If this is intended, give the {place} `waive={json.dumps(list_codes(doubts))}`."
+
+
+def describe_waived(doubts: Collection[Doubt]) -> str:
+    """Return `Waived: no-faults`, or "" if there is no such doubt."""
+    return f"Waived: {', '.join(list_codes(doubts))}" if doubts else ""
+
+
+def make_stale_doubt(message: str) -> Doubt:
+    """Return the doubt about a saved schedule that passes, but no longer tests its failure."""
+    return Doubt("stale-schedule", Severity.WARNING, message, "Replace or delete the file.")
