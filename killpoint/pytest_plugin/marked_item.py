@@ -26,6 +26,7 @@ from ..explore.storage.schedule_files import sanitize_name
 from ..explore.support.options import ExploreOptions, current, use
 from ..sim.apps.entry import App
 from ..sim.base.frames import is_installed
+from ..sim.execution import MARKER_SETTINGS, describe_place
 from ..sim.processes import ProcessProgram
 from ..testing.errors import PropertyFailedError
 from ..testing.marked import MarkedSearch, NotExploredError
@@ -34,9 +35,6 @@ from .django_databases import copy_databases
 __all__ = ["MarkedItem"]
 
 __tracebackhide__ = True
-
-_SETTINGS = ("loop", "preemption", "preempt_packages", "preempt_exclude", "assume_gil", "tolerated_refusals")
-"""The marker's arguments that are attributes of the scenario."""
 
 _ALWAYS_PER_RUN = ("monkeypatch", "mocker", "capsys", "capsysbinary", "capteesys", "recwarn", "time_machine", "freezer")
 _NEVER_PER_RUN = ("anyio_backend", "event_loop", "event_loop_policy", "_django_db_marker", "_live_server_helper")
@@ -124,14 +122,21 @@ class MarkedItem:
     def _read_marker(self) -> dict[str, Any]:
         """Return the arguments of the test's markers.  Those of the function replace those of its class and module."""
         arguments: dict[str, Any] = {}
-        known = ("examples", "servers", *_SETTINGS)
+        known = ("examples", "servers", *MARKER_SETTINGS)
         for marker in reversed(list(self._item.iter_markers("killpoint"))):
             if marker.args:
                 raise UsageError(f"@pytest.mark.killpoint takes only keyword arguments: write examples={marker.args[0]!r}")
             arguments |= marker.kwargs
         for name in arguments:
             if name not in known:
-                raise UsageError(f"@pytest.mark.killpoint has no argument {name!r}; it has {', '.join(known)}")
+                place = describe_place(name)
+                advice = "" if place is None else f".  To use `{name}`, {place}"
+                raise UsageError(f"@pytest.mark.killpoint has no argument {name!r}; it has {', '.join(known)}{advice}")
+        # A scenario may use these two names for attributes of its own, so its validation accepts any type.
+        if not isinstance(arguments.get("waive", ()), str | list | tuple | set | frozenset):
+            raise UsageError(f"@pytest.mark.killpoint: waive is a list of codes, and not {arguments['waive']!r}")
+        if not isinstance(arguments.get("shared_localhost"), bool | None):
+            raise UsageError(f"@pytest.mark.killpoint: shared_localhost is True or False, and not {arguments['shared_localhost']!r}")
         examples = arguments.get("examples", 1)
         if type(examples) is not int or examples < 1:
             raise UsageError(f"@pytest.mark.killpoint: examples is a number of runs, at least 1, and not {examples!r}")

@@ -1,0 +1,58 @@
+"""The marker takes the settings of a scenario that apply to a test."""
+
+import pytest
+
+pytest_plugins = ["pytester"]
+
+SOURCE = """
+import logging, pytest
+
+def log_assertion():
+    try:
+        assert False
+    except AssertionError:
+        logging.exception("bad input")
+
+pytestmark = pytest.mark.killpoint(examples=2)
+
+@pytest.mark.killpoint(tolerated_errors=(AssertionError,))
+def test_tolerated(): log_assertion()
+
+@pytest.mark.killpoint(waive=["no-faults"], shared_localhost=True, repeatable_ids=[__name__])
+def test_other_settings(): pass
+
+def test_not_tolerated(): log_assertion()
+
+@pytest.mark.killpoint(tolerated_errors=(AssertionError,))
+def test_own_assertion(): assert False
+
+@pytest.mark.killpoint(waive=["no-fault"])
+def test_unknown_code(): pass
+
+@pytest.mark.killpoint(waive=True)
+def test_no_codes(): pass
+
+@pytest.mark.killpoint(seed=1)
+def test_option(): pass
+
+@pytest.mark.killpoint(tolerates=1)
+def test_scenario_only(): pass
+"""
+
+
+@pytest.mark.slow
+def test_a_setting_is_honoured_or_refused_with_its_place(pytester, monkeypatch):
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    pytester.makepyfile(test_it=SOURCE)
+    result = pytester.runpytest_subprocess("-p", "killpoint.pytest_entry", "--killpoint-seed=1", "-rp")
+    result.assert_outcomes(passed=2, failed=6)
+    result.stdout.fnmatch_lines(
+        [
+            "*did you mean 'no-faults'*",
+            "*waive is a list of codes*",
+            "*To use `seed`, pass*",
+            "*To use `tolerates`, set it in the body of a Scenario*",
+            "PASSED *test_tolerated",
+            "PASSED *test_other_settings",
+        ]
+    )
