@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Mapping
+from functools import partial
 
 import trio
 
 from ..properties.history import Complete, Invoke, Outcome, Value
-from ..sim.execution.operations import execute_operation
+from ..sim.base.http_client import HttpCalls, Login
+from ..sim.execution.operations import execute_operation, revise_outcome
 from ..sim.execution.shared_clients import GuestClient
 from ..sim.recording.payload import encode_recorded
 from ..sim.scenario import OperationSpec, Scenario
@@ -40,10 +42,17 @@ class ClientRunner:
     """Runs one client's operations and records them.
 
     `now()` returns the seconds since the run began.  `number()` returns the next operation id, shared by all clients.
+    `has_ended(server, time)` returns True if the process at a name or address has not run throughout since that time.
     """
 
     def __init__(
-        self, client: RealClient | GuestClient, scenario: Scenario, diary: RealEventLog, now: Callable[[], float], number: Callable[[], int]
+        self,
+        client: RealClient | GuestClient,
+        scenario: Scenario,
+        diary: RealEventLog,
+        now: Callable[[], float],
+        number: Callable[[], int],
+        has_ended: Callable[[str, float], bool],
     ) -> None:
         self.client = client
         self.threads = ClientThreads()
@@ -57,12 +66,14 @@ class ClientRunner:
         self._diary = diary
         self._now = now
         self._number = number
+        self._has_ended = has_ended
+        self.login = Login()
         self._processes = 1
         self._process = client.name
 
     def create_guest(self, name: str, seed: int) -> ClientRunner:
         """Return the runner of another client that shares this client's host and event loop."""
-        guest = ClientRunner(GuestClient(self.client, name, seed), self._scenario, self._diary, self._now, self._number)
+        guest = ClientRunner(GuestClient(self.client, name, seed), self._scenario, self._diary, self._now, self._number, self._has_ended)
         guest._execute = self._execute
         return guest
 
@@ -81,9 +92,11 @@ class ClientRunner:
         detail: Mapping[str, Value] = {"process": self._process, "operation": invoke.operation, "function": spec.name, "argument": argument}
         cause = self._diary.write(began, "invoke", self.client.name, detail, None, invoke)
         self.client.begin(began)
-        self.client.http.begin(spec.timeout)
+        calls = HttpCalls(spec.name, spec.timeout, lambda server, _port: partial(self._has_ended, server, began))
+        self.client.http.begin(calls, self.login)
         try:
-            outcome, result, error = await self._execute(self._scenario, spec, self.client, action.arguments)
+            ended = await self._execute(self._scenario, spec, self.client, action.arguments)
+            outcome, result, error = revise_outcome(ended, calls)
             encode_recorded(result, f"operation {spec.name} returned", "return a tuple")
         except trio.Cancelled:
             raise  # the run is over
@@ -92,6 +105,8 @@ class ClientRunner:
             self.dead = True
             self.idle.set()
             return
+        for redirect in calls.login_redirects.values():
+            self._diary.add_doubt(redirect.to_doubt())
         complete = Complete(0, 0.0, self._process, invoke.operation, outcome, result, error)
         detail = {"process": self._process, "operation": invoke.operation, "outcome": str(outcome), "result": result, "error": error}
         self._diary.write(self._now(), "complete", self.client.name, detail, cause, complete)

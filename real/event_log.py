@@ -12,6 +12,7 @@ from typing import Any
 import msgspec
 
 from ..properties.history import Event, Incident, Observe, Value
+from ..sim.base.doubts import Doubt
 from ..sim.recording.trace import TraceEvent
 from .control_channel import HostEvent, Key
 
@@ -35,6 +36,8 @@ class RealEventLog:
 
     def __init__(self) -> None:
         self.began = 0.0
+        self._earliest = 0.0
+        self.doubts: dict[str, Doubt] = {}
         self._entries: list[_Entry] = []
         self._keys: dict[Key, int] = {}
 
@@ -54,8 +57,22 @@ class RealEventLog:
         number = len(self._entries) + 1
         if event is None and kind not in _TRACED_ONLY:
             event = Incident(0, 0.0, kind, host, detail)
-        self._entries.append(_Entry(max(time, 0.0), number, kind, host, detail, cause, event))
+        self._entries.append(_Entry(max(time, self._earliest), number, kind, host, detail, cause, event))
         return number
+
+    def move_origin(self, seconds: float) -> None:
+        """Move time 0 forward, so that the entries so far have negative times."""
+        self.began += seconds
+        self._earliest -= seconds
+        for place, entry in enumerate(self._entries):
+            detail: dict[str, Any] = dict(entry.detail)
+            if entry.kind == "deliver":
+                detail["sent"] -= seconds
+            self._entries[place] = msgspec.structs.replace(entry, time=entry.time - seconds, detail=detail)
+
+    def add_doubt(self, doubt: Doubt) -> None:
+        """Keep the first doubt of each code for the record."""
+        self.doubts.setdefault(doubt.code, doubt)
 
     def amend(self, number: int, more: Mapping[str, Value]) -> None:
         """Add details to the trace entry with this arrival number.  The event that properties see is unchanged."""
@@ -69,7 +86,7 @@ class RealEventLog:
         event = Observe(0, 0.0, host, incarnation, detail) if happening.kind == "observe" else None
         if happening.kind == "deliver":
             sent: Any = detail["sent"]
-            detail = {**detail, "sent": max(sent - self.began, 0.0)}
+            detail = {**detail, "sent": max(sent - self.began, self._earliest)}
         number = self.write(time, happening.kind, host, detail, happening.cause, event)
         if happening.key is not None:
             self._keys[happening.key] = number

@@ -66,6 +66,8 @@ class RealMachine:
         self.observed: dict[str, Value] = {}
         self.armed: dict[str, list[ArmedFault]] = {}
         self.state = "down"
+        self.ended_at = 0.0
+        """When a process of this host last ended, on the monotonic clock."""
         self.silent = trio.Event()
         """Set once all reports of the last process have been read."""
         self.silent.set()
@@ -148,6 +150,7 @@ class RealMachine:
 
     def kill(self) -> float:
         """Send SIGKILL and wait for the process to die.  Return that time on the monotonic clock."""
+        self.ended_at = time.monotonic()  # a client's thread may notice the death before this one does
         self._signal_process_group(signal.SIGKILL)
         assert self._process is not None
         self._process.wait()
@@ -175,6 +178,7 @@ class RealMachine:
         return -signal.SIGKILL if status is None else status
 
     def _clean_up_after_exit(self) -> None:
+        self.ended_at = time.monotonic()
         self.state = "down"
         self.paused = False
         for end in (self._orders, self._answers):

@@ -7,12 +7,14 @@ end, when the order of all events is known.
 
 from __future__ import annotations
 
+import inspect
 import secrets
 import socket
 import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import ExitStack
+from functools import partial
 from itertools import count
 from pathlib import Path
 
@@ -24,12 +26,14 @@ from ..properties.history import History
 from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
 from ..sim.apps.entry import App
+from ..sim.base.http_client import HttpCalls, Login
 from ..sim.execution import find_returned, first_scenario_problem, list_chosen_keys, list_readers
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
 from ..sim.execution.read_back import PAUSE, ReadBack
 from ..sim.execution.reloading import list_programs
+from ..sim.execution.set_ups import STARTUP
 from ..sim.execution.written_keys import list_written_keys
 from ..sim.fault import ANY
 from ..sim.injecting.membership import SPARE
@@ -44,9 +48,11 @@ from ..sim.session import run as simulate
 from .bridge import ThreadedClient, TrioBridge
 from .client_threads import needs_threads
 from .clients import ClientRunner, LocalChannel
+from .control_channel import crash_detail
 from .control_messages import Setup
 from .host import RealClient, RealHostConfig
 from .machine import OUTPUT, RealMachine
+from .set_ups import run_set_up
 from .sockets import addresses_for, resolving
 from .wire import SECRET_SIZE
 from .world import BOOT_TIMEOUT, RealWorld
@@ -105,8 +111,9 @@ def run_for_real(
         raise ScenarioError(problem)
     if kind.shared_localhost is True:
         raise ScenarioError(f"{kind.label()} does not support real runs: `shared_localhost` works only in the simulator")
-    if kind._set_ups:
-        raise ScenarioError(f"{kind.label()} has a set-up ({', '.join(kind._set_ups)}), which runs only in the simulator: leave out --real")
+    for name, set_up in kind._list_set_ups().items():
+        if isinstance(set_up, App):
+            raise ScenarioError(f"{kind.label()} has a set-up ({name}) that is an app, which runs only in the simulator: leave out --real")
     if servers := find_process_hosts(kind):
         name, program = servers[0]
         raise ScenarioError(f"{kind.label()} does not support real runs: {name} is {program}, which runs only in the simulator")
@@ -184,7 +191,7 @@ class _RealRun:
         self.missed = dict.fromkeys(range(len(schedule.actions)), ENDED)
         self.clients = list_clients(kind, schedule)
         self.unfinished: list[str] = []
-        names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares]
+        names = [*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *kind._set_ups]
         self.ports = dict(zip(names, _find_free_ports(len(names)), strict=True))
         self.addresses = addresses_for(names)
 
@@ -204,8 +211,9 @@ class _RealRun:
             try:
                 desks = await self._create_clients()
                 await self._boot_hosts()
-                await self._perform_actions(desks)
-                await self._run_recovery_phase(desks)
+                if await self._run_set_ups(desks):
+                    await self._perform_actions(desks)
+                    await self._run_recovery_phase(desks)
             except _StoppedError:
                 world.incident("stopped")
             finally:
@@ -250,12 +258,25 @@ class _RealRun:
             if desks and self.kind._clients_share_host:
                 desks[name] = desks[self.clients[0]].create_guest(name, self.schedule.seed)
                 continue
-            identity, line = self._build_host_config(name, 1), LocalChannel(name, self.world.diary)
-            client = ThreadedClient(identity, line, TrioBridge(self.nursery)) if needs_threads(self.kind) else RealClient(identity, line)
-            desks[name] = ClientRunner(client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers))
+            client = await self._start_client(name, threaded=needs_threads(self.kind))
+            desks[name] = ClientRunner(
+                client, self.scenario, self.world.diary, lambda: self.world.now, lambda: next(self.numbers), self._has_ended
+            )
             self.cleanup.callback(desks[name].threads.close)
-            await self.nursery.start(client.transport.run)
         return desks
+
+    async def _start_client(self, name: str, *, threaded: bool) -> RealClient:
+        identity, line = self._build_host_config(name, 1), LocalChannel(name, self.world.diary)
+        client = ThreadedClient(identity, line, TrioBridge(self.nursery)) if threaded else RealClient(identity, line)
+        await self.nursery.start(client.transport.run)
+        return client
+
+    def _has_ended(self, server: str, since: float) -> bool:
+        """Return True if the host with a name or address is stopping, or was killed after a time of the run.  Any thread may call this."""
+        for name, machine in self.world.machines.items():
+            if server in (name.lower(), self.addresses[name]):
+                return machine.stopping is not None or machine.ended_at >= self.world.diary.began + since
+        return False
 
     async def _boot_hosts(self) -> None:
         """Start all processes, wait until they have loaded, and start their programs together at time 0."""
@@ -275,6 +296,28 @@ class _RealRun:
         for machine in machines.values():
             self.world.incident("start", machine.name, incarnation=1)
             machine.start_program()
+
+    async def _run_set_ups(self, desks: Mapping[str, ClientRunner]) -> bool:
+        """Run the set-ups in turn, and move time 0 to their end.  Return False if one has crashed."""
+        if not self.kind._set_ups:
+            return True
+        world, login = self.world, Login()
+        await self._sleep_until(STARTUP)
+        for name, spec in self.kind._set_ups.items():
+            program = getattr(self.scenario, name)
+            client = await self._start_client(name, threaded=self.kind.loop == "asyncio" or not inspect.iscoroutinefunction(program))
+            calls = HttpCalls(name, spec.timeout, lambda server, _port: partial(self._has_ended, server, 0.0))
+            try:
+                login = await run_set_up(program, client, calls, login, world.diary)
+            except (trio.Cancelled, KeyboardInterrupt):
+                raise
+            except BaseException as error:  # noqa: BLE001  # as for an operation, this is a crash of its host
+                world.diary.write(world.now, "crash", name, crash_detail(error))
+                return False
+        for desk in desks.values():
+            desk.login = login
+        world.diary.move_origin(world.now)
+        return True
 
     # -- actions ----------------------------------------------------------------------------------
 
@@ -463,10 +506,11 @@ class _RealRun:
                 messages_dropped=counts.get("drop", 0),
                 busy=self.busy,
             ),
-            hosts=(*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares),
+            hosts=(*self.scenario.hosts, *self.clients, *self.scenario.outsiders, *self.scenario.spares, *self.kind._set_ups),
             trace=trace,
             calmed=self.calmed,
             missed=missed,
+            doubts=tuple(world.diary.doubts.values()),
             asked=find_call_targets(self.schedule.actions, missed, trace, world.system),
         )
 

@@ -15,7 +15,7 @@ from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
 from random import Random
-from typing import Protocol, TypeAlias
+from typing import Any, Protocol, TypeAlias
 
 from ..properties.history import Value
 
@@ -31,7 +31,7 @@ class Message(Protocol):
         ...
 
     @property
-    def body(self) -> Value:
+    def body(self) -> Any:
         """The value that was sent."""
         ...
 
@@ -146,7 +146,7 @@ class Host(Protocol):
         """Wait for the next message or request and return it.  Replies go to `request` instead."""
         ...
 
-    async def request(self, to: str, body: Value, *, timeout: float) -> Value:
+    async def request(self, to: str, body: Value, *, timeout: float) -> Any:
         """Send a request and wait for its reply.
 
         The network may deliver a request twice, so the receiver must detect duplicates if that matters.

@@ -27,6 +27,7 @@ from trio.lowlevel import RunVar
 
 from ..properties.history import Value
 from .base.exit_status import is_clean_exit
+from .base.http_client import Login
 from .devices.clock import MachineClock
 from .devices.entropy import Entropy
 from .devices.memory import MemoryLimits
@@ -162,6 +163,8 @@ class Machine:
         self.program = program
         self.version = ""
         self.began = 0.0  # when the current incarnation started, by its own wall clock
+        self.login = Login()
+        """The cookies and headers with which a client on this host starts."""
         self.handle_type: type[SimHost] = SimHost
         self.disk: DiskImage = DiskImage(world.config.persistence)
         self.disk_troubles = ActiveDiskEffects()
@@ -357,6 +360,12 @@ class Machine:
             if not waiting:
                 del self.armed[armed.event]
 
+    def watch_stream(self, _server: str, port: int) -> Callable[[], bool]:
+        """Return a test for whether the peer's end has cut the stream that this host receives on a local port."""
+        connections = () if self.stack is None else self.stack.connections.values()
+        peers = [each.other for each in connections if each.local[1] == port and each.other is not None]
+        return lambda: any(peer.is_cut for peer in peers)
+
     def count_hit(self, event: str) -> None:
         """Count a hit on a named boundary (kill points and disk operations by name)."""
         self.hits[event] = self.hits.get(event, 0) + 1
@@ -494,7 +503,7 @@ class SimHost:
             receivers.popleft().give(None)
         return waited
 
-    def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Value]:
+    def request(self, to: str, body: Value, *, timeout: float) -> Coroutine[Any, Any, Any]:
         """Send and wait for the reply; see the Host protocol."""
         if not timeout >= 0:
             raise ValueError("timeout must be non-negative")

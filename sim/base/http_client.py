@@ -11,19 +11,28 @@ import logging
 from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager
 from contextvars import ContextVar
-from functools import partial, partialmethod
-from typing import TYPE_CHECKING, Any
+from copy import copy
+from dataclasses import dataclass, field
+from functools import partialmethod
+from typing import TYPE_CHECKING, Any, NamedTuple
 
 import trio
 
+from .frames import ADVICE
+from .login_pages import LoginRedirect, find_login_redirect
 from .outcomes import Failed, Unknown
 
 if TYPE_CHECKING:
+    from http.cookiejar import Cookie
     from ssl import SSLContext
 
     import httpx
 
-__all__ = ["HttpClient", "NotSent"]
+__all__ = ["HttpCalls", "HttpClient", "Login", "NotSent"]
+
+_SAFE_METHODS = ("GET", "HEAD", "OPTIONS")
+_UNAVAILABLE = 503
+_WAITED = "the set-up has waited until its timeout; check the address, or use set_up(timeout=...)"
 
 _is_sending = ContextVar("is_sending", default=False)
 
@@ -34,20 +43,59 @@ class NotSent(Failed):
     others: Collection[object] = ()
 
 
+class Login(NamedTuple):
+    """The cookies and headers that a set-up passes on."""
+
+    cookies: tuple[Cookie, ...] = ()
+    headers: tuple[tuple[str, str], ...] = ()
+
+
+@dataclass
+class HttpCalls:
+    """The requests of one operation or set-up, and what they need from the run.
+
+    Attributes:
+        name: The name of the operation.
+        timeout: Its timeout, in seconds.
+        watch: Takes the server's name and the local port of an open connection.  Its result tests whether the server's end cut the stream.
+        pause: Waits before a set-up's next attempt, and returns False if no time is left.  A task awaits it.
+        sent: The requests that may have reached a server.
+        login_redirects: The writes, by method and URL, whose latest attempt ended at a login page.
+    """
+
+    name: str = ""
+    timeout: float | None = None
+    watch: Callable[[str, int], Callable[[], bool]] | None = None
+    pause: Callable[[], Any] | None = None
+    sent: list[_Exchange] = field(default_factory=list)
+    login_redirects: dict[str, LoginRedirect] = field(default_factory=dict)
+
+    def has_open_write(self) -> bool:
+        """Return True if a write is still under way, or was cancelled."""
+        return any(exchange.is_write and not exchange.has_ended for exchange in self.sent)
+
+
 class HttpClient:
     """The type of `client.http`.  Its requests block in a plain operation, and are awaited in an `async def` operation."""
 
-    __slots__ = ("_cookies", "_sent", "_timeout")
+    __slots__ = ("_calls", "_cookies", "_headers", "_login")
 
     def __init__(self) -> None:
         self._cookies: httpx.Cookies | None = None
-        self._sent: list[_Exchange] = []
-        self._timeout: float | None = None
+        self._headers: httpx.Headers | None = None
+        self._calls = HttpCalls()
+        self._login = Login()
 
-    def begin(self, timeout: float) -> None:
-        """Prepare for an operation that may take `timeout` seconds."""
-        self._sent = []
-        self._timeout = timeout
+    def begin(self, calls: HttpCalls, login: Login) -> None:
+        """Prepare for an operation.  The cookies and headers start as copies of `login` at their first use."""
+        self._calls = calls
+        self._login = login
+
+    def export_login(self) -> Login:
+        """Return the current cookies and headers."""
+        cookies = self._login.cookies if self._cookies is None else tuple(self._cookies.jar)
+        headers = self._login.headers if self._headers is None else tuple(self._headers.multi_items())
+        return Login(cookies, headers)
 
     @property
     def cookies(self) -> httpx.Cookies:
@@ -56,7 +104,30 @@ class HttpClient:
 
         if self._cookies is None:
             self._cookies = httpx.Cookies()
+            for cookie in self._login.cookies:
+                self._cookies.jar.set_cookie(copy(cookie))
         return self._cookies
+
+    @cookies.setter
+    def cookies(self, cookies: httpx.Cookies | dict[str, str]) -> None:
+        import httpx  # noqa: PLC0415
+
+        self._cookies = httpx.Cookies(cookies)
+
+    @property
+    def headers(self) -> httpx.Headers:
+        """The headers that the client sends with every request, such as `Authorization`."""
+        import httpx  # noqa: PLC0415
+
+        if self._headers is None:
+            self._headers = httpx.Headers(self._login.headers)
+        return self._headers
+
+    @headers.setter
+    def headers(self, headers: Mapping[str, str]) -> None:
+        import httpx  # noqa: PLC0415
+
+        self._headers = httpx.Headers(headers)
 
     def request(
         self,
@@ -70,7 +141,7 @@ class HttpClient:
         verify: SSLContext | bool = True,
         **options: Any,
     ) -> Any:
-        """Send a request once.
+        """Send a request once.  A set-up repeats it while it gets no connection, or the status 503.
 
         Args:
             method: The HTTP method.
@@ -90,13 +161,14 @@ class HttpClient:
             Unknown: Any other error of the network, or a status that is not accepted.
             ValueError: The URL, a header or `accept` is malformed.
         """
-        exchange = _Exchange(method, url, _list_statuses(accept), self._sent)
+        exchange = _Exchange(method, url, _list_statuses(accept), self.cookies, self._calls)
         for name, value in (cookies or {}).items():
-            self.cookies.delete(name)
             self.cookies.set(name, value)
-        seconds = self._timeout if timeout is None else timeout
+        _drop_overridden_cookies(self.cookies)
+        seconds = self._calls.timeout if timeout is None else timeout
         settings = {
             "cookies": self.cookies.jar,
+            "headers": self.headers,
             "timeout": None if seconds == float("inf") else seconds,
             "follow_redirects": follow_redirects,
             "trust_env": False,
@@ -116,21 +188,35 @@ class HttpClient:
 
 
 class _Exchange:
-    """One request with its redirects.  It is in the list `sent` from its start, unless it turns out to have reached no server."""
+    """One request with its redirects.  It is in `calls.sent` from its start, unless it turns out to have reached no server."""
 
-    def __init__(self, method: str, url: str, accepted: Collection[int], sent: list[_Exchange]) -> None:
+    def __init__(self, method: str, url: str, accepted: Collection[int], cookies: httpx.Cookies, calls: HttpCalls) -> None:
         self._method = method
         self._url = url
         self._accepted = accepted
-        self._sent = sent
+        self._cookies = cookies
+        self._calls = calls
         self._is_answered = False
+        self._is_early = False
+        """Whether the latest attempt found the server not ready, so that another attempt is safe."""
+        self._is_cut: Callable[[], bool] | None = None
+        self.is_write = method.upper() not in _SAFE_METHODS
+        self.has_ended = False
 
     def send(self, settings: Mapping[str, Any], options: Mapping[str, Any]) -> httpx.Response:
         import httpx  # noqa: PLC0415
 
-        with _hide_log(), self._classify_errors(), httpx.Client(**settings, event_hooks={"response": [self._note_answer]}) as http:
-            response = http.request(self._method, self._url, **options)
-        return self._check(response)
+        while True:
+            try:
+                with _hide_log(), self._classify_errors(), httpx.Client(**settings, event_hooks={"response": [self._note_answer]}) as http:
+                    response = http.request(self._method, self._url, **options)
+                return self._check(response)
+            except (Failed, Unknown) as error:
+                if self._calls.pause is None or not self._is_early:
+                    raise
+                if not self._calls.pause():
+                    vars(error)[ADVICE] = _WAITED
+                    raise
 
     async def send_async(self, settings: Mapping[str, Any], options: Mapping[str, Any]) -> httpx.Response:
         import httpx  # noqa: PLC0415
@@ -138,13 +224,29 @@ class _Exchange:
         async def note_answer(response: httpx.Response) -> None:
             self._note_answer(response)
 
-        with _hide_log(), self._classify_errors():
-            async with httpx.AsyncClient(**settings, event_hooks={"response": [note_answer]}) as http:
-                response = await http.request(self._method, self._url, **options)
-        return self._check(response)
+        while True:
+            try:
+                with _hide_log(), self._classify_errors():
+                    async with httpx.AsyncClient(**settings, event_hooks={"response": [note_answer]}) as http:
+                        response = await http.request(self._method, self._url, **options)
+                return self._check(response)
+            except (Failed, Unknown) as error:
+                if self._calls.pause is None or not self._is_early:
+                    raise
+                if not await self._calls.pause():
+                    vars(error)[ADVICE] = _WAITED
+                    raise
 
-    def _note_answer(self, _response: httpx.Response) -> None:
+    def _note_answer(self, response: httpx.Response) -> None:
+        """Handle the headers of a reply, while its connection is still open."""
+        from .http_replies import is_unframed  # noqa: PLC0415
+
         self._is_answered = True
+        _drop_replaced_cookies(self._cookies, response)
+        self._is_cut = None
+        if self._calls.watch is not None and is_unframed(response):
+            address = response.extensions["network_stream"].get_extra_info("client_addr")
+            self._is_cut = self._calls.watch(response.url.host, address[1])
 
     def _describe(self, problem: str) -> str:
         return f"{problem}: {self._method} {self._url}"
@@ -153,7 +255,8 @@ class _Exchange:
     def _classify_errors(self) -> Iterator[None]:
         import httpx  # noqa: PLC0415
 
-        self._sent.append(self)
+        self._is_answered = self._is_early = False
+        self._calls.sent.append(self)
         try:
             yield
         except (httpx.ConnectError, httpx.ConnectTimeout) as error:
@@ -163,32 +266,51 @@ class _Exchange:
                 raise Unknown(self._describe("malformed redirect")) from error
             raise ValueError(f"client.http cannot send {self._method} {self._url!r}: {error}") from None
         except (httpx.RequestError, OSError) as error:
+            self.has_ended = True
             raise Unknown(self._describe(type(error).__name__)) from error
+        self.has_ended = True
 
     def _classify_unconnected(self, cause: str) -> Exception:
         if self._is_answered:
             return Unknown(self._describe(f"no connection after a redirect ({cause})"))
-        self._sent.remove(self)
-        if self._sent:
+        self._is_early = True
+        self._calls.sent.remove(self)
+        if self._calls.sent:
             return Unknown(self._describe(f"no connection after another request ({cause})"))
         error = NotSent(self._describe(f"no connection ({cause})"))
-        error.others = self._sent
+        error.others = self._calls.sent
         return error
 
     def _check(self, response: httpx.Response) -> httpx.Response:
+        from .http_replies import guard_body  # noqa: PLC0415
+
+        label = f"{self._method} {self._url}"
+        first = response.history[0] if response.history else response
+        if self.is_write and first.status_code not in self._accepted:
+            self._calls.login_redirects.pop(label, None)
+            if redirect := find_login_redirect(response, self._calls.name):
+                self._calls.login_redirects[label] = redirect
         is_expected = response.is_success or response.has_redirect_location
         if not is_expected and response.status_code not in self._accepted:
+            self._is_early = first.status_code == _UNAVAILABLE
             raise Unknown(self._describe(f"status {response.status_code}"))
-        if "content-length" not in response.headers and "transfer-encoding" not in response.headers:
-            response.json = partial(self._parse_unframed, response.json)  # type: ignore[method-assign]
+        if self._is_cut is not None:
+            guard_body(response, label, is_cut=self._is_cut())
         return response
 
-    def _parse_unframed(self, parse: Callable[..., Any], **options: Any) -> Any:
-        """Parse a body that ends with its connection.  A kill of the server cuts such a body short without an error."""
-        try:
-            return parse(**options)
-        except ValueError as error:
-            raise Unknown(self._describe("incomplete JSON")) from error
+
+def _drop_overridden_cookies(cookies: httpx.Cookies) -> None:
+    """Drop the servers' cookies that the user has set again.  The user's have no domain, so the jar would send both."""
+    given = {cookie.name for cookie in cookies.jar if not cookie.domain}
+    for cookie in list(cookies.jar):
+        if cookie.domain and cookie.name in given:
+            cookies.jar.clear(cookie.domain, cookie.path, cookie.name)
+
+
+def _drop_replaced_cookies(cookies: httpx.Cookies, response: httpx.Response) -> None:
+    """Drop the user's cookies that a reply replaces or deletes."""
+    for header in response.headers.get_list("set-cookie"):
+        cookies.delete(header.partition("=")[0].strip(), domain="")
 
 
 @contextmanager

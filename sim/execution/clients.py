@@ -8,6 +8,7 @@ from functools import partial
 
 from ...properties.history import INFO, OK, Complete, Invoke, Outcome, Value
 from ..base.frames import defined_at
+from ..base.http_client import HttpCalls
 from ..machine import Machine
 from ..recording.digest import Tag
 from ..recording.payload import copy_values, encode_recorded
@@ -17,7 +18,7 @@ from ..schedule import Call
 from ..world import World
 from .cancelling import Canceller
 from .keys import list_chosen_keys
-from .operations import execute_in_thread, execute_operation
+from .operations import execute_in_thread, execute_operation, revise_outcome
 from .shared_clients import serve_together
 
 __all__ = ["Clients"]
@@ -155,7 +156,8 @@ class Clients:
             client.waiter = engine.create_waiter()
             spec, action, invoke = await client.waiter.wait()
             host.begin(invoke.time)
-            host.http.begin(spec.timeout)
+            calls = HttpCalls(spec.name, spec.timeout, client.machine.watch_stream)
+            host.http.begin(calls, client.machine.login)
             arguments = copy_values(action.arguments)
             is_abandoned = partial(self.canceller.has_abandoned, invoke.index)
             if spec.name in self._blocking:
@@ -164,7 +166,9 @@ class Clients:
                 ended = await execute_operation(self._scenario, spec, host, arguments, limit, engine.timeout_type, is_abandoned)
             if client.machine.handle is not handle:  # the client was killed
                 return
-            if not self._finish_call(client, spec, invoke, *ended):
+            for redirect in calls.login_redirects.values():
+                self._world.event_log.add_doubt(redirect.to_doubt())
+            if not self._finish_call(client, spec, invoke, *revise_outcome(ended, calls)):
                 await engine.create_waiter().wait()
 
     async def _serve_all(self, host: Client) -> None:

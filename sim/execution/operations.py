@@ -9,12 +9,12 @@ from typing import Any
 import trio
 
 from ...properties.history import FAIL, INFO, OK, Outcome, Value
-from ..base.http_client import NotSent
+from ..base.http_client import HttpCalls, NotSent
 from ..runtime.engine import TIMED_OUT, TimeLimiter
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
 from ..threaded.waiter import calling_thread
 
-__all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation"]
+__all__ = ["Ended", "call_operation", "execute_in_thread", "execute_operation", "revise_outcome"]
 
 Ended = tuple[Outcome, Value, str | None]
 """The outcome of an operation, its result, and the reason if it is not `ok`."""
@@ -50,7 +50,7 @@ async def execute_operation(
     except Exception as error:
         if is_abandoned():
             return _ABANDONED
-        if isinstance(error, (Failed, Unknown, timeout_type)):
+        if _is_outcome(error, timeout_type):
             return _classify(error)
         raise
     return _ABANDONED if is_abandoned() else (OK, result, None)
@@ -82,11 +82,35 @@ def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, argumen
     """Run a plain operation in this thread, without a timeout.  An unexpected exception propagates."""
     try:
         return OK, spec.function(scenario, client, **arguments), None
-    except (Failed, Unknown, TimeoutError) as error:
-        return _classify(error)
+    except Exception as error:
+        if _is_outcome(error, TimeoutError):
+            return _classify(error)
+        raise
+
+
+def revise_outcome(ended: Ended, calls: HttpCalls) -> Ended:
+    """Return `info` instead of an outcome that the operation's HTTP requests do not support."""
+    outcome, _, reason = ended
+    if outcome is FAIL and calls.has_open_write():
+        return INFO, None, f"{reason}, while another request was open"
+    if outcome is OK:
+        for redirect in calls.login_redirects.values():
+            if redirect.is_certain:
+                return INFO, None, redirect.message
+    return ended
+
+
+def _is_outcome(error: Exception, timeout_type: type[Exception]) -> bool:
+    if isinstance(error, ExceptionGroup):
+        return all(_is_outcome(member, timeout_type) for member in error.exceptions)
+    return isinstance(error, (Failed, Unknown, timeout_type))
 
 
 def _classify(error: Exception) -> Ended:
+    if isinstance(error, ExceptionGroup):
+        # Even `Failed` speaks only for its own task.  A group does not show the tasks that succeeded or were cancelled.
+        _, _, reason = _classify(error.exceptions[0])
+        return INFO, None, reason
     if isinstance(error, NotSent) and error.others:  # the operation made another request while it handled the error
         return INFO, None, str(error)
     if isinstance(error, Failed):

@@ -46,6 +46,7 @@ class KernelWorld(EngineWorld, Protocol):
 class KernelHost(EngineHost, Protocol):
     """The members of `Machine` that a network stack uses."""
 
+    stopping: Callable[[], None] | None
     index: int
     powered: bool
     sends: int

@@ -48,6 +48,8 @@ class NetworkStack:
         """The resource limits that the running process has set, other than the one on descriptors."""
         self.looped: deque[Any] = deque()
         """Loopback segments that have been sent but not yet received."""
+        self.connected = self.refused = 0
+        """How many of this machine's connection attempts have succeeded, and how many were refused."""
         self.next_port = FIRST_EPHEMERAL
         self.default_timeout = getdefaulttimeout()
         """The timeout of the running process's new sockets, in seconds."""
@@ -388,14 +390,22 @@ class NetworkStack:
 
     # -- process exit -----------------------------------------------------------------------------
 
+    def mark_streams_cut(self) -> None:
+        """Record that a process is ending, so the streams that are still open may lack their end."""
+        for connection in self.connections.values():
+            if not connection.finished:
+                connection.is_cut = True
+
     def process_killed(self) -> None:
         """Release the sockets of a killed process, in order of creation."""
+        self.mark_streams_cut()
         for description in list(self.descriptors.live):
             description.release()
         self._empty()
 
     def process_ended(self) -> None:
         """Close the sockets of a process that exited by itself."""
+        self.mark_streams_cut()
         live = self.descriptors.live
         for description in live:
             description.fence()  # closing delivers loopback segments, which must not wake the threads of the dead process

@@ -66,13 +66,14 @@ class TcpConnection:
         listener: On the passive end, the listener, until the handshake completes.
         finished: Whether this end has sent its FIN.
         ended: Whether this end has received the peer's FIN.
+        is_cut: Whether a process of the host ended, or was told to, before this end sent its FIN.
         deaf: Whether the program has shut down reading.
         heard: When this end last heard from its peer.
     """
 
     __slots__ = (
         "_ahead", "_blocked", "_held", "_known", "_target", "buffer", "capacity", "closed", "consumed", "deaf", "ended", "error",
-        "expected", "finished", "heard", "idle", "listener", "local", "opened", "other", "remote", "reset", "secret", "sent",
+        "expected", "finished", "heard", "idle", "is_cut", "listener", "local", "opened", "other", "remote", "reset", "secret", "sent",
         "socket", "stack", "user_timeout", "watch",
     )  # fmt: skip
 
@@ -89,6 +90,7 @@ class TcpConnection:
         self.deaf = False
         self.finished = False
         self.ended = False
+        self.is_cut = False
         self.reset = False
         self.error = 0
         self.secret = False
@@ -221,6 +223,7 @@ class TcpConnection:
         """Send a FIN, unless one was sent or the connection was reset."""
         if not self.finished and not self.reset:
             self.finished = True
+            self.is_cut |= self.stack.machine.stopping is not None
             self._transmit(self._segment(FIN, self.sent))
             self._forget_if_over()
 
@@ -269,6 +272,8 @@ class TcpConnection:
         kind = segment.kind
         if kind == RST:
             self.heard = self.stack.world.now
+            if self.attempting:
+                self.stack.refused += 1
             self.fail(ECONNREFUSED if self.attempting else EPIPE if self.ended and not self.finished else ECONNRESET)
         elif not self.opened and self.attempting:
             self._on_syn_reply(segment)
@@ -294,6 +299,7 @@ class TcpConnection:
             self.heard = self.stack.world.now
             self.other = other
             self.opened = True
+            self.stack.connected += 1
             self._transmit(self._segment(ACK))
             self.stack.keep_alive(self)
             self._wake()

@@ -12,6 +12,7 @@ from functools import partial
 from typing import Any, Protocol
 from weakref import proxy
 
+from ..base.doubts import Doubt, Severity
 from ..base.restart_policy import NEVER, RestartPolicy
 from ..injecting.membership import REMOVED, SPARE
 from ..recording.event_log import EventLog
@@ -23,10 +24,18 @@ __all__ = ["Supervisor"]
 
 _FIRST_DELAY, _MAX_DELAY = 0.1, 60.0
 _STABLE_SECONDS = 10.0
-"""A start that lasts this long resets the back-off."""
+"""A start that lasts this long resets the back-off and the count of failures."""
 _LOOP = 8
 """The failures in a row that end a run.  Their delays give another host about 12 seconds to start."""
 
+# These are names, because the exceptions of a process host arrive as text.
+_TYPOS = ("NameError", "SyntaxError", "IndentationError", "TabError", "ImportError", "ModuleNotFoundError")
+"""The exceptions that mean a mistake in the code, whatever came before."""
+_LIKELY_TYPOS = ("AttributeError", "TypeError", "UnboundLocalError", "KeyError", "IndexError")
+"""The exceptions that mean such a mistake unless a fault can explain them."""
+_EXITS = ("Exit", "SystemExit")
+
+_NOT_COVERED = "A restart policy does not cover a mistake in the code.  If the exception is intended, name it in `tolerated_errors`."
 _PROPOSAL = 'This followed a fault of another host or the network.  If production restarts the app, use app(..., restart="on-failure").'
 
 
@@ -147,18 +156,45 @@ class Supervisor:
         if 0 < service.policy.limit <= service.restarts:
             world.crash(machine, *crash, advice=f'The app has used all restarts of restart="on-failure:{service.policy.limit}".')
             return
+        service.lifetime = round(world.now - service.started, 6)  # a sleep of exactly 10 s must not fall short
+        if self._is_typo(service, crash):
+            world.crash(machine, *crash, advice=_NOT_COVERED)
+            return
         service.restarts += 1
         service.failure = crash
         service.output = list_last_output(machine.name, world.event_log.history, world.event_log.logs)
         if self._is_disturbed(service):
             service.failures = 0
+        elif service.lifetime >= _STABLE_SECONDS:
+            service.failures = 0
+            self._doubt_exception(machine, crash)
         else:
             service.failures += 1
-        service.lifetime = world.now - service.started
         index = world.event_log.incident("exit", machine.name, error=crash.error, message=crash.message, where=crash.where)
         if service.failures >= _LOOP:
             self._report_loop(machine, service)
         self._schedule_restart(machine, service, index)
+
+    def _is_typo(self, service: _Service, crash: Crash) -> bool:
+        if self._is_tolerated(crash):
+            return False
+        if crash.error in _TYPOS:
+            return True
+        if crash.error not in _LIKELY_TYPOS or self._is_disturbed(service):
+            return False
+        # A short start may have met the remains of an earlier fault.  If that lasts, it is a crash loop.
+        return not self._world.injected or service.lifetime >= _STABLE_SECONDS
+
+    def _is_tolerated(self, crash: Crash) -> bool:
+        return crash.error in [kind if isinstance(kind, str) else kind.__name__ for kind in self._world.errors.tolerated]
+
+    def _doubt_exception(self, machine: _Host, crash: Crash) -> None:
+        """Warn about an exception that ends a stable start, because it never adds up to a crash loop."""
+        if crash.error in _EXITS or self._is_tolerated(crash):
+            return
+        message = f"{machine.name} was restarted after {crash.error} at {crash.where}, although no fault was active"
+        remedy = "Fix the exception, or name it in `tolerated_errors`."
+        self._world.event_log.add_doubt(Doubt("restart-without-fault", Severity.WARNING, message, remedy))
 
     def check_loops(self) -> None:
         """Prolong the run until each app that has just failed either stays up or completes a crash loop."""

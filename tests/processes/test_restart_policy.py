@@ -77,6 +77,31 @@ def test_a_crash_loop_fails_even_in_a_short_run(play, source):
     assert play(source).failure.evidence.kind == "crash:CrashLoop"
 
 
+@pytest.mark.parametrize(
+    ("source", "error"),
+    [
+        ("totl", "NameError"),
+        ("os.pth", "AttributeError"),
+        ("import jsn", "ModuleNotFoundError"),
+        ("raise ExceptionGroup('tasks', [NameError()])", "NameError"),
+    ],
+)
+def test_a_restart_hides_no_typo(play, source, error):
+    assert play(f"time.sleep(12); {source}", "always", seconds=15.0).failure.evidence.kind == f"crash:{error}"
+
+
+def test_a_fault_excuses_a_missing_value_but_not_a_missing_name(play):
+    assert play(ONCE + "time.sleep(2); None.close()", fault=OUTAGES[0], seconds=3.0).failure is None
+    assert play(ONCE + "time.sleep(2); totl", fault=OUTAGES[0], seconds=3.0).failure.evidence.kind == "crash:NameError"
+
+
+@pytest.mark.parametrize(("source", "codes"), [("sys.exit(12)", []), ("raise RuntimeError", ["restart-without-fault"])])
+def test_stable_starts_are_not_a_loop(play, source, codes):
+    record = play(f"time.sleep(10); {source}", seconds=95.0)
+    assert record.failure is None
+    assert [doubt.code for doubt in record.doubts] == codes
+
+
 def test_a_loop_that_outlasts_its_fault_fails(play):
     source = f"os.mkdir('lock')\n{WORKER}"
     assert play(source, fault=OUTAGES[0], seconds=20.0).failure.evidence.kind == "crash:CrashLoop"

@@ -121,6 +121,24 @@ def count_connections(_host):
                 connection.sendall(bytes([number]))
 
 
+@pytest.mark.parametrize(("timeout", "results"), [(2, [1]), (0.3, [])])
+def test_a_set_up_with_its_own_sockets_waits_for_its_server(timeout, results):
+    class Late(Scenario):
+        hosts = {"web": lambda host: (time.sleep(1.5), count_connections(host))}  # noqa: RUF012
+
+        @set_up(timeout=timeout)
+        def connect(self, _client):
+            self.number = socket.create_connection(("web", 80)).recv(1)[0]
+
+        @operation(final=True)
+        def count(self, _client):
+            return self.number
+
+    record = run(Schedule("Late", seed=0), Late)
+    assert list_results(record) == results
+    assert (record.failure is None) == bool(results)
+
+
 @pytest.mark.parametrize("process", [False, pytest.param(True, marks=pytest.mark.slow)])
 @pytest.mark.parametrize(("restart", "results"), [("on-failure", [3]), ("always", [3]), ("no", [])])
 def test_an_app_is_a_set_up_once_it_has_succeeded(request, tmp_path, process, restart, results):
@@ -157,6 +175,9 @@ def test_a_wrong_declaration_is_refused(declare, message):
         run(Schedule("Wrong", seed=0), type("Wrong", (Account,), declare()))
 
 
-def test_a_run_without_the_simulator_refuses_a_set_up(tmp_path):
+def test_a_run_without_the_simulator_refuses_an_app_as_a_set_up(tmp_path):
+    class Loaded(Account):
+        load = set_up(app(__file__))
+
     with pytest.raises(ScenarioError, match="has a set-up"):
-        run_for_real(Schedule("Account", seed=0), Account, tmp_path, reference="Account")
+        run_for_real(Schedule("Account", seed=0), Loaded, tmp_path, reference="Account")
