@@ -13,7 +13,8 @@ from __future__ import annotations
 import gc
 import weakref
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import closing, contextmanager
+from math import inf
 
 from msgspec.structs import asdict, replace
 
@@ -22,22 +23,25 @@ from ..properties.invariants.safety import add_no_crash
 from ..properties.judged import Judged
 from ..properties.verdict import Property, Verdict
 from .base.decisions import PreemptionScope
+from .base.thread_observer import observe_threads
 from .budget import impaired
 from .devices.clock import UPTIME
+from .execution import hangs
 from .execution.call_targets import find_call_targets
 from .execution.clients import Clients
 from .execution.duration import check_returns, find_finished, is_standalone, list_clients
 from .execution.following_calls import FollowingCalls
-from .execution.hangs import Prober, add_waits, describe_waits, find_silence
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.key_use import count_key_use
 from .execution.keys import list_readers
 from .execution.learning import prepare_hosts
-from .execution.read_back import read_keys_back
+from .execution.probes import Prober
+from .execution.read_back import Unread, read_keys_back
 from .execution.reloading import choose_reload
 from .execution.set_ups import bind_set_ups, find_start_time, run_set_ups
 from .execution.shared_state import shared_state_of
+from .execution.stuck import describe_waits
 from .execution.triggers import TriggerQueue
 from .execution.validation import first_scenario_problem
 from .execution.warm_up import warm_up
@@ -48,11 +52,12 @@ from .fs.models import LEGACY, MODELS
 from .injecting.targeting import ArmedFault
 from .machine import Machine
 from .noise import NoiseSource
-from .record import ENDED, Record, Statistics, Strike
+from .record import ENDED, Doubt, Record, Statistics, Strike
 from .recording.digest import Tag
 from .recording.monitoring import check_same_read, count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
 from .recording.payload import copy_values
 from .recording.trace import TraceEvent
+from .runtime.debugging import ignoring_breakpoints
 from .runtime.world_config import WorldConfig
 from .scenario import Client, Scenario, ScenarioError
 from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger, follows_read_back
@@ -170,7 +175,10 @@ class Session:
         self._waiting: dict[int, Inject] = {}
         self._triggers: TriggerQueue | None = None
         self._read_back_ids: list[int] = []
-        self._unreadable = ""
+        self._unread = Unread()
+        self._declared = scenario
+        self._recovery = hangs.Recovery.OWED
+        self._recovery_began = 0.0
         self._missed: dict[int, str] = {}
         self._calm = False
         self._lingers_from: float | None = None
@@ -518,7 +526,7 @@ class Session:
             if self.stopped:
                 return
         world.incident("calm")
-        began = world.now
+        began = self._recovery_began = world.now
         world.unretrieved.begin_recovery()
         self._end_faults()
         self._survived = len(impaired(world)) <= self.scenario.survives()
@@ -552,6 +560,7 @@ class Session:
             world.resume(machine)
             if machine.name not in finished:
                 world.restart(machine)
+        self._recovery = hangs.classify_recovery(world, type(self.scenario), self._header.budget)
 
     def _strike_after_read_back(self, number: int) -> None:
         """Let the system recover and read the keys back.  Then inject a waiting fault and let it last."""
@@ -563,25 +572,54 @@ class Session:
             self._strike(number, action)
             self.world.advance(action.fault.duration or LINGER)
 
+    def _is_disturbed(self) -> bool:
+        """Return True if a fault was injected or a message was lost."""
+        return self.world.network.dropped > 0 or any(strike.struck for strike in self._strikes)
+
     def _may_hang(self) -> bool:
-        """Return True if a call did not succeed although no fault was injected and no message was lost."""
+        """Return True if the system has to be probed after the verdicts."""
         if self.stopped or not self.properties or not self.scenario.check_hangs:
             return False
-        if self.world.network.dropped or any(strike.struck for strike in self._strikes):
+        if not self.operations or not self.world.clients:
             return False
+        if self._is_disturbed():
+            return self._recovery is not hangs.Recovery.IMPOSSIBLE
         return self._clients.last_unanswered >= 0.0 or self._clients.has_open_call()
 
     def _check_hang(self, record: Record) -> Record:
-        """Add an invalid verdict to a record if the system has stopped answering for good.  See `execution/hangs.py`."""
+        """Add a verdict or a doubt to a record if the system has stopped working for good.  See `execution/hangs.py`."""
         if record.failure is not None or not self._may_hang():
             return record
-        silence = find_silence(record.history)
-        if silence is None:
-            return record
-        verdict = Prober(self.world, self.operations, self._actions, self._clients.call, self._clients.has_open_call).check(silence)
-        if verdict is None:
-            return record
-        return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(verdict)))
+        self._cut_short = False
+        result: Verdict | Doubt | None = None
+        if self._is_disturbed():
+            result = self._check_recovery(record)
+        elif (silence := hangs.find_silence(record.history)) is not None:
+            prober = Prober(self.world, self._clients, self.operations, self._actions, since=inf)
+            result = hangs.check_silence(self.world, prober, silence)
+        if isinstance(result, Verdict):
+            return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(result)))
+        if isinstance(result, Doubt):
+            return replace(record, doubts=(*record.doubts, result))
+        return record
+
+    def _create_prober(self) -> Prober:
+        return Prober(self.world, self._clients, self.operations, self._actions, self._recovery_began, self._unread.keys)
+
+    def _check_recovery(self, record: Record) -> Verdict | Doubt | None:
+        stall = hangs.find_stall(self.world, self._create_prober(), self._recovery, self._tear_down)
+        if stall is None:
+            return None
+        self.close()  # the control run needs the modules in their original state
+        schedule = hangs.make_control(record.pinned or record.schedule, self._recovery_began)
+        with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared, judge=False)) as control:
+            with control.world.drive:
+                for action in schedule.actions:
+                    control.apply(action)
+                control.calm()
+            prober = control._create_prober()
+            hangs.probe_control(prober, stall)
+        return hangs.judge_stall(stall, prober, record)
 
     def _check_deadlocks(self) -> None:
         for machine in self.world.machines.values():
@@ -592,12 +630,8 @@ class Session:
         if not self.stopped:
             first = self._clients.started + 1
             calm = self.scenario.calm if is_last else 0.0
-            # If no impaired host is tolerated, as for a single server, only unlimited runs have crashes.
-            must_recover = self._header.budget == QUORUM_SAFE or self.scenario.survives_outages or not self.scenario.survives()
-            expects_all = is_last and self._survived and must_recover
-            self._unreadable = read_keys_back(
-                self.world, self.operations, self._list_idle, self._clients.call, calm, expects_all=expects_all
-            )
+            expects_all = is_last and self._recovery is hangs.Recovery.OWED
+            self._unread = read_keys_back(self.world, self.operations, self._list_idle, self._clients.call, calm, expects_all=expects_all)
             self._read_back_ids += range(first, self._clients.started + 1)
 
     def _owes_liveness(self) -> bool:
@@ -633,7 +667,7 @@ class Session:
             verdicts.append(self._unfinished)
         if self.properties:
             verdicts = world.errors.check_refusals(verdicts)
-        return [add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.event_log.history)
+        return [hangs.add_waits(verdict, self._waits) for verdict in verdicts], count_judged(monitors, world.event_log.history)
 
     def _make_record(self) -> Record:
         world = self.world
@@ -670,7 +704,7 @@ class Session:
                 threaded_code=tuple(sorted(world.noise.threaded_code)),
                 shared_state=() if self._shared is None else self._shared.inspect(),
                 key_use=count_key_use(self.operations, world.system, history, set(self._read_back_ids)),
-                unreadable=self._unreadable,
+                unreadable=self._unread.problem,
                 unreached=tuple(network.localhost.list_unreached()),
                 reached=network.localhost.list_reached(),
             ),

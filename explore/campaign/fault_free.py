@@ -1,7 +1,9 @@
 """Repeat some schedules without their faults, to look for hangs.
 
-A system that stops answering is a failure only in a run without faults or lost messages (see `sim/execution/hangs.py`).  Hardly any drawn
-schedule is like that.  Cost: one more run for every twentieth schedule, and for every fourth one that ends with unanswered calls.
+A run with faults fails `NoHang` only if the system works without them (see `sim/execution/hangs.py`).  A hang that needs no fault
+therefore needs a run that has none, and hardly any drawn schedule is like that.
+
+Cost: one more run for every twentieth schedule, and for every fourth one that ends with unanswered calls.
 """
 
 from __future__ import annotations

@@ -102,7 +102,11 @@ class BaselineRun(Session):
                 self.world.machines[name].disarm_all()
 
     def conclude(self) -> Record:
-        """Run the recovery phase and return the record.  Nothing is freed, so call this only in a process that is about to exit.
+        """Run the recovery phase and return the record.  The world may not be freed, so the process should exit afterwards."""
+        return self._check_hang(self._judge())
+
+    def _judge(self) -> Record:
+        """Run the recovery phase and collect the verdicts of the properties.
 
         If a shortened recovery phase does not end with a valid verdict, wait for the full length and check again.  The system may only need
         more time.
@@ -129,6 +133,7 @@ class BaselineRun(Session):
             return
         world = self.world
         world.incident("calm")
+        self._recovery_began = world.now
         world.noise.calm()
         world.end_faults()
         for machine in world.machines.values():

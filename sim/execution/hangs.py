@@ -1,36 +1,82 @@
-"""Recognize a system that answers at first and then stops for good, although nothing went wrong around it.
+"""The check `NoHang`: the system must not stop working for good.
 
-Unanswered calls alone prove nothing.  The system may be slow, or a call may wait for another one, as `acquire` waits for `release`.  So
-after a run without faults or lost messages whose last calls got no answer, the session **probes** the system: all clients call each
-operation, in rounds with growing waits between them.  Only if no probe is ever answered does the run fail.
+After the other verdicts, `probes.py` calls the system's operations.  A run without faults or lost messages fails if the system answered at
+first, and now answers nothing.  After faults, a run fails only if all of these hold:
 
-Probes come after the verdicts.  They are not part of the history, the trace or the digest.
+1. The scenario owes recovery from those faults.
+2. No call succeeds for ten minutes, or an acknowledged key stays unreadable that long.
+3. Restarted clients fare no better, so the test's own connections are not to blame.
+4. The system works in a **control run**, which has the same calls and no faults.  A shop that is sold out refuses calls in both runs.
+
+Anything less is a doubt.  A stricter rule for single operations would fail locks, long leases and reads of keys that do not exist.
 """
 
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from enum import Enum, auto
 from typing import TYPE_CHECKING, NamedTuple
 
 from msgspec.structs import replace
 
-from ...properties.history import INFO, Complete, Event, History, Invoke, Operation, Value
+from ...properties.history import INFO, History, Incident, Operation
 from ...properties.verdict import Evidence, Status, Verdict
-from ..scenario import OperationSpec, Unique
-from ..schedule import Action, Call
+from ..budget import impaired
+from ..faults import CompromiseKey
+from ..record import Doubt, Handling, Record, Severity
+from ..recording.last_output import list_last_output
+from ..scenario import Scenario
+from ..schedule import QUORUM_SAFE, Call, Noise, Schedule
+from .probes import Prober, Unreadable
 from .stuck import CycleWatch, describe_waits, report_busy, report_stuck
-from .unique_values import count_unused, find_unique
 
 if TYPE_CHECKING:
     from ..world import World
 
-__all__ = ["CycleWatch", "Prober", "add_waits", "describe_waits", "find_silence", "report_busy", "report_stuck"]
+__all__ = ["CycleWatch", "Recovery", "Stall", "add_waits", "check_silence", "classify_recovery", "find_silence", "find_stall"]
+__all__ += ["judge_stall", "make_control", "probe_control", "report_busy", "report_stuck"]
 
-_WAITS = (0.0, 2.0, 8.0, 20.0, 90.0, 480.0)
-"""The virtual seconds before each round of probes."""
+_PATIENCE = 600.0
+"""The virtual seconds that a system gets to recover.  Few leases, back-offs and failure detectors take longer."""
 
-_ENOUGH_SECONDS, _ENOUGH_EVENTS = 30.0, 20_000
-"""Probing ends early once it has taken both this many virtual seconds and this many events.  Waiting for an idle system costs nothing."""
+_MOST_WORK = 500_000
+"""The events and slices that this patience may cost.  That is several real seconds, and covers five hosts with heartbeats of 50 ms."""
+
+_BRIEF_SECONDS, _BRIEF_WORK = 30.0, 20_000
+"""Other probing ends once it has taken both this many virtual seconds and this many events and slices."""
+
+_MOST_SYMPTOMS = 3
+"""The handled exceptions that a report shows.  One cause often has a few."""
+
+_OPT_OUT = "if that is by design, set `check_hangs = False`"
+
+
+class Recovery(Enum):
+    """What a scenario promises after the faults of one run."""
+
+    OWED = auto()
+    POSSIBLE = auto()
+    """More hosts may have been impaired at once than it tolerates, but they are back."""
+    IMPOSSIBLE = auto()
+    """Too many hosts are removed or have damaged disks."""
+
+
+def classify_recovery(world: World, scenario: type[Scenario], budget: str) -> Recovery:
+    """Decide whether the system must recover, once all faults have ended."""
+    damaged = impaired(world)
+    tolerated = scenario.survives()
+    if len(damaged) > tolerated or (damaged and len(damaged) == len(world.system)):
+        return Recovery.IMPOSSIBLE
+    if budget == QUORUM_SAFE or scenario.survives_outages:
+        return Recovery.OWED
+    # Such a system has no quorum to lose.  With 0, as for a single server, only unlimited runs have crashes.
+    if tolerated == 0 or tolerated >= len(world.system):
+        return Recovery.OWED
+    return Recovery.POSSIBLE
+
+
+# -- without faults -------------------------------------------------------------------------------
 
 
 class Silence(NamedTuple):
@@ -38,14 +84,6 @@ class Silence(NamedTuple):
 
     answered: Operation
     unanswered: Sequence[Operation]
-
-    def report(self, seconds: float, hosts: Sequence[str], waits: Sequence[str]) -> Verdict:
-        """Return the verdict after `seconds` of virtual time in which no probe was answered."""
-        first = self.unanswered[0]
-        reason = f"the system stopped answering after {self.answered.completed_at:.3f} s, in a run without faults or lost messages"
-        probed = f"no operation was answered in another {seconds:.0f} virtual seconds; if that is by design, set `check_hangs = False`"
-        evidence = Evidence("hang", (probed, *waits), (self.answered.id, first.id), (first.invoked,), tuple(hosts))
-        return Verdict("NoHang", Status.INVALID, reason, evidence)
 
 
 def _is_local(operation: Operation) -> bool:
@@ -67,118 +105,212 @@ def find_silence(history: History) -> Silence | None:
     return Silence(answered, later)
 
 
-def _has_answer(events: Iterable[Event]) -> bool:
-    """Return True if the events hold a call that another host has answered."""
-    invoked: dict[int, float] = {}
-    for event in events:
-        if isinstance(event, Invoke):
-            invoked[event.operation] = event.time
-        elif isinstance(event, Complete) and event.outcome is not INFO and invoked.get(event.operation) != event.time:
+def check_silence(world: World, prober: Prober, silence: Silence) -> Verdict | None:
+    """Return an invalid verdict if no probe is ever answered."""
+    # Describe the stacks now, because probes add waiting threads of their own.
+    waits = describe_waits(world.machines.values())
+    symptoms = _Symptoms(world, prober)
+    with prober.detach():
+        prober.call_pending()
+        prober.call_in_rounds(lambda: prober.is_answered or _is_brief_over(prober))
+        seconds = prober.seconds
+    if prober.is_answered or world.stopped:
+        return None
+    answered, first = silence.answered, silence.unanswered[0]
+    reason = f"the system stopped answering after {answered.completed_at:.3f} s, in a run without faults or lost messages"
+    probed = f"no operation was answered in another {seconds:.0f} virtual seconds; {_OPT_OUT}"
+    lines = (probed, *_describe_errors(prober.errors), *symptoms.describe(), *waits)
+    return Verdict(
+        "NoHang", Status.INVALID, reason, Evidence("hang", lines, (answered.id, first.id), (first.invoked,), tuple(world.system))
+    )
+
+
+def _is_brief_over(prober: Prober) -> bool:
+    return prober.seconds >= _BRIEF_SECONDS and prober.work >= _BRIEF_WORK
+
+
+# -- after faults ---------------------------------------------------------------------------------
+
+
+@dataclass(frozen=True)
+class Stall:
+    """The result of probing a system that did not fully recover.
+
+    Attributes:
+        seconds: The virtual time that it was given.
+        is_owed: Whether it had to recover.
+        is_total: Whether no call succeeded.
+        is_answered: Whether any call was accepted or refused.
+        blames_clients: Whether restarted clients fared better.
+        errors: The latest error of each operation that did not work.
+        unreadable: An acknowledged key that could not be read.
+        symptoms: The hosts' own errors, or else their stacks.
+        hosts: The system hosts.
+    """
+
+    seconds: float
+    is_owed: bool
+    is_total: bool
+    is_answered: bool
+    blames_clients: bool
+    errors: Mapping[str, str]
+    unreadable: Unreadable | None
+    symptoms: Sequence[str]
+    hosts: tuple[str, ...]
+
+
+def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Callable[[], None]) -> Stall | None:
+    """Probe a system after its faults.  If it works, call `tear_down` and return None."""
+
+    def is_done() -> bool:
+        if prober.works():
             return True
-    return False
+        may_fail = recovery is Recovery.OWED and (bool(prober.missing) or not prober.succeeded)
+        if may_fail and prober.seconds < _PATIENCE:
+            return prober.work >= _MOST_WORK
+        return _is_brief_over(prober)
 
-
-def _list_probes(
-    operations: Mapping[str, OperationSpec], actions: Sequence[Action], silence: Silence
-) -> list[tuple[str, Mapping[str, Value]]] | None:
-    """Return the name and arguments of each probe, or None if the arguments of some operation are unknown.
-
-    An operation is called as in its last call.  The last answered call is repeated too.  The caller replaces `unique` arguments.
-    """
-    calls = [action for action in actions if isinstance(action, Call)]
-    latest = {call.operation: call.arguments for call in calls}
-    probes: list[tuple[str, Mapping[str, Value]]] = []
-    for name, spec in operations.items():
-        if spec.weight <= 0 and not spec.final and name not in latest:
-            continue
-        arguments = latest.get(name) or _choose_arguments(spec)
-        if arguments is None:
+    symptoms = _Symptoms(world, prober)
+    with prober.detach():
+        prober.call_pending()
+        prober.call_in_rounds(is_done)
+        if prober.works():
+            tear_down()  # entering the drive once more would cost as much as the probes
             return None
-        probes.append((name, arguments))
-    answered = silence.answered.function, silence.answered.invoked_at
-    repeated = [(call.operation, call.arguments) for call in calls if (call.operation, call.at) == answered]
-    return [*repeated, *probes]
+        seconds = prober.seconds
+        is_total = not prober.succeeded
+        errors = {name: error for name, error in prober.errors.items() if is_total or name in prober.pending}
+        lines = symptoms.describe()
+        if is_total and not lines:
+            lines = describe_waits([each for each in world.machines.values() if each.role != "client"], fold_idle=True)
+        if not world.stopped:
+            prober.restart_clients()
+            prober.call_round(prober.works)
+    return Stall(
+        seconds=seconds,
+        is_owed=recovery is Recovery.OWED,
+        is_total=not prober.succeeded,
+        is_answered=prober.is_answered,
+        blames_clients=prober.works() or (is_total and bool(prober.succeeded)),
+        errors=errors,
+        unreadable=prober.unreadable,
+        symptoms=lines,
+        hosts=tuple(world.system),
+    )
 
 
-def _choose_arguments(spec: OperationSpec) -> dict[str, Value] | None:
-    """Return the first choice for each argument, or None if one comes from a Hypothesis strategy."""
-    arguments: dict[str, Value] = {}
-    for name, choices in spec.arguments.items():
-        if isinstance(choices, Unique):
-            arguments[name] = 0
-        elif isinstance(choices, Sequence):
-            arguments[name] = choices[0]
-        else:
-            return None
-    return arguments
+def make_control(schedule: Schedule, calm_at: float) -> Schedule:
+    """Return the schedule of the control run.  Keys are still stolen, because a revoked key is meant to stop working."""
+    actions = [action for action in schedule.actions if isinstance(action, Call) or isinstance(action.fault, CompromiseKey)]
+    return schedule.replace(actions=tuple(actions), noise=Noise(), overrides=(), calm_at=calm_at)
 
 
-class Prober:
-    """Calls every operation after a run, to see whether the system still answers.
+def probe_control(prober: Prober, stall: Stall) -> None:
+    """Probe the control run."""
+    with prober.detach():
+        if stall.is_answered:
+            # Retries under faults use up a limited stock a little sooner, so the control must outlast some more calls.
+            prober.call_round()
+            prober.forget()
+        prober.call_pending()
+        if not prober.works():
+            prober.call_round(prober.works)
+        prober.call_in_rounds(lambda: bool(prober.succeeded) or _is_brief_over(prober))
 
-    Args:
-        world: The world of a run that has its verdicts.
-        operations: The scenario's operations.
-        actions: The actions of the run.
-        call: Starts an operation.  It returns False if the client is not idle.
-        is_busy: Returns True while any client waits for an operation.
-    """
 
-    def __init__(
-        self,
-        world: World,
-        operations: Mapping[str, OperationSpec],
-        actions: Sequence[Action],
-        call: Callable[[Call], bool],
-        is_busy: Callable[[], bool],
-    ) -> None:
+def judge_stall(stall: Stall, control: Prober, record: Record) -> Verdict | Doubt | None:
+    """Compare a stall with the probes of its control run.  Return an invalid verdict, a doubt, or None if both runs behave alike."""
+    if not control.succeeded:
+        return _doubt_exhaustion(stall, record.history)
+    stuck = {name: error for name, error in stall.errors.items() if name in control.succeeded}
+    if stall.is_total:
+        problem = f"no call succeeded in {stall.seconds:,.0f} virtual seconds after the faults had ended"
+        return _judge_failure(stall, record, "no-recovery", problem, _describe_errors(stall.errors))
+    if stall.unreadable is not None and not control.missing:
+        problem = (
+            f"the acknowledged key {stall.unreadable.key!r} was still unreadable {stall.seconds:,.0f} virtual seconds after the faults"
+        )
+        return _judge_failure(stall, record, "unreadable-key", problem, [stall.unreadable.problem])
+    if not stuck:
+        return None
+    example = _describe_errors(stuck)[0]
+    if stall.blames_clients:
+        message = f"After faults, calls worked again only when the clients were restarted ({example})."
+        return Doubt("stuck-clients", Severity.WARNING, message, "Let the operation reconnect after an error.")
+    message = f"An operation did not work again within {stall.seconds:,.0f} virtual seconds after the faults ({example})."
+    return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, call it in a `final` operation and add Progress().")
+
+
+def _doubt_exhaustion(stall: Stall, history: History) -> Doubt | None:
+    """Return a warning if a system that worked at first stops working in the control run too."""
+    has_worked = any(operation.ok and not _is_local(operation) for operation in history.operations)
+    if not (has_worked and stall.is_total and stall.errors):
+        return None
+    message = f"Calls stop succeeding for good even without faults ({_describe_errors(stall.errors)[0]}), so recovery was not checked."
+    return Doubt("no-recovery", Severity.WARNING, message, "Add an operation that always works, such as a read.")
+
+
+def _judge_failure(stall: Stall, record: Record, kind: str, problem: str, errors: Sequence[str]) -> Verdict | Doubt:
+    """Return the verdict on a problem that the control run does not have, or the reason why it is no violation."""
+    message = f"{problem[0].upper()}{problem[1:]} ({'; '.join(errors[:1]) or 'no call ended'})."
+    if not stall.is_owed:
+        return Doubt(
+            "no-recovery", Severity.WARNING, message, "The run was not limited by `tolerates`.  To fail it, set `survives_outages`."
+        )
+    if stall.seconds < _PATIENCE:
+        remedy = f"The system could not be simulated for {_PATIENCE:.0f} s.  Add a `final` operation and Progress(), or raise `calm`."
+        return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, remedy)
+    lines = (*errors, *stall.symptoms, f"the system works after the same calls without faults; {_OPT_OUT}")
+    calls = record.history.operations
+    if stall.unreadable is not None and not stall.is_total:
+        calls = [call for call in calls if _has_argument(call, stall.unreadable.key)]
+    return Verdict("NoHang", Status.INVALID, problem, _make_evidence(kind, lines, calls, record, stall.hosts))
+
+
+def _has_argument(call: Operation, value: object) -> bool:
+    return call.argument == value or (isinstance(call.argument, tuple) and value in call.argument)
+
+
+def _make_evidence(kind: str, lines: tuple[str, ...], calls: Iterable[Operation], record: Record, hosts: tuple[str, ...]) -> Evidence:
+    """Point at the last call that succeeded, at the next call, and at the beginning of the recovery phase."""
+    shown: list[Operation] = []
+    for call in calls:
+        if call.ok:
+            shown = [call]
+        elif not shown or shown[-1].ok:
+            shown.append(call)
+    events = [event.index for event in record.history if isinstance(event, Incident) and event.kind in ("calm", "restart")]
+    return Evidence(kind, lines, tuple(call.id for call in shown), tuple(events[-1:]), hosts)
+
+
+def _describe_errors(errors: Mapping[str, str]) -> list[str]:
+    return [f"{name} keeps ending with: {error}" for name, error in errors.items()]
+
+
+class _Symptoms:
+    """Collects the errors that hosts have while they are probed."""
+
+    def __init__(self, world: World, prober: Prober) -> None:
         self._world = world
-        self._operations = operations
-        self._actions = actions
-        self._call = call
-        self._is_busy = is_busy
-        self._unused = count_unused(operations, actions)
+        self._prober = prober
+        self._counts = world.errors.counts.copy()
 
-    def check(self, silence: Silence) -> Verdict | None:
-        """Return an invalid verdict if no probe is ever answered.  The world cannot be stepped as part of its run afterwards."""
-        probes = _list_probes(self._operations, self._actions, silence)
-        if probes is None:
-            return None
-        world, log = self._world, self._world.event_log
-        # Describe the stacks now, because probes add waiting threads of their own.
-        waits = describe_waits(world.machines.values())
-        ended, history = world.now, log.history
-        log.history, log.monitors, log.trace = [], [], None
-        try:
-            with world.drive:
-                is_silent = self._stays_silent(probes)
-            seconds = world.now - ended
-        finally:
-            world.now, log.history = ended, history
-        return silence.report(seconds, world.system, waits) if is_silent else None
-
-    def _stays_silent(self, probes: Sequence[tuple[str, Mapping[str, Value]]]) -> bool:
-        world, log = self._world, self._world.event_log
-        began, first_event = world.now, log.index
-        for wait in _WAITS:
-            if world.now - began >= _ENOUGH_SECONDS and log.index - first_event >= _ENOUGH_EVENTS:
-                break
-            world.advance(wait)
-            for name, arguments in probes:
-                is_called = self._probe(self._operations[name], arguments)
-                if not is_called or world.stopped or _has_answer(log.history):
-                    return False
-        return True
-
-    def _probe(self, spec: OperationSpec, arguments: Mapping[str, Value]) -> bool:
-        """Call an operation on all clients at once, as a barrier needs, and wait for the outcomes.  Return False if none was idle."""
+    def describe(self) -> list[str]:
+        """Return a line for each crash, for the most frequent handled exceptions, and for each host whose program has ended."""
         world = self._world
-        started = 0
-        for client in (machine for machine in world.machines.values() if machine.role == "client"):
-            fresh = {name: description.make_value(next(self._unused)) for name, description in find_unique(spec).items()}
-            started += self._call(Call(world.now, client.name, spec.name, {**arguments, **fresh}))
-        world.run_until(lambda: not self._is_busy(), within=spec.timeout + 1.0)
-        return started > 0
+        lines = []
+        for event in self._prober.events:
+            if isinstance(event, Incident) and event.kind == "crash":
+                crash = event.detail
+                lines.append(f"{event.host} crashed with {crash['error']}: {crash['message']} at {crash['where']}")
+        for (handling, error, where), times in (world.errors.counts - self._counts).most_common(_MOST_SYMPTOMS):
+            if handling in (Handling.LOGGED, Handling.TOLERATED, Handling.UNRETRIEVED, Handling.RESTARTED):
+                lines.append(f"{handling} {times} times: {error} at {where}")
+        for name in world.system:
+            if not world.machines[name].alive:
+                output = list_last_output(name, (), world.event_log.logs)
+                lines.append("; its last output: ".join([f"{name} is not running", *output[-1:]]))
+        return list(dict.fromkeys(lines))
 
 
 def add_waits(verdict: Verdict, waits: Sequence[str]) -> Verdict:

@@ -25,7 +25,7 @@ from .written_keys import WrittenKey, list_written_keys
 if TYPE_CHECKING:
     from ..world import World
 
-__all__ = ["PAUSE", "ReadBack", "read_keys_back"]
+__all__ = ["PAUSE", "ReadBack", "Unread", "read_keys_back"]
 
 ATTEMPTS = 3
 """The most calls of one read."""
@@ -56,6 +56,18 @@ class Read(NamedTuple):
             assert is_pool(pool)
             arguments[name] = self.key if pool is any_key else pool[self.choice % len(pool)]
         return Call(at, client, self.spec.name, arguments)
+
+
+class Unread(NamedTuple):
+    """The result of a read-back.
+
+    Attributes:
+        keys: The keys that must exist, and whose usual reads all failed.  `NoHang` reads them again.
+        problem: The failed read of the first such key, if other keys could be read and many more attempts failed too.
+    """
+
+    keys: Sequence[Value] = ()
+    problem: str = ""
 
 
 class ReadBack:
@@ -110,10 +122,12 @@ class ReadBack:
                     return
                 yield Read(spec, key, choice), client
 
+    def has_read(self) -> bool:
+        """Return True if any read has succeeded."""
+        return bool(self._read)
+
     def list_missing(self) -> list[Value]:
-        """Return the keys that must exist and were not read.  There are none if no key at all was read."""
-        if not self._read:
-            return []
+        """Return the keys that must exist and were not read."""
         return [written.key for written in self._keys if written.must_exist and repr(written.key) not in self._read]
 
 
@@ -134,7 +148,7 @@ def read_keys_back(
     calm: float,
     *,
     expects_all: bool,
-) -> str:
+) -> Unread:
     """Read every written key in a simulated run.
 
     Args:
@@ -144,9 +158,6 @@ def read_keys_back(
         call: Starts an operation.
         calm: The virtual seconds that hosts need to agree again, if reads change their state.  Give 0 if the run goes on.
         expects_all: Whether the faults were few enough that every acknowledged key should be readable.
-
-    Returns:
-        A description of the first such key that cannot be read while others can, or an empty string.
     """
 
     def are_idle(count: int) -> bool:
@@ -161,7 +172,7 @@ def read_keys_back(
 
     readers = list_readers(operations)
     if not readers:
-        return ""
+        return Unread()
     history = world.event_log.history
     longest = max(spec.timeout for spec in operations.values()) + 1.0
     clients = sum(machine.role == "client" for machine in world.machines.values())
@@ -182,11 +193,14 @@ def read_keys_back(
     for read, client in plan.reread_contested(list_idle()):
         end = read_alone(read, client)
         plan.report(read, is_ok=end is not None and end.outcome is OK)
-    unreadable = _find_unreadable(plan.list_missing(), readers, list_idle(), read_alone) if expects_all else ""
+    missing = plan.list_missing()
+    problem = ""
+    if expects_all and plan.has_read():
+        problem = _find_unreadable(missing, readers, list_idle(), read_alone)
     # Reads may go through a replicated log.  A property that compares the hosts' last states must not see a host that is catching up.
     if calm and not world.stopped and any(isinstance(event, Observe) for event in history[began:]):
         world.advance(calm)
-    return unreadable
+    return Unread(missing, problem)
 
 
 def _find_unreadable(

@@ -10,7 +10,8 @@ from typing import NamedTuple
 
 from ...properties.history import OK, Complete, Event, Invoke, Outcome, Value
 from ..scenario import OperationSpec
-from .keys import is_read, list_chosen_keys, list_writers, may_remove, name_arguments
+from .keys import is_known_write, is_read, list_chosen_keys, list_writers, may_remove, name_arguments
+from .unique_values import find_unique
 
 __all__ = ["WrittenKey", "list_written_keys"]
 
@@ -33,6 +34,7 @@ class _Write:
     """A call that did not fail.  Its times are event indices, and an unknown outcome never completes."""
 
     keys: dict[str, Value]
+    creates: bool
     removes: bool
     invoked: int
     completed: float = inf
@@ -56,7 +58,11 @@ def list_written_keys(operations: Mapping[str, OperationSpec], history: Iterable
 
 def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Event]) -> list[_Write]:
     """Return the writes in order of invocation.  They include removals without `any_key`, which may remove every key."""
-    removes = {spec.name: may_remove(spec) for spec in list_writers(operations)}
+    writers = list_writers(operations)
+    creators = _list_creators(writers)
+    # An operation such as `archive` may hide its key.  One that stores a new value does not.
+    storing = {spec.name for spec in writers if spec.name in creators or find_unique(spec)}
+    removes = {spec.name: may_remove(spec) or spec.name not in storing for spec in writers}
     for spec in operations.values():
         if not list_chosen_keys(spec) and not is_read(spec) and may_remove(spec):
             removes[spec.name] = True
@@ -67,7 +73,7 @@ def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Even
             arguments = name_arguments(spec, event.argument)
             keys = {repr(arguments[name]): arguments[name] for name in list_chosen_keys(spec)}
             writes_none = None in arguments.values()
-            writes[event.operation] = _Write(keys, removes[spec.name] or writes_none, event.index)
+            writes[event.operation] = _Write(keys, spec.name in creators, removes[spec.name] or writes_none, event.index)
         elif isinstance(event, Complete) and event.operation in writes:
             if event.outcome is Outcome.FAIL:
                 del writes[event.operation]
@@ -77,11 +83,17 @@ def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Even
     return list(writes.values())
 
 
+def _list_creators(writers: Iterable[OperationSpec]) -> list[str]:
+    """Return the operations whose success means that their key exists.  An `update` beside a `create` may find nothing to change."""
+    keeping = [spec for spec in writers if not may_remove(spec)]
+    return [spec.name for spec in keeping if len(keeping) == 1 or is_known_write(spec)]
+
+
 def _is_contested(writes: list[_Write]) -> bool:
     return any(later.invoked < earlier.completed or later.completed == inf for earlier, later in pairwise(writes))
 
 
 def _must_exist(writes: list[_Write], cleared: float) -> bool:
     removed = max([cleared, *(write.completed for write in writes if write.removes)])
-    acknowledged = [write for write in writes if write.completed < inf and not write.declined]
+    acknowledged = [write for write in writes if write.creates and write.completed < inf and not write.declined]
     return any(write.invoked > removed for write in acknowledged)

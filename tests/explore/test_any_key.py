@@ -185,8 +185,11 @@ def test_a_key_without_an_acknowledged_write_may_be_unreadable() -> None:
     assert not run_actions(Damaged, first, Inject(0.019, Kill(target="db")), second).statistics.unreadable
 
 
-@pytest.mark.parametrize(("members", "warns"), [({}, False), ({"survives_outages": True}, True), ({"tolerates": 0}, True)])
+@pytest.mark.parametrize(
+    ("members", "warns"), [({}, False), ({"survives_outages": True}, True), ({"tolerates": 0}, True), ({"tolerates": 3}, True)]
+)
 def test_an_unreadable_key_counts_in_an_unlimited_run_only_if_the_system_must_recover(members: dict, warns: bool) -> None:
+    members = {"hosts": dict.fromkeys(("db", "n2", "n3"), Damaged.hosts["db"]), **members}
     record = run(Schedule("Damaged", 0, tuple(puts(3)), budget="unlimited"), type("Damaged", (Damaged,), members))
     assert bool(record.statistics.unreadable) == warns
 
