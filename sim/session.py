@@ -54,7 +54,15 @@ from .machine import Machine
 from .noise import NoiseSource
 from .record import ENDED, Doubt, Record, Statistics, Strike
 from .recording.digest import Tag
-from .recording.monitoring import check_same_read, count_judged, finish_monitor, replay_events, start_monitor, verdict_after_stop
+from .recording.monitoring import (
+    check_same_read,
+    count_judged,
+    excuse_progress,
+    finish_monitor,
+    replay_events,
+    start_monitor,
+    verdict_after_stop,
+)
 from .recording.payload import copy_values
 from .recording.trace import TraceEvent
 from .runtime.debugging import ignoring_breakpoints
@@ -530,6 +538,8 @@ class Session:
         world.unretrieved.begin_recovery()
         self._end_faults()
         self._survived = len(impaired(world)) <= self.scenario.survives()
+        if not self._survived:
+            excuse_progress(world.event_log.monitors)
         world.advance(self.scenario.calm)
         self._hooks.prolong_phase(world)
         if self._header.until_return and self.scenario._duration() is None:
