@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
+from ...sim.base.doubts import Doubt
 from ...sim.fault import AT_ONCE, Fault
 from ...sim.faults import Kill, PowerLoss
 from ...sim.schedule import Boundary, Inject
@@ -68,6 +69,7 @@ class CrashOutcome(msgspec.Struct, frozen=True):
         error: The error that prevented a verdict.  The caller must repeat the run to report it.
         reached: False if a crash was never injected.  The verdict is then `unknown`.
         place: The source line at which a script's `check` raised an exception.
+        doubts: The doubts of the run.
     """
 
     number: int
@@ -81,3 +83,4 @@ class CrashOutcome(msgspec.Struct, frozen=True):
     error: str = ""
     reached: bool = True
     place: str = ""
+    doubts: tuple[Doubt, ...] = ()

@@ -13,6 +13,7 @@ import msgspec
 
 from ...properties._support.atomic_write import write_atomically
 from ...report.campaigns.crashes import Row
+from ...sim.base.doubts import Doubt
 from ..support.reasons import reason_pattern
 from ..support.sources import LocalSources, ModuleSource
 from .points import KILL, KINDS, Crash, CrashOutcome
@@ -46,7 +47,7 @@ class SweepTally(msgspec.Struct):
     """The results of a sweep so far.  `next` is the number of the first of the `total` crashes that has no outcome yet.
 
     `unreached` is the cause of the first planned crash that did not happen, and `undecided` the reason of the first `unknown` verdict.
-    `sources` identifies the code that ran.
+    `sources` identifies the code that ran.  `doubts` has the first doubt of each code.
     """
 
     total: int = 0
@@ -57,6 +58,7 @@ class SweepTally(msgspec.Struct):
     unreached: str = ""
     undecided: str = ""
     sources: dict[str, ModuleSource] = {}
+    doubts: dict[str, Doubt] = {}
 
     def expect(self, boundaries: Iterable[BoundaryCount], total: int, left_out: int = 0) -> None:
         """Record the plan: its boundaries, the number of crashes to run, and the number that the user's limit excludes.
@@ -76,6 +78,8 @@ class SweepTally(msgspec.Struct):
         """Count the outcomes of the next crash, and return the new violations.  `source` is the text of a plain script."""
         new = []
         for outcome in outcomes:
+            for doubt in outcome.doubts:
+                self.doubts.setdefault(doubt.code, doubt)
             last = outcome.crashes[-1]
             row = self._row(last.point.host, last.point.event)
             if not outcome.reached:

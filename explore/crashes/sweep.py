@@ -21,6 +21,7 @@ import msgspec
 
 from ...properties._support.gc_control import gc_frozen
 from ...properties.verdict import Status
+from ...report.campaigns.doubts import find_baseline_doubts
 from ...sim.base.user_errors import AuthorError, describe_user_error
 from ...sim.control.patching import rebind_imported_names
 from ...sim.execution import prepare_hosts
@@ -412,7 +413,8 @@ def _conclude(number: int, trunk: BaselineRun) -> CrashOutcome:
 
 def make_crash_outcome(number: int, crashes: Sequence[Crash], calls: int, record: Record) -> CrashOutcome:
     """Return the outcome of a run with these crashes.  It is valid only if all of them were injected."""
-    outcome = partial(CrashOutcome, number, tuple(crashes), calls, digest=record.digest)
+    doubts = record.doubts if crashes else find_baseline_doubts(record)
+    outcome = partial(CrashOutcome, number, tuple(crashes), calls, digest=record.digest, doubts=doubts)
     if record.failure is not None:
         return outcome(Status.INVALID.value, *record.failure.signature, record.failure.reason, place=place_of(record.failure))
     if sum(strike.struck for strike in record.strikes) < len(crashes):

@@ -14,11 +14,12 @@ import msgspec
 from rich.progress import Progress
 
 from ..explore.campaign.abandon import RunAbandoned, abandon_runs
+from ..explore.campaign.coverage import make_empty_tally
 from ..explore.campaign.failed_call import save_failed_call
+from ..explore.campaign.sweep_doubts import find_sweep_doubts, find_workload_doubts
 from ..explore.campaign.sweep_jobs import CrashFinished, SweepRequest, SweepStarted, rerun, run_sweep
 from ..explore.crashes.points import KILL, KINDS, POWER_LOSS, Crash, CrashOutcome
 from ..explore.crashes.results import DETAILED, SweepTally, SweepViolation, load_sweep_state, save_sweep_state
-from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
 from ..explore.explain.failure import command_lines
@@ -30,7 +31,9 @@ from ..properties._support.atomic_write import write_atomically
 from ..properties.verdict import Status
 from ..report.campaigns.crashes import DiskStateCoverage, coverage_text, crash_table
 from ..report.campaigns.stats import Tally
+from ..report.doubts import describe_waived, format_doubt
 from ..report.formatting import clean, format_count
+from ..sim.base.doubts import Doubt, list_waived
 from ..sim.base.user_errors import AuthorError
 from ..sim.record import Record
 from ..sim.schedule import Inject
@@ -73,12 +76,12 @@ def run(options: Namespace) -> int:
                 sweep.shrink(progress, interrupt)
     (sweep.print_json if options.json else sweep.print)(stopped=stopped)
     if options.failure_list is not None:
-        options.failure_list.write_bytes(msgspec.json.encode(sweep.list_files()))
+        options.failure_list.write_bytes(msgspec.json.encode({"files": sweep.list_files(), "doubts": [] if stopped else sweep.doubts}))
     if sweep.tally.violations:
         return FAILED
     if stopped:
         return INTERRUPTED
-    return UNKNOWN if sweep.gaps() else VALID
+    return UNKNOWN if sweep.blocking else VALID
 
 
 def _parse_kinds(text: str | None) -> str:
@@ -226,38 +229,46 @@ class _Sweep:
         except OSError as error:
             raise UsageError(f"the partial results cannot be saved in {self.path}: {error.strerror}") from None
 
-    def gaps(self) -> list[str]:
-        """Return a sentence for each reason why a sweep without failures is still unknown."""
-        tally, begun = self.tally, self._begun
-        if begun is None or begun.verdict is Status.INVALID:
-            return []
-        gaps = []
-        if unreached := sum(row.unreached for row in tally.rows):
-            gaps.append(
-                f"{unreached:,} of the planned crashes did not happen: {tally.unreached}.  "
-                "Every run must do the same up to its crash: look for state or randomness that Killpoint does not control."
-            )
-        if undecided := sum(row.undecided for row in tally.rows):
-            gaps.append(f"The verdict is undecided after {undecided:,} of the crashes: {tally.undecided or 'see the table'}.")
-        if begun.verdict is Status.UNKNOWN:
-            gaps.append(f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}.")
-        if self.scenario._private_hooks().is_unfinished(boundary.event for boundary in begun.boundaries):
-            gaps.append(UNFINISHED.text)
-        if not tally.total:
-            gaps.append(f"No crash was tried: {'--most is 0' if tally.left_out else 'no host reached an injection point'}.")
-        return gaps + self._vacuity
+    # -- doubts, once all crashes have run --------------------------------------------------------
+
+    @property
+    def doubts(self) -> list[Doubt]:
+        """The doubts that are not waived, gravest first."""
+        return [doubt for doubt in self._all_doubts if doubt not in self._waived]
+
+    @property
+    def blocking(self) -> list[Doubt]:
+        """The reasons why a sweep without failures is still unknown."""
+        return [doubt for doubt in self.doubts if doubt.prevents_pass(strict=self.options.strict)]
+
+    @property
+    def _waived(self) -> list[Doubt]:
+        codes = list_waived(self.scenario.mutant(self.options.mutant).waive)
+        return [doubt for doubt in self._all_doubts if doubt.code in codes]
 
     @cached_property
-    def _vacuity(self) -> list[str]:
-        """The sentences that describe a workload none of whose calls succeeds, even without a crash.  Cost: one run."""
+    def _all_doubts(self) -> list[Doubt]:
+        if self._begun is None or self._begun.verdict is Status.INVALID:
+            return []
+        doubts = [*find_sweep_doubts(self.scenario, self._begun, self.tally), *find_workload_doubts(self._baseline)]
+        return sorted(doubts, key=lambda doubt: doubt.severity.rank)
+
+    @cached_property
+    def _baseline(self) -> Tally:
+        """The counts of the workload without a crash.  They are empty after a failure, or if there are no calls.  Cost: one run."""
         if self.tally.violations or not self._workload.actions:
-            return []
-        tally = Tally()
+            return Tally()
+        tally = make_empty_tally(self.scenario, self.options.mutant)
+        tally.operations.clear()  # a short workload need not call them all
         tally.add(run_schedule(self._workload, self.scenario))
-        if tally.dead is None:
+        return tally
+
+    def _describe_calls(self) -> list[str]:
+        """Return the errors of the calls and the command that shows one, if they explain a doubt."""
+        if not any(doubt.code in ("nothing-ok", "write-never-ok") for doubt in self.doubts):
             return []
-        command = save_failed_call(self.scenario, self.options.scenario, tally, lambda _number: self._workload, self.options.out)
-        return [tally.dead, *tally.call_error_lines, *command]
+        command = save_failed_call(self.scenario, self.options.scenario, self._baseline, lambda _number: self._workload, self.options.out)
+        return [*self._baseline.call_error_lines, *command]
 
     # -- failures ---------------------------------------------------------------------------------
 
@@ -340,7 +351,7 @@ class _Sweep:
         words += ["--persistence", options.persistence] if options.persistence != self.scenario.persistence else []
         words += ["--kinds", options.kinds] if self._untried else []
         words += ["--most", str(options.most)] if options.most is not None else []
-        words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive") if getattr(options, name)]
+        words += [f"--{name}" for name in ("again", "noise", "together", "exhaustive", "strict") if getattr(options, name)]
         words += ["--jobs", str(options.jobs)] if options.jobs > 1 else []
         words += ["--out", str(options.out)] if options.out != Path(".killpoint") else []
         return shlex.join([*words, "--resume"])
@@ -382,12 +393,19 @@ class _Sweep:
         elif self._failed_fast:
             lines += ["", f"Stopped after crash {tally.next:,} of {tally.total:,}, since --fail-fast is given.  To continue:"]
             lines += [f"    {self._format_command()}"]
-        elif gaps := self.gaps():
-            lines += ["", *(f"{'Also' if tally.violations else 'Unknown'}: {clean(gap, 1000)}" for gap in gaps)]
-        elif not tally.violations:
-            partly = self.coverage.sampled or tally.left_out or self._untried
-            lines += [f"Every property held after every crash{' that was tried' if partly else ''}."]
+        else:
+            lines += self._conclude()
         show(lines)
+
+    def _conclude(self) -> list[str]:
+        """Return the last lines of a finished sweep: its doubts, and whether it has passed."""
+        lines = [describe_waived(self._waived)] if self._waived else []
+        if self.doubts:
+            lines += ["", *map(format_doubt, self.doubts), *self._describe_calls()]
+        if not self.tally.violations and not self.blocking:
+            partly = self.coverage.sampled or self.tally.left_out or self._untried
+            lines.append(f"Every property held after every crash{' that was tried' if partly else ''}.")
+        return lines
 
     def _describe_drafts(self) -> list[str]:
         """Return the lines for the failures that an interruption has left unshrunk."""
@@ -438,12 +456,14 @@ class _Sweep:
             elif (path := self._unshrunk.get(violation.crashes)) is not None:
                 plain |= {"file": str(path), "actions": len(violation.crashes) + violation.calls, "confirmed": True}
             failures.append(plain)
-        gaps = [] if stopped else self.gaps()
+        gaps = [] if stopped else [*(doubt.text for doubt in self.blocking), *self._describe_calls()]
         print_json(
             {
                 **self.asked,
                 "verdict": "invalid" if failures else "unknown" if gaps or stopped else "valid",
                 "unknown": gaps,
+                "doubts": [] if stopped else self.doubts,
+                "waived": [] if stopped else self._waived,
                 "not_tried": self._untried,
                 "disk_states": self.coverage,
                 "interrupted": stopped,

@@ -16,12 +16,16 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Literal
 
+import msgspec
+
 from ..errors import BAD_INPUT, FAILED, UNKNOWN, VALID, UsageError
 from ..explore.catalog import reference_to
 from ..explore.determinism.confirm import fresh_environment
 from ..explore.support.options import current
 from ..explore.support.user_modules import short_path
+from ..sim.base.doubts import Doubt
 from ..sim.scenario import Scenario
+from .doubts import note_doubts
 from .errors import PropertyFailedError, UndecidedError
 
 __all__ = ["check_crashes"]
@@ -98,9 +102,11 @@ def check_crashes(
     with tempfile.NamedTemporaryFile() as file:
         command += [f"--failure-list={file.name}", "--", reference]
         done = subprocess.run(command, env=environment, capture_output=True, encoding="utf-8", errors="replace", check=False)  # noqa: S603
-        failures = json.loads(file.read() or "null")  # None unless the sweep has finished: a program may end the process with code 0
+        result = json.loads(file.read() or "null")  # None unless the sweep has finished: a program may end the process with code 0
     report, complaint = done.stdout.rstrip(), done.stderr.strip()
-    if done.returncode == VALID and failures is not None:
+    failures = result["files"] if result is not None else []
+    if done.returncode == VALID and result is not None:
+        note_doubts(options, msgspec.convert(result["doubts"], list[Doubt]))
         return report
     if done.returncode == FAILED and failures:
         lines = [f"{reference} fails the crash sweep.", *report.splitlines()]

@@ -12,6 +12,7 @@ import msgspec
 
 from ...properties.judged import FAILURE_LIMIT
 from ...sim.base.doubts import Doubt, Severity
+from ...sim.record import Record
 from ...sim.runtime import NO_REFUSAL
 from ..failures.shared_state import find_shared_state_doubts
 from ..formatting import clean, format_count
@@ -23,7 +24,7 @@ from .failover import find_failover_doubts
 from .key_use import find_key_doubts, find_unreadable_doubts
 from .threaded_code import find_code_doubts
 
-__all__ = ["OF_ONE_RUN", "SOON", "find_doubts", "find_unmet_needs"]
+__all__ = ["OF_ONE_RUN", "SOON", "find_baseline_doubts", "find_doubts", "find_unmet_needs"]
 
 SOON = 20
 """A search that fails within this many schedules gets no doubts about what it had no time to try."""
@@ -65,6 +66,13 @@ def find_doubts(counts: Counts) -> list[Doubt]:
         doubts += find_code_doubts(counts.threaded_code)
         doubts += _list_given(counts)
     return sorted(doubts, key=lambda doubt: doubt.severity.rank)
+
+
+def find_baseline_doubts(record: Record) -> tuple[Doubt, ...]:
+    """Return the doubts of a sweep's run without a crash that hold for the whole sweep."""
+    counts = Counts()
+    counts.add(record)
+    return tuple(doubt for doubt in find_doubts(counts) if doubt.code in OF_ONE_RUN or doubt.code in counts.run_doubts)
 
 
 def _is_cut_short(counts: Counts) -> bool:

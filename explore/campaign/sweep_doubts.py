@@ -1,0 +1,53 @@
+"""Find the doubts of a crash sweep."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+import msgspec
+
+from ...properties.verdict import Status
+from ...report.campaigns.stats import Tally
+from ...sim.base.doubts import Doubt, Severity
+from ...sim.scenario import Scenario
+from ..crashes.results import SweepTally
+from ..crashes.script_schedules import UNFINISHED
+from .sweep_jobs import SweepStarted
+
+__all__ = ["find_sweep_doubts", "find_workload_doubts"]
+
+_OF_WORKLOAD = ("nothing-ok", "never-written", "no-properties", "ignored-setting")
+
+
+def find_sweep_doubts(scenario: type[Scenario], begun: SweepStarted, tally: SweepTally) -> Iterator[Doubt]:
+    """Yield the doubts about the plan and its runs.  A sweep claims to be complete, so every crash without a verdict voids it."""
+    if unreached := sum(row.unreached for row in tally.rows):
+        message = f"{unreached:,} of the planned crashes did not happen: {tally.unreached}."
+        remedy = "Every run must do the same up to its crash: look for state or randomness that Killpoint does not control."
+        yield Doubt("crash-not-reached", Severity.UNKNOWN, message, remedy)
+    if undecided := sum(row.undecided for row in tally.rows):
+        message = f"The verdict is undecided after {undecided:,} of the crashes: {tally.undecided or 'see the table'}."
+        yield Doubt("undecided", Severity.UNKNOWN, message, "Remove the cause.")
+    if begun.verdict is Status.UNKNOWN:
+        message = f"The verdict of the run without a crash is undecided: {begun.outcome.property}: {begun.outcome.reason}."
+        yield Doubt("undecided", Severity.UNKNOWN, message, "Remove the cause.")
+    if scenario._private_hooks().is_unfinished(boundary.event for boundary in begun.boundaries):
+        yield UNFINISHED
+    if not tally.total and tally.left_out:
+        yield Doubt("no-crashes", Severity.UNKNOWN, "No crash was tried: --most is 0.", "Raise it.")
+    elif not tally.total:
+        message = "No crash was tried: no host reached an injection point."
+        yield Doubt("no-crashes", Severity.UNKNOWN, message, "Let the program write a file or send a message.")
+    yield from begun.outcome.doubts
+    known = {doubt.code for doubt in begun.outcome.doubts}
+    yield from (doubt for doubt in tally.doubts.values() if doubt.code not in known)
+
+
+def find_workload_doubts(baseline: Tally) -> Iterator[Doubt]:
+    """Yield the doubts about the calls and the declaration.  `baseline` has counted the run without a crash."""
+    has_written = any(baseline.operations.get(name, {}).get("ok") for name in baseline.writers or ())
+    for doubt in (*baseline.doubts, *baseline.waived):
+        if doubt.code in _OF_WORKLOAD:
+            yield doubt
+        elif doubt.code == "write-never-ok" and not has_written:  # every crash repeats these calls, so none can lose a write
+            yield msgspec.structs.replace(doubt, severity=Severity.UNKNOWN)
