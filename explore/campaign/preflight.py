@@ -42,7 +42,7 @@ def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
     # Programs without operations check themselves, and are often searched only for races.
     severity = Severity.WARNING if scenario.operations() else Severity.NOTE
     if not scenario.faults.names():
-        yield Doubt("no-faults", severity, "The scenario has no faults.", "Set `faults`, for example to `faults.kills()`.")
+        yield Doubt("no-faults", severity, "The scenario declares no faults.", "Set `faults`, for example to `faults.kills()`.")
     if not scenario.properties and not scenario.liveness:
         yield Doubt(
             "no-properties", severity, "The scenario has no properties, so only exceptions and hangs can fail.", "Set `properties`."

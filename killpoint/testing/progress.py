@@ -96,8 +96,9 @@ class Progress:
     def _add_own_doubts(self) -> None:
         """Give the tally what only the test knows: its rules and invariants, and its time limit."""
         tally, config = self.tally, self.config
-        if self.steps:  # the user's rules and invariants are checks too
-            tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code != "no-properties"]
+        if self.steps:  # the user's rules and invariants check things too, and may inject faults
+            answered = ("no-properties", "no-faults") if any(tally.struck.values()) else ("no-properties",)
+            tally.given_doubts = [doubt for doubt in tally.given_doubts if doubt.code not in answered]
         for name, runs in self.steps.items():
             if not runs:
                 remedy = "Check its precondition and its bundles."

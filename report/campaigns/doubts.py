@@ -35,7 +35,7 @@ FEW = 10
 _MANY_CALLS, _SEVERAL_RUNS = 30, 3
 """This many unsuccessful calls void a check even in fewer than `FEW` schedules, unless one or two long outages can explain them."""
 
-OF_ONE_RUN = frozenset({"refused-call", "server-unused", "host-unreached", "unseen-files", "unwatched-python", "hidden-files"})
+OF_ONE_RUN = frozenset({"refused-call", "server-unused", "host-unreached", "unwatched-python", "hidden-files"})
 """The codes that do not depend on how much was tried.  A script and a crash sweep report them too."""
 
 _MORE = "Run more schedules, or add the faults and calls that lead there."
@@ -94,7 +94,8 @@ def _list_run_doubts(counts: Counts) -> Iterator[Doubt]:
 
 
 def _list_given(counts: Counts) -> list[Doubt]:
-    if any(counts.struck.values()):  # a nemesis or a rule can inject faults without a mix
+    has_own_faults = counts.has_chosen_nemeses and any(counts.struck.values())  # the user's nemesis needs no mix
+    if counts.mix or has_own_faults:
         return [doubt for doubt in counts.given_doubts if doubt.code != "no-faults"]
     return counts.given_doubts
 

@@ -52,8 +52,9 @@ _TEMPLATES = {
         "Races in shared memory or between two lines were not explored on {}, whose processes and threads switch only at system calls.",
         "Use an in-process app for those.",
     ),
+    # Only older results files have this fact.  Runs now report the doubt themselves.
     CodeUse.UNSEEN_FILES: Doubt(
-        "unseen-files",
+        "all-files-synced",
         Severity.UNKNOWN,
         "A program on {} changed files without the C library, so they all counted as synced.",
         "Link it dynamically.",

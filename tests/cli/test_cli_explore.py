@@ -109,7 +109,7 @@ def test_a_mutant_is_explored_and_named_in_the_file(killpoint: Killpoint) -> Non
 def test_a_system_that_does_nothing_is_not_valid(killpoint: Killpoint) -> None:
     ended = killpoint("explore", "explore_scenarios.py:Silent", "--examples", 5)
     assert ended.code == 2
-    assert re.search(r"! The system never served a client: none of \d+ operations was ok", ended.out)
+    assert re.search(r"unknown \[nothing-ok\]: The system never served a client: none of \d+ operations was ok", ended.out)
     assert "verdict unknown  vacuous: no operation was ever ok" in ended.out
     assert " held\n" not in ended.out
     assert "No ask was ok" in ended.out
@@ -153,7 +153,7 @@ def test_a_host_that_exited_gets_a_warning(killpoint: Killpoint) -> None:
     Path("half_gone.py").write_text(HALF_GONE)
     ended = killpoint("explore", "half_gone.py:HalfGone", "--examples", 3)
     assert ended.code == 0
-    assert "! n2 was not running at the end of 3 of 3 runs: its program had returned." in ended.out
+    assert "warning [host-exited]: n2 was not running at the end of 3 of 3 runs: its program had returned." in ended.out
     assert "verdict valid  1 of 1 property held, but not everything was tested (see above)" in ended.out
 
 

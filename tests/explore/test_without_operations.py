@@ -218,7 +218,7 @@ def test_a_final_operation_is_called_after_the_duration():
 
 def test_a_property_that_needs_operations_is_untested():
     tally = tally_of(make(tick, run_for=1, properties=[Linearizable(Register())]))
-    assert tally.is_untested
+    assert [doubt.code for doubt in tally.blocking] == ["need-unmet"]
     assert "No operation was called." not in tally.warnings
 
 

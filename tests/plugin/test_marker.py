@@ -145,7 +145,7 @@ def test_fixtures_are_fresh_in_each_run_and_time_is_virtual(run_tests):
                 self.assertEqual(self.items, [1])
     """)
     result.assert_outcomes(passed=6)
-    result.stdout.fnmatch_lines(["*test_plain: 3 runs", "vacuous: *test_output: It starts no thread and no event loop*"])
+    result.stdout.fnmatch_lines(["*test_plain: 3 runs", "warning ?no-overlap?: *test_output: It starts no thread and no event loop*"])
 
 
 def test_each_kind_of_failure_fails_a_marked_test(run_tests):
@@ -443,4 +443,6 @@ def test_a_quiet_session_says_what_a_pass_has_not_checked(run_tests):
     """
     result = run_tests(source, "-q")
     result.assert_outcomes(passed=2)
-    result.stdout.fnmatch_lines(["errors: *test_job: Never retrieved: KeyError*", "vacuous: *test_thread: *Still unfinished*"])
+    result.stdout.fnmatch_lines(
+        ["errors: *test_job: Never retrieved: KeyError*", "warning ?unfinished-work?: *test_thread: *Still unfinished*"]
+    )

@@ -257,7 +257,7 @@ def test_a_passing_test_shows_vacuity_warnings(project: pytest.Pytester) -> None
     result.assert_outcomes(passed=1)
     assert "--killpoint-examples=2" in result.stdout.str()
     assert "profile nightly" not in result.stdout.str()
-    vacuous = r"vacuous: test_example\.py::TestRefused::runTest: No ask was ok of \d+\."
+    vacuous = r"warning \[write-never-ok\]: test_example\.py::TestRefused: No ask was ok of \d+\."
     assert re.search(vacuous, result.stdout.str())
     told = [r".*::TestRefused: 2 schedules, \d+ virtual seconds, 0 faults injected", r"    ask 0 of \d+ ok, think (\d+) of \1 ok"]
     result.stdout.re_match_lines(told, consecutive=True)

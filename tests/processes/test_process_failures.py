@@ -122,7 +122,7 @@ def test_a_child_fails_the_run_only_with_an_assertion_that_is_not_expected(judge
 def test_the_summary_names_a_python_whose_exceptions_are_not_seen(script, options, is_named):
     tally = Tally()
     tally.add(play({"a": script(f"import subprocess, sys\nsubprocess.run([sys.executable, *{options}, '-c', 'pass', '-S'])")}))
-    assert any("were not judged" in line for line in tally.unpreempted) == is_named
+    assert any("were not judged" in line for line in tally.warnings) == is_named
 
 
 @pytest.mark.parametrize("kind", [AssertionError, "AssertionError"])

@@ -9,7 +9,7 @@ from hypothesis import strategies
 from process_runs import declare, play, printed
 
 from killpoint import Call, Inject, ScenarioError, Schedule, app, faults, operation
-from killpoint.report.campaigns.threaded_code import describe_unpreempted
+from killpoint.report.campaigns.threaded_code import describe_slow_starts
 from killpoint.sim.processes import find_work, list_missing_guards
 from killpoint.sim.processes.fork_server import ForkServer
 from killpoint.sim.processes.lockstep import Lockstep
@@ -87,7 +87,7 @@ def test_the_summary_names_a_module_that_keeps_many_others_out(script, install):
     parts = {f"part{number}": "import base" for number in range(60)}
     install(base="import names", names="import random\nNAME = random.choice('ab')", banner="print('banner')", **parts)
     record = play({"a": script(f"import banner, {', '.join(parts)}")})
-    lines = describe_unpreempted({use: {name: 1} for use, name in record.statistics.threaded_code})
+    lines = describe_slow_starts({use: {name: 1} for use, name in record.statistics.threaded_code})
     assert lines[-1].startswith("Starts are slow: 61 of ")
     assert lines[-1].endswith("because they need names, which draws a random value when it is imported.")
 

@@ -27,6 +27,10 @@ def tally_of(records: list[Record]) -> Tally:
     return tally
 
 
+def messages(tally: Tally) -> list[str]:
+    return [doubt.message for doubt in tally.doubts]
+
+
 def drawn(tally: Tally, width: int) -> str:
     out = StringIO()
     Console(file=out, width=width, color_system=None).print(summary_table(tally))
@@ -68,14 +72,14 @@ def test_two_tallies_share_nothing() -> None:
 
 def test_uninjected_faults_and_unsuccessful_operations_get_warnings() -> None:
     tally = tally_of([record for record in RECORDS if record.failure is None])
-    assert tally.warnings == []
+    assert messages(tally) == []
     tally.expect(faults=["pause", "kill"], functions=["read"])
-    assert tally.warnings == ["pause was never injected: it was never tried.", "No read was ok: it was never called."]
+    assert messages(tally) == ["pause was never injected: it was never tried.", "No read was ok: it was never called."]
     tally.struck["kill"] = {}
     tally.idle["kill"] = {"over-budget": 1_200}
     tally.operations["issue"] = {"info": 7}
-    assert tally.warnings[:1] == ["kill was never injected in 1,200 attempts."]
-    assert "No issue was ok of 7." in tally.warnings
+    assert messages(tally)[:1] == ["kill was never injected in 1,200 attempts."]
+    assert "No issue was ok of 7." in messages(tally)
 
 
 def test_roles_and_phases_that_never_occur_get_warnings() -> None:
@@ -84,7 +88,7 @@ def test_roles_and_phases_that_never_occur_get_warnings() -> None:
     tally.merge(tally_of([]))
     for _ in range(25):
         tally.add(next(record for record in RECORDS if record.failure is None))
-    assert [warning.partition(",")[0] for warning in tally.warnings] == [
+    assert [warning.partition(",")[0] for warning in messages(tally)] == [
         "The scenario names the role leadr",
         "The scenario names the phase idling",
         "The scenario names the kill point sned",
@@ -95,12 +99,12 @@ def test_an_early_failure_suppresses_coverage_warnings() -> None:
     tally = tally_of(RECORDS)
     assert tally.status is Status.INVALID
     tally.expect(faults=["pause"], functions=["read"])
-    assert tally.warnings == []
+    assert messages(tally) == []
     tally.idle["pause"] = {"nothing": 1, "run-ended": 3}
-    assert tally.warnings == ["pause was never injected in 1 attempt."]
+    assert messages(tally) == ["pause was never injected in 1 attempt."]
     tally.idle["pause"] = {"run-ended": 3}
     tally.schedules = 300
-    assert tally.warnings == ["pause was never injected: it was never tried.", "No read was ok: it was never called."]
+    assert messages(tally) == ["pause was never injected: it was never tried.", "No read was ok: it was never called."]
 
 
 def test_every_fault_of_a_schedule_is_in_one_column() -> None:
@@ -125,8 +129,8 @@ def test_in_short_counts_injected_faults_and_successful_operations() -> None:
 
 
 def test_a_tally_of_nothing_is_vacuous() -> None:
-    assert Tally().warnings == ["No schedule was run to its end."]
-    assert Tally(schedules=3).warnings == ["No operation was called."]
+    assert messages(Tally()) == ["No schedule was run to its end."]
+    assert messages(Tally(schedules=3)) == ["No operation was called."]
     assert "No schedule was run to its end." in drawn(Tally(), 80)
 
 
@@ -207,7 +211,7 @@ def test_a_host_whose_program_had_returned_when_runs_ended_is_named() -> None:
         tally.add(record)
     tally.add(lives("start", "kill"))  # the next one may have been stopped by a violation
     assert tally.absent == {"n1": 2, "n2": 0}
-    assert tally.warnings[0] == "n1 was not running at the end of 2 of 4 runs: its program had returned."
+    assert messages(tally)[-1] == "n1 was not running at the end of 2 of 4 runs: its program had returned."
     other = Tally()
     other.add(lives("start", "exit"))
     assert other.absent == {}, "hosts that may end are not named"
@@ -219,12 +223,12 @@ def test_the_short_summary_keeps_warnings_and_earlier_unknown_verdicts_beside_a_
     properties = {"Broken": {"invalid": 1}, "Slow": {"unknown": 2}, "Stopped": {"unknown": 1}}
     reasons = {"Broken": "wrong", "Slow": "timed out", "Stopped": "the run was stopped"}
     tally = Tally(schedules=30, struck={"kill": {}}, operations={"read": {"ok": 1}}, properties=properties, reasons=reasons)
-    console = Console(width=120, color_system=None)
+    console = Console(width=140, color_system=None)
     with console.capture() as printed:
         console.print(short_summary(tally))
     assert printed.get().splitlines()[2:] == [
-        "! kill was never injected: it was never tried.",
-        "Slow: timed out",
+        "warning [fault-never-injected]: kill was never injected: it was never tried.  Run more schedules, or remove it from `faults`.",
+        "warning [undecided]: Slow: timed out.  Remove the cause to decide 2 of 30 runs.",
         "verdict invalid  1 of 3 properties failed: Broken",
     ]
 
@@ -248,7 +252,7 @@ def test_a_property_that_is_given_twice_is_counted_once_by_its_worst_verdict() -
 def test_a_campaign_without_a_successful_operation_is_not_valid() -> None:
     tally = Tally(schedules=3, operations={"read": {"fail": 1_200}, "write": {}}, properties={"P": {"valid": 3}})
     assert tally.status is Status.UNKNOWN
-    assert tally.warnings[-1] == ("The system never served a client: none of 1,200 operations was ok, so nothing was tested.")
+    assert messages(tally)[0] == ("The system never served a client: none of 1,200 operations was ok, so nothing was tested.")
     tally.properties["P"]["invalid"] = 1
     assert tally.status is Status.INVALID
     tally.operations["write"]["ok"] = 1
@@ -273,7 +277,7 @@ def test_the_table_fits_the_terminal_and_says_everything(width: int) -> None:
         "NoDuplicates",
     ):
         assert words in flat
-    assert "! clock-jump was never injected in 2 attempts." in text
+    assert "warning [fault-never-injected]: clock-jump was never injected in 2 attempts." in text
     assert "verdict invalid 1 of 2 properties failed: " in flat
     assert "no order of the operations explains it" in flat
     assert "times real time" in flat
@@ -304,13 +308,13 @@ def test_the_kinds_beyond_the_mix_are_named() -> None:
     tally = Tally(schedules=30, struck=struck, ineffective={"duplicate": 3}, nemeses=nemeses, operations={"read": {"ok": 1}})
     tally.merge(Tally(mix=["kill", "slow-disk"]))
     assert tally.background_kinds == [Duplicate.kind(), PartialBroadcast.kind()]
-    assert tally.warnings == [
+    assert messages(tally) == [
         "kill was never injected: it was never tried.",
         "slow-disk was never injected: it was never tried.",
     ]
     assert "mix: duplicate, partial-broadcast.  To turn off those of the default nemeses, use --faults" in drawn(tally, 200)
     tally.merge(Tally(has_chosen_nemeses=True))
-    assert "duplicate was injected 3 times, but never changed anything." in tally.warnings
+    assert "duplicate was injected 3 times, but never changed anything." in messages(tally)
 
 
 def test_a_split_counts_as_a_partition_and_the_end_of_a_fault_as_no_fault() -> None:

@@ -57,7 +57,7 @@ def search(scenario, runs):
         if record.failure is not None:
             assert number, record.failure
             return record, []
-    return None, gaps.list_warnings()
+    return None, [doubt.text for doubt in gaps.list_doubts()]
 
 
 def run_in_threads(function, *arguments):
@@ -77,7 +77,7 @@ def test_the_lost_update_of_the_readme_is_reported_with_its_statements_and_repla
 
     corrected = run_tests(source.replace('FROM counter"', 'FROM counter FOR UPDATE"'), "--killpoint-examples=8")
     corrected.assert_outcomes(passed=1)
-    assert "vacuous" not in corrected.stdout.str()
+    assert "warning [" not in corrected.stdout.str()
 
 
 @pytest.mark.usefixtures("needs_redis")

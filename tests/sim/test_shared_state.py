@@ -16,7 +16,7 @@ from killpoint.explore.explain.shared_state import explain_shared_state
 from killpoint.explore.generate import generate
 from killpoint.explore.inspection.reloading import find_reloaded
 from killpoint.report.campaigns.stats import Tally
-from killpoint.report.failures.shared_state import SharedStateCause, describe_shared_state, shared_cause_lines
+from killpoint.report.failures.shared_state import SharedStateCause, shared_cause_lines
 from killpoint.sim import codec
 from killpoint.sim.faults import Kill
 from killpoint.sim.scenario import ScenarioError
@@ -253,7 +253,7 @@ def test_the_summary_names_a_global_that_survives_kills(write, store, names):
     tally = Tally()
     tally.add(run(RESTART, scenario))
     assert tally.shared_state == names
-    assert ("system.ITEMS" in "".join(describe_shared_state(tally.shared_state))) == bool(names)
+    assert ("system.ITEMS" in "".join(tally.warnings)) == bool(names)
 
 
 def test_a_change_in_a_run_without_a_record_is_named(write):

@@ -113,7 +113,10 @@ def test_a_search_of_a_few_schedules_only_warns():
 def test_the_summary_counts_what_was_judged_and_names_a_property_that_judged_nothing():
     notes = explore(Sound)
     assert "NoCrash (48 program starts), Linearizable(KeyValue) (" in notes["checked"]
-    assert notes["vacuous"] == "NoDuplicates(empty) judged nothing."
+    assert [doubt["message"] for doubt in json.loads(notes["doubts"])] == [
+        "NoDuplicates(empty) judged nothing.",
+        "The scenario declares no faults.",
+    ]
 
 
 def test_liveness_that_no_run_checked_is_named():

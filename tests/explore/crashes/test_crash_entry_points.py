@@ -41,7 +41,7 @@ def test_explore_does_not_pass_a_script_whose_end_no_fault_reaches(written: Writ
     assert main(["explore", "slow.py", "--examples", "3"]) == 2
     printed = capsys.readouterr().out
     assert "No operation was called" not in printed
-    assert "Unknown: main() had not returned" in printed
+    assert "unknown [main-unfinished]: main() had not returned" in printed
     assert main(["explore", "slow.py", "--examples", "3", "--results", "found.db"]) == 3
     assert main(["explore", "slow.py", "--nemesis", "poisson"]) == 3
 
@@ -86,7 +86,7 @@ def test_an_unknown_result_fails_the_test(written: Written) -> None:
     Path("tests").mkdir()
     Path("tests/slow.py").write_text(UNFINISHED)
     Path("tests/caller.py").write_text("import killpoint\nkillpoint.check_crashes('slow.py', kinds=['kill'])\n")
-    with pytest.raises(UndecidedError, match=r"Unknown: main\(\) had not returned"):
+    with pytest.raises(UndecidedError, match=r"unknown \[main-unfinished\]: main\(\) had not returned"):
         runpy.run_path("tests/caller.py")
 
 

@@ -244,4 +244,4 @@ def test_a_pass_says_that_no_collection_could_start_on_trio():
     async def test():
         take_leases()
 
-    assert "no run could start a garbage collection" in " ".join(search(mark(test, loop="trio"), 10)[1].list_warnings())
+    assert "no run could start a garbage collection" in " ".join(map(str, search(mark(test, loop="trio"), 10)[1].list_doubts()))

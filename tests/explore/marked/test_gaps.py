@@ -18,7 +18,7 @@ from killpoint.sim.session import run
 def list_warnings(test):
     failed, gaps = search(mark(test, loop="trio" if test.__name__.endswith("trio") else "asyncio"), 25)
     assert failed is None
-    return gaps.list_warnings()
+    return [doubt.text for doubt in gaps.list_doubts()]
 
 
 def work():

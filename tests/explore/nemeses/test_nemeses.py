@@ -134,7 +134,9 @@ def test_a_nemesis_that_does_not_apply_is_refused_by_name_and_reported_otherwise
         check_nemesis(OneServer, "posson")
     tally = make_empty_tally(NoPartitions)
     search(NoPartitions, seed=1, examples=3, each=lambda _, record: tally.add(record))
-    assert [line for line in tally.warnings if "nemesis" in line] == ["The nemesis isolate-then-read drew no schedule."]
+    assert [doubt.message for doubt in tally.doubts if doubt.code == "nemesis-unused"] == [
+        "The nemesis isolate-then-read drew no schedule."
+    ]
 
 
 @pytest.mark.parametrize("scenario", [CivicTrust, type("Custom", (CivicTrust,), {"nemesis": nemeses.leader_churn})])

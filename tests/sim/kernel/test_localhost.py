@@ -156,7 +156,7 @@ def test_an_absent_service_and_a_fallback_stay_valid(kind):
 def test_a_listener_on_another_address_is_unknown_despite_the_option(address):
     tally = count(run(hosts={"n1": serve_on(address), "n2": poll([], ("tcp",))}, shared_localhost=True))
     assert tally.status == "unknown"
-    assert "n1 listens on another address" in tally.unreached_lines[0]
+    assert "n1 listens on another address" in tally.blocking[0].message
 
 
 def test_a_port_of_several_hosts_is_routed_only_if_their_addresses_differ():

@@ -42,4 +42,4 @@ def test_the_summary_shows_the_last_output_of_a_program_that_returned():
     tally.add(run_program(lambda host: print("usage: web PORT")))
     merged = Tally()
     merged.merge(tally)
-    assert any(warning.endswith("had returned.  Its last output: usage: web PORT") for warning in merged.warnings)
+    assert any(doubt.message.endswith("had returned.  Its last output: usage: web PORT") for doubt in merged.doubts)

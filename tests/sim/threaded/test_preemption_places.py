@@ -41,6 +41,10 @@ library = {}
 exec(compile(LIBRARY, f"/env/lib/{FILE}", "exec"), library)
 
 
+def list_unpreempted(tally):
+    return [doubt.text for doubt in tally.doubts if doubt.code == "not-preempted"]
+
+
 def add_in_place(state):
     state["count"] += 1
 
@@ -237,7 +241,7 @@ def test_the_summary_names_shared_code_that_was_not_preempted(options, words):
     tally, scenario = Tally(), counter(library["add"], locked=True, **options)
     for schedule in NOISY:
         tally.add(run(schedule, scenario))
-    (line,) = tally.unpreempted
+    (line,) = list_unpreempted(tally)
     assert words in line
 
 
@@ -246,10 +250,10 @@ def test_the_summary_omits_a_package_that_one_run_preempted():
     for schedule in NOISY:
         tally.add(run(schedule, scenario))
     other.add(run(planned(3), scenario))
-    assert tally.unpreempted
+    assert list_unpreempted(tally)
     tally.merge(other)
     assert not tally.has_failed
-    assert not tally.unpreempted
+    assert not list_unpreempted(tally)
 
 
 def test_the_summary_names_hosts_whose_trio_workers_overlap():
@@ -261,7 +265,7 @@ def test_the_summary_names_hosts_whose_trio_workers_overlap():
 
     tally = Tally()
     tally.add(run(NOISY[0], counter(add_in_place, hosts={"srv": main})))
-    (line,) = tally.unpreempted
+    (line,) = list_unpreempted(tally)
     assert "worker threads of trio on srv" in line
 
 
