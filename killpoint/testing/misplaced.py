@@ -18,11 +18,13 @@ def refuse_misplaced_checks(owner: type, label: str, scenario: type[Scenario]) -
             begin with _ are not checked.
     """
     _refuse_declarations(owner, label, scenario)
+    machine = getattr(owner, "killpoint_machine", None)
     for setting in list_misplaced(owner, scenario):
+        if setting.name == "nemesis" and machine is None:  # `ClusterMachine` refuses it itself: moving it would not help
+            continue
         if setting.is_certain:
             raise ScenarioError(setting.describe(label))
         warn_without_failing(setting.describe(label))
-    machine = getattr(owner, "killpoint_machine", None)
     if machine is not None:  # it may have got attributes since its definition
         refuse_misplaced_checks(machine, machine.__name__, scenario)
 
