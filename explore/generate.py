@@ -24,13 +24,13 @@ from ..sim.faults import Flap, Partition, Swizzle
 from ..sim.noise import keyed_integer
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from ..sim.schedule import Action, Inject, Schedule
+from ..sim.schedule import UNLIMITED, Action, Inject, Schedule
 from ..sim.session import LINGER
 from .calibration import RUNS, Calibration, InjectionPoint, Target
 from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
-from .nemeses.context import MAX_ACTIONS, Context, fault_mix
+from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
 from .nemeses.default import DEFAULT, DIRECTED, is_directed
 from .nemeses.selection import THEFT, is_built_in, requested, select
 from .nemeses.starts import limit_starts
@@ -215,11 +215,11 @@ def _make_context(
 
 
 def apply_nemesis(ctx: Context, nemesis: Nemesis) -> Schedule:
-    """Return the schedule with the context's header and the actions that the nemesis draws."""
+    """Return the schedule with the context's header and the actions that the nemesis draws, within the limits of the mix."""
     drawn = tuple(islice(nemesis(ctx) or (), MAX_ACTIONS))
     if ctx.record is not None and drawn == ctx.record.schedule.actions:
         return ctx.header.replace(actions=drawn)
-    actions = _fit(ctx, drawn)
+    actions = ctx.contract.enforce(_fit(ctx, drawn))
     if ctx.has_calls and all(map(is_built_in, ctx.used)):  # a user's nemesis may choose a value, or use it in another call
         actions = limit_starts(ctx, actions)
         actions = number_in_order(ctx.scenario.mutant(ctx.header.mutant).operations(), actions)
@@ -259,8 +259,19 @@ def _draw_opening(calibration: Calibration, seed: int, mutant: str | None = None
     opening = []
     for number in range(RUNS):
         schedule, nemeses, _ = draw_schedule(calibration, seed, number, mutant=mutant, budget=budget, where=())
-        opening.append(Generated(_for_calibration(schedule), nemeses))
-    return sorted(opening, key=_rank_in_opening)
+        opening.append(Generated(_for_calibration(schedule, calibration.scenario), nemeses))
+    opening.sort(key=_rank_in_opening)
+    if budget is None and not calibration.scenario.mutant(mutant).survives():
+        _lift_one_budget(opening)
+    return opening
+
+
+def _lift_one_budget(opening: list[Generated]) -> None:
+    """Make the first schedule with faults unlimited, unless another is.  A budget of no host would let a whole opening inject nothing."""
+    places = [place for place, each in enumerate(opening) if Inject in map(type, each.schedule.actions)]
+    if places and all(opening[place].schedule.budget != UNLIMITED for place in places):
+        first = opening[places[0]]
+        opening[places[0]] = first._replace(schedule=first.schedule.replace(budget=UNLIMITED))
 
 
 def _rank_in_opening(generated: Generated) -> tuple[int, int]:
@@ -269,16 +280,18 @@ def _rank_in_opening(generated: Generated) -> tuple[int, int]:
     return -len({type(action) for action in actions}), len(actions)
 
 
-def _for_calibration(schedule: Schedule) -> Schedule:
-    """Return the schedule without TCP noise, and with cuts only within the system.
+def _for_calibration(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
+    """Return the schedule without TCP noise, and with cuts only within the system if it has links and the mix allows that.
 
     The nemeses choose evenly among the injection points, so points that only these disturbances reach would dilute the protocol's own.
     """
+    contract = find_contract(scenario, schedule.mutant)
+    has_links = len(scenario.cast().hosts) > 1
     actions: list[Action] = []
     for action in schedule.actions:
-        if isinstance(action, Inject) and isinstance(action.fault, Partition | Flap | Swizzle):
+        if has_links and isinstance(action, Inject) and isinstance(action.fault, Partition | Flap | Swizzle):
             fault = msgspec.structs.replace(action.fault, system=True, outsiders=False, clients=False)
-            actions.append(Inject(action.at, fault, action.boundary))
+            actions.append(Inject(action.at, fault, action.boundary) if contract.allows(fault) else action)
         else:
             actions.append(action)
     return schedule.replace(actions=tuple(actions), noise=msgspec.structs.replace(schedule.noise, tcp=0.0))

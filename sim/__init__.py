@@ -19,8 +19,8 @@ A part below `world` declares what it needs from a world as a protocol, such as 
 Other packages import only the following modules, and from each only the names that it exports.  The name of a package means its
 `__init__.py` alone.
 
-- To declare a system: `host`, `scenario`, `fault`, `faults`, `faults.disk`, `budget`, `apps.entry`, `sqlite.connecting`, `servers`,
-  `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
+- To declare a system: `host`, `scenario`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
+  `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
 - To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.
 - To report errors: `base.doubts`, `base.frames`, `base.platform`, `base.user_errors`, `interpose.escapes`.
@@ -33,7 +33,7 @@ Other packages import only the following modules, and from each only the names t
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 
 - For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.operations`, `execution.read_back`,
-  `execution.shared_clients`, `execution.written_keys`.
+  `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`.
 - For faults: `devices.memory`, `disk.errors`, `execution.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
 - For hosts: `base.exit_status`, `execution.reloading`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
   `threaded.wrappers`.

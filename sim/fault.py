@@ -11,14 +11,16 @@ from __future__ import annotations
 
 import re
 import warnings
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from functools import partial
+from math import inf
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self, TypeAlias, TypeVar
 
 import msgspec
 
 from .base.frames import defined_at
+from .base.limits import Hosts, Limits, parse_hosts
 from .base.user_errors import FaultError, describe_user_error, format_location
 from .injecting.targeting import ANY
 from .recording.outcomes import CancelledAwait, UnsyncedLoss
@@ -27,7 +29,7 @@ if TYPE_CHECKING:
     from .world import World
 
 __all__ = ["ANY", "AT_ONCE", "EFFECTS", "Cast", "Draw", "Fault", "FaultError", "FaultMix", "FaultOutcome"]
-__all__ += ["downtime_of", "draw_from_mix", "duration_of", "log_uniform", "target_of"]
+__all__ += ["LimitedDraw", "downtime_of", "draw_from_mix", "duration_of", "log_uniform", "target_of"]
 
 EFFECTS = ("struck", "nothing", "over-budget")
 """The possible values of `FaultOutcome.effect`."""
@@ -46,6 +48,10 @@ class Cast(msgspec.Struct, frozen=True):
     versions: tuple[str, ...] = ()
     spares: tuple[str, ...] = ()
     outsiders: tuple[str, ...] = ()
+
+    def _is_group(self, target: str) -> bool:
+        """Return True if the target stands for a number of system hosts."""
+        return target not in self.hosts and (target in ("minority", "majority", "all") or target.isdecimal())
 
 
 class FaultOutcome(msgspec.Struct, frozen=True):
@@ -85,6 +91,9 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     if_not_stored: ClassVar[Mapping[str, object]] = {}
     """For parameters that older schedule files lack, the value that keeps their meaning.  New files always store these parameters."""
+
+    _length_field: ClassVar[str | None] = "duration"
+    """The field that the limit `longest` bounds, or None for a kind that has no end."""
 
     duration: float = 0.0
 
@@ -148,6 +157,27 @@ class Fault(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         fields = (f for f in self.__struct_fields__ if f != "duration")
         return " ".join([self.kind(), *(str(value) for f in fields if (value := getattr(self, f)) not in (None, ""))])
 
+    def _list_targets(self) -> tuple[str, ...]:
+        """Return the hosts, roles or groups at which the fault is aimed."""
+        target = getattr(self, "target", None) if "target" in self.__struct_fields__ else None
+        return (target,) if isinstance(target, str) else ()
+
+    def _draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
+        """Return the fault with a target from `hosts`."""
+        return msgspec.structs.replace(self, target=random.choice(hosts))
+
+    def _measure_length(self) -> float:
+        """Return the seconds that the limit `longest` bounds.  They are infinite for a fault that lasts until the recovery phase."""
+        if self._length_field is None:
+            return 0.0
+        return getattr(self, self._length_field) or inf
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
+        """Return the fault with its parameters reduced to the limits.  Its target stays."""
+        if self._length_field is None or self._measure_length() <= (limits.longest or inf):
+            return self
+        return msgspec.structs.replace(self, **{self._length_field: limits.longest})
+
 
 _Kind = TypeVar("_Kind", bound=Fault)
 
@@ -195,6 +225,20 @@ def draw_from_mix(kind: tuple[str, Draw], random: Random, cast: Cast) -> Fault:
     return fault
 
 
+class LimitedDraw(msgspec.Struct, frozen=True):
+    """A draw function with limits.  The limits are part of the entry, so they survive when mixes are joined or filtered."""
+
+    draw: Draw
+    limits: Limits
+
+    def __call__(self, random: Random, cast: Cast) -> Fault:
+        """Draw a fault within the limits."""
+        fault = self.draw(random, cast)
+        if self.limits.hosts is not None and fault._list_targets():
+            fault = fault._draw_target_from(self.limits.hosts, random)
+        return fault._apply_limits(self.limits, cast)
+
+
 class FaultMix(tuple[tuple[str, Draw], ...]):
     """A tuple of (kind name, draw function) pairs.  Join mixes with `|`, as in `kills() | partitions()`."""
 
@@ -202,6 +246,38 @@ class FaultMix(tuple[tuple[str, Draw], ...]):
 
     def __or__(self, other: FaultMix) -> FaultMix:
         return FaultMix((*self, *other))
+
+    def limit(
+        self,
+        *,
+        hosts: Hosts = None,
+        longest: float | None = None,
+        max_delay: float | None = None,
+        max_offset: float | None = None,
+        max_drift: float | None = None,
+    ) -> FaultMix:
+        """Return this mix with limits, which every nemesis, `ClusterMachine` and the shrinker obey.  Earlier limits still hold.
+
+        Args:
+            hosts: The only hosts or roles that the faults may hit.
+            longest: The most virtual seconds that a fault may last.
+            max_delay: The most seconds that a `Delay`, `SlowDisk` or `SlowCpu` adds to one message, operation or step.
+            max_offset: The most seconds by which all clock faults together put a host's clock ahead or behind.
+            max_drift: The most by which the rate of a clock differs from 1.
+
+        Raises:
+            ValueError: `hosts` is empty, or a number is not above 0.
+        """
+        limits = Limits(parse_hosts(hosts), longest, max_delay, max_offset, max_drift)
+        if not limits.list_stated():
+            return self
+
+        def wrap(draw: Draw) -> Draw:
+            if isinstance(draw, LimitedDraw):
+                return LimitedDraw(draw.draw, draw.limits.narrow(limits))
+            return LimitedDraw(draw, limits)
+
+        return FaultMix((name, wrap(draw)) for name, draw in self)
 
     def names(self) -> Iterator[str]:
         """Yield the kind names in order."""

@@ -5,12 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from random import Random
 from typing import Protocol
+from weakref import WeakKeyDictionary
 
 import msgspec
 
 from ...properties.history import Value
 from ...sim.execution import allows_fault, first_scenario_problem, restrict_noise
 from ...sim.fault import Fault, FaultMix, draw_from_mix
+from ...sim.faults.contract import Contract
 from ...sim.noise import keyed_integer
 from ...sim.record import Record
 from ...sim.scenario import Scenario, ScenarioError
@@ -26,13 +28,15 @@ from .plans import Intent, Plan
 from .swarm import SLOW_NETWORK, Swarm, add_tcp_noise, draw_noise
 from .timing import WITH_CLIENTS, add_step_noise, add_timing_noise
 
-__all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix"]
+__all__ = ["MAX_ACTIONS", "Context", "NotApplicableError", "Rounds", "fault_mix", "find_contract"]
 
 MAX_ACTIONS = 200
 """A schedule ends after this many actions, so a nemesis may yield for ever."""
 
 USUAL_FAILOVERS = 0.1, 0.7
 """The range of failover times, in seconds, for which the durations of the fault mixes are meant."""
+
+_contracts: WeakKeyDictionary[type[Scenario], dict[str | None, tuple[FaultMix, Contract]]] = WeakKeyDictionary()
 
 
 class NotApplicableError(Exception):
@@ -50,6 +54,15 @@ class Rounds(Protocol):
 def fault_mix(scenario: type[Scenario], mutant: str | None) -> FaultMix:
     """Return the kinds of fault to draw.  A planted bug may add kinds that the correct system does not promise to survive."""
     return scenario.faults if getattr(scenario, "chosen_faults", False) else scenario.mutant(mutant).faults
+
+
+def find_contract(scenario: type[Scenario], mutant: str | None) -> Contract:
+    """Return the contract of the scenario's mix.  It is cached, because it samples the user's draw functions."""
+    mix = fault_mix(scenario, mutant)
+    known = _contracts.setdefault(scenario, {})
+    if mutant not in known or known[mutant][0] is not mix:
+        known[mutant] = mix, Contract(mix, scenario.cast())
+    return known[mutant][1]
 
 
 class Context:
@@ -110,6 +123,7 @@ class Context:
             self.header = add_timing_noise(self.header, self.stream("timing"), WITH_CLIENTS if self.clients else 1.0)
         self.budget_is_free = budget is None
         self.kinds: list[Kind] = list(fault_mix(scenario, mutant))
+        self.contract = find_contract(scenario, mutant)
         self.adds_faults = bool(self.kinds) and not getattr(scenario, "chosen_faults", False)
         """Whether faults outside the mix may be added.  They are not if the mix is empty or was chosen with `--faults`."""
         self.swarm = Swarm(random, self.kinds, operations, lambda: calibration.points if where is None else where)

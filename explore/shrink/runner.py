@@ -21,6 +21,7 @@ from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Inject, Schedule
 from ...sim.session import Session, run
 from ..calibration import InjectionPoint, injection_point_hits
+from ..nemeses.context import find_contract
 from ..support.reasons import same_reason
 from .ordering import size
 
@@ -63,6 +64,8 @@ class CandidateRunner:
         self._properties = scenario.mutant(record.schedule.mutant).properties
         self._message_noise = scenario.mutant(record.schedule.mutant).message_noise
         self._original = record.schedule
+        self._contract = find_contract(scenario, record.schedule.mutant)
+        self._is_within_limits = self._contract.enforce(record.schedule.actions) == tuple(record.schedule.actions)
         self._budget = budget
         self._allowed_until: int | None = None
         self._seen: set[bytes] = set()
@@ -89,6 +92,7 @@ class CandidateRunner:
 
     def attempt(self, candidate: Schedule) -> bool:
         """Run a candidate if it is smaller.  Keep it and return True if it fails in the same way."""
+        candidate = self._limit(candidate)
         return size(candidate, self.scenario) < size(self.schedule, self.scenario) and self._attempt_any_size(candidate)
 
     def attempt_each(self, candidates: Iterable[Schedule]) -> bool:
@@ -159,13 +163,19 @@ class CandidateRunner:
         """
         self.count_run()
         early = like is not None and not any(isinstance(event, Incident) and event.kind == "calm" for event in like.history)
-        record = (_run_until_recovery if early else run)(self._restrict(candidate), self.scenario)
+        record = (_run_until_recovery if early else run)(self._limit(self._restrict(candidate)), self.scenario)
         self._each()
         if record is None or record.failure is None:
             return None
         self._slow_left -= record.failure.signature[1] in SLOW
         wanted = same_reason(self._failure, record.failure, self.scenario) and self.accepts(record)
         return record if wanted and self._has_same_failure(record) else None
+
+    def _limit(self, candidate: Schedule) -> Schedule:
+        """Return the candidate within the limits of the mix, unless the original exceeded them, as a script or an older file may."""
+        if not self._is_within_limits:
+            return candidate
+        return candidate.replace(actions=self._contract.enforce(candidate.actions))
 
     def _restrict(self, candidate: Schedule) -> Schedule:
         """Return the candidate without the noise and the faults that `message_noise` rules out, unless the original had such ones."""

@@ -14,7 +14,7 @@ from hypothesis.stateful import initialize, precondition, rule
 
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import BACKGROUND, Nemesis
-from ..explore.nemeses.context import fault_mix
+from ..explore.nemeses.context import fault_mix, find_contract
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.selection import is_built_in, select
@@ -73,7 +73,8 @@ class ClusterMachine(BaseMachine):
 
     The subclass gets a rule `call_NAME` for each operation, `advance`, and those of the methods below whose faults are in the scenario's
     mix.  Override a method to replace its rule, or set it to None to remove the rule.  Unlike the methods of `Cluster`, a fault that does
-    not apply does nothing here, so that Hypothesis can delete any step while it shrinks.
+    not apply does nothing here, so that Hypothesis can delete any step while it shrinks.  These methods obey the limits of the mix: a
+    fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
     `inject_at` and `hand_over` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
     `inject_background`, the machine injects only the kinds of fault in the mix.
@@ -165,7 +166,7 @@ class ClusterMachine(BaseMachine):
         Args:
             host: A host's name or a role.
         """
-        self.cluster.inject(faults.Kill(target=host))
+        self._inject_within_limits(faults.Kill(target=host))
 
     def kill_at(self, host: str, point: str) -> None:
         """Kill a host when it next reaches an injection point, and restart it 10 ms later.
@@ -174,7 +175,7 @@ class ClusterMachine(BaseMachine):
             host: A host's name, a role, or `"any"` for the first host that reaches the point.
             point: The name of a kill point, or an event such as `"send"` or `"disk:fsync"`.
         """
-        self.cluster.inject(faults.Kill(target=host, duration=0.01), Boundary(host, point))
+        self._inject_within_limits(faults.Kill(target=host, duration=0.01), Boundary(host, point))
 
     def power_loss(self, host: str, keep: str = "none") -> None:
         """Cut a host's power.  It stays down until `restart`.
@@ -183,7 +184,7 @@ class ClusterMachine(BaseMachine):
             host: A host's name or a role.
             keep: The unsynced changes that survive, as for `faults.PowerLoss`.
         """
-        self.cluster.inject(faults.PowerLoss(target=host, keep=keep))
+        self._inject_within_limits(faults.PowerLoss(target=host, keep=keep))
 
     def restart(self, host: str) -> None:
         """Restart a host that is down.
@@ -199,7 +200,7 @@ class ClusterMachine(BaseMachine):
         Args:
             host: A host's name or a role.
         """
-        self.cluster.inject(faults.Pause(target=host))
+        self._inject_within_limits(faults.Pause(target=host))
 
     def resume(self, host: str) -> None:
         """Resume a paused host.
@@ -216,7 +217,7 @@ class ClusterMachine(BaseMachine):
             host: A host's name or a role.
             shape: Selects the links to cut, as for `Cluster.partition`.
         """
-        self.cluster.inject(faults.Partition(target=host, shape=shape))
+        self._inject_within_limits(faults.Partition(target=host, shape=shape))
 
     def heal(self) -> None:
         """End all partitions."""
@@ -228,7 +229,7 @@ class ClusterMachine(BaseMachine):
         Args:
             key: One of the names in the scenario's `keys`.
         """
-        self.cluster.inject(faults.CompromiseKey(issuer=key))
+        self._inject_within_limits(faults.CompromiseKey(issuer=key))
         if key not in self._stolen:
             self._stolen.append(key)
 
@@ -247,7 +248,7 @@ class ClusterMachine(BaseMachine):
         Args:
             fault: The fault.  Hypothesis draws it from the scenario's `faults`.
         """
-        self.cluster.inject(fault)
+        self._inject_within_limits(fault)
 
     def inject_at(self, step: Step) -> None:
         """Inject a fault at an injection point.  It ends after its duration.
@@ -255,7 +256,7 @@ class ClusterMachine(BaseMachine):
         Args:
             step: The fault, and its `Boundary` or None for now.  Hypothesis draws them from the nemeses.
         """
-        self.cluster.inject(*step)
+        self._inject_within_limits(*step)
 
     def hand_over(self, phases: int, variant: int) -> None:
         """Let impaired hosts return, and then let the director pass the work from one bare majority to the next.
@@ -295,7 +296,7 @@ class ClusterMachine(BaseMachine):
         for action in chain:
             cluster.advance(max(start + action.at - cluster.now, 0.0))
             if isinstance(action, Inject):
-                cluster.inject(action.fault, action.boundary)
+                self._inject_within_limits(action.fault, action.boundary)
             elif cluster._session.is_idle(action.client):
                 cluster._start(action.operation, action.client, dict(action.arguments))
 
@@ -308,7 +309,17 @@ class ClusterMachine(BaseMachine):
         self._note_nemeses(background)
         for fault in background.values():
             self._background_end = max(self._background_end, self.cluster.now + fault.duration)
-            self.cluster.inject(fault)
+            self._inject_within_limits(fault)
+
+    def _inject_within_limits(self, fault: Fault, boundary: Boundary | None = None) -> None:
+        contract = find_contract(self.scenario, self.mutant)
+        action = Inject(self.cluster.now, fault, boundary)
+        if not contract.allows_target(action):  # moving the fault would make the printed step name the wrong host
+            self.cluster._validate(Inject(action.at, fault))
+            return
+        fitted = contract.fit(action, self.cluster._session.schedule.actions)
+        if fitted is not None:
+            self.cluster.inject(fitted.fault, fitted.boundary)
 
     def _note_nemeses(self, names: Iterable[str]) -> None:
         self._nemeses = tuple(dict.fromkeys([*self._nemeses, *names]))
@@ -342,7 +353,6 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
     scenario, base = cls.scenario, ClusterMachine
     mix = fault_mix(scenario, cls.mutant)
     kinds = set(mix.names())
-    hosts = st.sampled_from([*scenario.hosts, *scenario.roles])
     budgets = st.sampled_from([cls.budget] if cls.budget else BUDGETS)
     settings = st.fixed_dictionaries({name: st.sampled_from(list(values)) for name, values in scenario.settings.items()})
     noise_variants = st.booleans().flatmap(lambda noisy: uniform_integers() if noisy else st.none())
@@ -355,15 +365,17 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
         points = st.deferred(
             lambda: st.sampled_from(list(dict.fromkeys(["send", *sorted(each.event for each in calibrate(scenario).points)])))
         )
+        hosts = _targets(cls, faults.Kill)
         rules += [rule(host=hosts)(base.kill), rule(host=st.just(ANY) | hosts, point=points)(base.kill_at)]
     if "power-loss" in kinds:
+        hosts = _targets(cls, faults.PowerLoss)
         rules.append(rule(host=hosts, keep=st.sampled_from(["none", "zeros", "prefix:1", "prefix:3", "subset:1"]))(base.power_loss))
     if not kinds.isdisjoint(("kill", "power-loss")):
         rules.append(_undo_rule(base.restart, "host", lambda state: state.cluster.down))
     if "pause" in kinds:
-        rules += [rule(host=hosts)(base.pause), _undo_rule(base.resume, "host", lambda state: state.cluster.paused)]
+        rules += [rule(host=_targets(cls, faults.Pause))(base.pause), _undo_rule(base.resume, "host", lambda state: state.cluster.paused)]
     if "partition" in kinds:
-        rules.append(rule(host=hosts, shape=st.sampled_from(_shapes(mix, cls)))(base.partition))
+        rules.append(rule(host=_targets(cls, faults.Partition), shape=st.sampled_from(_shapes(mix, cls)))(base.partition))
         rules.append(precondition(lambda state: bool(state.cluster.cuts))(rule()(base.heal)))
     if "compromise-key" in kinds:
         rules.append(rule(key=st.sampled_from(list(scenario.keys)))(base.compromise_key))
@@ -374,6 +386,15 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
         rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
     rules += _nemesis_rules(cls)
     return {each.__name__: each for each in rules}
+
+
+def _targets(cls: type[ClusterMachine], kind: Callable[..., Fault]) -> st.SearchStrategy[str]:
+    """Return a strategy for the hosts and roles that the mix lets a kind of fault hit."""
+    scenario = cls.scenario
+    contract = find_contract(scenario, cls.mutant)
+    names = [*scenario.hosts, *scenario.roles]
+    allowed = [name for name in names if contract.allows_target(Inject(0.0, kind(target=name)))]
+    return st.sampled_from(allowed or [*scenario.outsiders] or names)
 
 
 def _has_own_rules(cls: type[ClusterMachine], kind: str) -> bool:

@@ -90,7 +90,7 @@ class FaultDrawer:
             for action in nemesis(ctx) or ():
                 assert isinstance(action, Inject)
                 if draw_boolean(BACKGROUND_SHARE):
-                    background[nemesis.name] = action.fault
+                    background[nemesis.name] = (ctx.contract.fit(action) or action).fault
         return background
 
     def _draw_step(self, draw: Callable[..., Any], draw_boolean: Callable[[float], bool]) -> Step:
@@ -102,6 +102,7 @@ class FaultDrawer:
             *_, last = read_again(ctx, [action]) or [action]
             assert isinstance(last, Inject)
             action = last
+        action = ctx.contract.fit(action) or action
         return action.fault, action.boundary
 
     def make_context(self, seed: int) -> Context:

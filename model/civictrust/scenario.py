@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from hashlib import sha256
+from math import inf
 from random import Random
 from typing import TYPE_CHECKING, ClassVar
 
@@ -69,7 +70,7 @@ def log_crashes() -> FaultMix:
             return faults.Kill(target=LOG, duration=down)
         return faults.PowerLoss(target=LOG, keep=random.choice(("none", "all", f"subset:{random.randrange(1000)}")), duration=down)
 
-    return FaultMix([("log-crash", draw)])
+    return FaultMix([("log-crash", draw)]).limit(longest=inf)
 
 
 def full_log_disk() -> FaultMix:
@@ -78,7 +79,7 @@ def full_log_disk() -> FaultMix:
     def draw(random: Random, _cast: Cast) -> Fault:
         return faults.DiskFull(target=LOG, duration=random.choice((0.3, 1.0, 3.0)))
 
-    return FaultMix([("log-disk-full", draw)])
+    return FaultMix([("log-disk-full", draw)]).limit(longest=inf)
 
 
 def issued(operation: Operation) -> tuple[Value, ...] | None:

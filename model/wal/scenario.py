@@ -3,11 +3,10 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
-from random import Random
 from typing import ClassVar
 
 from ...sim.disk import DiskImage
-from ...sim.fault import Cast, Fault, FaultMix, target_of
+from ...sim.fault import FaultMix
 from ...sim.faults.disk import Scar
 
 __all__ = ["MissingFile", "missing_files"]
@@ -35,8 +34,4 @@ class MissingFile(Scar, frozen=True):
 
 def missing_files() -> FaultMix:
     """Return a fault mix that deletes single files."""
-
-    def draw(random: Random, cast: Cast) -> Fault:
-        return MissingFile(target=target_of(random, cast), place=random.randrange(2**32))
-
-    return FaultMix([("missing-file", draw)])
+    return MissingFile.mix()

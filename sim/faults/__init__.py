@@ -7,7 +7,7 @@ In a quorum-safe run, a fault that would impair more hosts than the system toler
 injection time, so moving actions during shrinking cannot break the budget.
 
 Functions such as `kills()` and `partitions()` return **mixes**, which tell the generator how to draw faults.  Join them with `|` and assign
-the result to a scenario's `faults`.
+the result to a scenario's `faults`.  Their keywords, such as `hosts` and `longest`, are the limits of `FaultMix.limit`.
 
 Example:
     >>> list((kills() | pauses()).names())
@@ -16,7 +16,7 @@ Example:
 
 from __future__ import annotations
 
-from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome
+from ..fault import Cast, Fault, FaultError, FaultMix, FaultOutcome, LimitedDraw
 from .cancellation import Cancellation, cancellations
 from .clock import ClockDrift, ClockFreeze, ClockJump, ClockSkew, ClockStrobe, clocks
 from .crash import Kill, KillChild, PowerLoss, child_kills, kills, outages, power_losses
@@ -115,14 +115,14 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
     Args:
         names: `all`, or kind names separated by commas.
         cast: The scenario's hosts, roles and keys, from `Scenario.cast`.
-        own: The scenario's mix, which may have kinds that it defines itself.
+        own: The scenario's mix, which may have kinds that it defines itself.  A kind for which it states limits keeps them.
 
     Raises:
         FaultError: A kind does not exist or does not apply to the scenario.
     """
     mix = every(cast)
     if names == "all":
-        return mix
+        return _keep_limits(mix, own or FaultMix())
     # The scenario's own mix says whether its handlers may be cancelled.
     mix |= FaultMix([kind for kind in own or () if kind[0] == Cancellation.kind()]) or cancellations()
     mix |= child_kills()
@@ -133,4 +133,10 @@ def chosen(names: str, cast: Cast, own: FaultMix | None = None) -> FaultMix:
         if name not in mix.names():
             there_are = ", ".join(dict.fromkeys([*mix.names(), *INSTALLED.names()]))
             raise FaultError(f"no faults of the kind {name!r} can be drawn for this scenario; choose from all, {there_are}")
-    return FaultMix([kind for kind in mix if kind[0] in wanted])
+    return _keep_limits(FaultMix([kind for kind in mix if kind[0] in wanted]), own or FaultMix())
+
+
+def _keep_limits(mix: FaultMix, own: FaultMix) -> FaultMix:
+    """Return `mix` with the entries of `own` for each kind that has limits there."""
+    limited = {name for name, draw in own if isinstance(draw, LimitedDraw) and name in mix.names()}
+    return FaultMix([kind for kind in mix if kind[0] not in limited] + [kind for kind in own if kind[0] in limited])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from random import Random
-from typing import TYPE_CHECKING, Self
+from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
@@ -26,6 +26,7 @@ class Cancellation(Fault, frozen=True):
     connection, the operations in progress end `info`.  A host's main task, its background tasks and shielded work are never cancelled.
     """
 
+    _length_field: ClassVar[str | None] = None
     awaits: int = 1
     after: float = 0.0
     handler: bool = False

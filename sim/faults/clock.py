@@ -8,10 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from functools import partial
-from math import isfinite
+from math import copysign, inf, isfinite
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
+import msgspec
+
+from ..base.limits import Hosts, Limits
 from ..control.cpu import set_clock_rate
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from .effects import watch_count
@@ -22,6 +25,9 @@ if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["ClockDrift", "ClockFreeze", "ClockJump", "ClockSkew", "ClockStrobe", "clocks"]
+
+_ROUNDING = 1e-9
+"""The seconds by which rounding may carry an offset over its limit.  No wall clock shows so little."""
 
 
 class _Clock(Fault, frozen=True):
@@ -40,6 +46,21 @@ class _Clock(Fault, frozen=True):
         """Apply the fault to one machine's clock."""
         raise NotImplementedError
 
+    def _measure_offset(self) -> float:
+        """Return the most seconds by which this fault puts the clock ahead.  They are negative if it falls behind."""
+        raise NotImplementedError
+
+    def _reduce_offset(self, seconds: float) -> Self:
+        """Return the fault that moves the clock by only `seconds`, in the same direction."""
+        raise NotImplementedError
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._apply_limits(limits, cast)
+        most = limits.max_offset or inf
+        if abs(fault._measure_offset()) <= most + _ROUNDING:
+            return fault
+        return fault._reduce_offset(most)
+
 
 class _Seconds(_Clock, frozen=True):
     """The base class of faults that shift the wall clock by `seconds`.  Positive values move it ahead."""
@@ -54,6 +75,12 @@ class _Seconds(_Clock, frozen=True):
     def describe(self) -> str:
         """Return a description such as `clock-skew n1, 5 s ahead`."""
         return f"{self.kind()} {self.target}, {abs(self.seconds):g} s {'ahead' if self.seconds > 0 else 'behind'}"
+
+    def _measure_offset(self) -> float:
+        return self.seconds
+
+    def _reduce_offset(self, seconds: float) -> Self:
+        return msgspec.structs.replace(self, seconds=copysign(seconds, self.seconds))
 
 
 class ClockSkew(_Seconds, frozen=True):
@@ -76,6 +103,8 @@ class ClockJump(_Seconds, frozen=True):
 
     `duration` is ignored.
     """
+
+    _length_field: ClassVar[str | None] = None
 
     @classmethod
     def draw(cls, random: Random, cast: Cast) -> Self:
@@ -133,6 +162,12 @@ class ClockFreeze(_Clock, frozen=True):
         machine.clock.freeze()
         world.end_later(self.duration, watch_count(world, lambda: machine.clock.wall_readings, machine.clock.thaw))
 
+    def _measure_offset(self) -> float:
+        return -self._measure_length()
+
+    def _reduce_offset(self, seconds: float) -> Self:
+        return msgspec.structs.replace(self, duration=seconds)
+
 
 class ClockDrift(_Clock, frozen=True):
     """All clocks of a host run at `rate` times the normal speed (a bad oscillator).
@@ -162,6 +197,17 @@ class ClockDrift(_Clock, frozen=True):
         set_clock_rate(world, machine, self.rate)
         world.end_later(self.duration, lambda: set_clock_rate(world, machine, 1.0))
 
+    def _measure_offset(self) -> float:
+        return (self.rate - 1.0) * self._measure_length()
+
+    def _reduce_offset(self, seconds: float) -> Self:
+        return msgspec.structs.replace(self, duration=round(seconds / abs(self.rate - 1.0), 12))
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        drift = limits.max_drift or inf
+        fault = msgspec.structs.replace(self, rate=min(max(self.rate, 1.0 - drift), 1.0 + drift))
+        return super(ClockDrift, fault)._apply_limits(limits, cast)
+
 
 def _watch_wall_clock(world: World, machine: Machine) -> Callable[[], None]:
     """Count the fault being injected as effective only if the program reads its wall clock.  Return a function that stops watching."""
@@ -176,6 +222,9 @@ def _draw_shift(random: Random) -> float:
     return random.choice([-1, 1]) * log_uniform(random, 0.01, 1000.0, 3)
 
 
-def clocks() -> FaultMix:
+def clocks(
+    *, hosts: Hosts = None, longest: float | None = None, max_offset: float | None = None, max_drift: float | None = None
+) -> FaultMix:
     """Return a mix of `ClockSkew`, `ClockJump`, `ClockStrobe`, `ClockFreeze` and `ClockDrift` faults."""
-    return ClockSkew.mix() | ClockJump.mix() | ClockStrobe.mix() | ClockFreeze.mix() | ClockDrift.mix()
+    mix = ClockSkew.mix() | ClockJump.mix() | ClockStrobe.mix() | ClockFreeze.mix() | ClockDrift.mix()
+    return mix.limit(hosts=hosts, longest=longest, max_offset=max_offset, max_drift=max_drift)

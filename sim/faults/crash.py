@@ -7,6 +7,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
+from ..base.limits import Hosts
 from ..budget import strike_hosts
 from ..disk import parse_keep
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, log_uniform, target_of
@@ -98,6 +99,7 @@ class KillChild(Fault, frozen=True):
     With `running`, a child that has reached the fault's injection point is the one that dies, before its step.
     """
 
+    _length_field: ClassVar[str | None] = None
     target: str
     child: int = 0
     running: bool = False
@@ -136,22 +138,22 @@ def _draw_keep(random: Random) -> str:
     return random.choice(["none", "none", zeros, f"prefix:{units}", f"subset:{seed}"])
 
 
-def child_kills() -> FaultMix:
+def child_kills(*, hosts: Hosts = None) -> FaultMix:
     """Return a mix of `KillChild` faults, for hosts with `process=True`."""
-    return KillChild.mix()
+    return KillChild.mix().limit(hosts=hosts)
 
 
-def kills() -> FaultMix:
+def kills(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Kill` faults."""
-    return Kill.mix()
+    return Kill.mix().limit(hosts=hosts, longest=longest)
 
 
-def power_losses() -> FaultMix:
+def power_losses(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `PowerLoss` faults.  The disk keeps nothing, lengths without data, a prefix or a random half of its unsynced changes."""
-    return PowerLoss.mix()
+    return PowerLoss.mix().limit(hosts=hosts, longest=longest)
 
 
-def outages() -> FaultMix:
+def outages(*, longest: float | None = None) -> FaultMix:
     """Return a mix of kills and power losses that hit several hosts at once, as when a rack fails."""
 
     def kill(random: Random, _cast: Cast) -> Fault:
@@ -161,4 +163,4 @@ def outages() -> FaultMix:
         keep = "all" if random.random() < 0.2 else _draw_keep(random)
         return PowerLoss(target=random.choice(["minority", "majority", "all"]), keep=keep, duration=downtime_of(random))
 
-    return FaultMix([("kill", kill), ("power-loss", power_loss)])
+    return FaultMix([("kill", kill), ("power-loss", power_loss)]).limit(longest=longest)

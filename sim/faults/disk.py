@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
+from ..base.limits import Hosts, Limits
 from ..budget import affords, strike_hosts
 from ..disk import SECTOR, DiskImage
 from ..disk.errors import DiskEffect
@@ -63,6 +64,7 @@ class Scar(Fault, frozen=True):
     """
 
     for_real: ClassVar[bool] = True
+    _length_field: ClassVar[str | None] = None
     target: str
     place: int = 0
     file: str = ""
@@ -120,6 +122,12 @@ class SlowDisk(_Disk, frozen=True):
         """Draw an added latency of 1 ms to 1 s."""
         seconds = log_uniform(random, 0.001, 1.0, 4)
         return cls(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._apply_limits(limits, cast)
+        if limits.max_delay is None:
+            return fault
+        return msgspec.structs.replace(fault, seconds=min(self.seconds, limits.max_delay))
 
     def trouble(self) -> DiskEffect:
         """Return the added latency."""
@@ -248,45 +256,46 @@ class TruncatedFile(Scar, frozen=True):
 # -- mixes ------------------------------------------------------------------------------------------
 
 
-def slow_disks() -> FaultMix:
+def slow_disks(*, hosts: Hosts = None, longest: float | None = None, max_delay: float | None = None) -> FaultMix:
     """Return a mix of `SlowDisk` faults that add up to a second per operation."""
-    return SlowDisk.mix()
+    return SlowDisk.mix().limit(hosts=hosts, longest=longest, max_delay=max_delay)
 
 
-def full_disks() -> FaultMix:
+def full_disks(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `DiskFull` faults."""
-    return DiskFull.mix()
+    return DiskFull.mix().limit(hosts=hosts, longest=longest)
 
 
-def disk_errors() -> FaultMix:
+def disk_errors(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `ReadError`, `WriteError` and `FsyncError` faults."""
-    return ReadError.mix() | WriteError.mix() | FsyncError.mix()
+    mix = ReadError.mix() | WriteError.mix() | FsyncError.mix()
+    return mix.limit(hosts=hosts, longest=longest)
 
 
-def fsync_errors() -> FaultMix:
+def fsync_errors(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `FsyncError` faults that last 0.3 to 3 seconds, long enough to hit some writes."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return FsyncError(target=target_of(random, cast), duration=duration_of(random, least=0.3, most=3.0))
 
-    return FaultMix([("fsync-error", draw)])
+    return FaultMix([("fsync-error", draw)]).limit(hosts=hosts, longest=longest)
 
 
-def lost_fsyncs() -> FaultMix:
+def lost_fsyncs(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `LostFsync` faults."""
-    return LostFsync.mix()
+    return LostFsync.mix().limit(hosts=hosts, longest=longest)
 
 
-def bit_rot() -> FaultMix:
+def bit_rot(*, hosts: Hosts = None) -> FaultMix:
     """Return a mix of `BitRot` faults."""
-    return BitRot.mix()
+    return BitRot.mix().limit(hosts=hosts)
 
 
-def misdirected_writes() -> FaultMix:
+def misdirected_writes(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `MisdirectedWrite` faults."""
-    return MisdirectedWrite.mix()
+    return MisdirectedWrite.mix().limit(hosts=hosts, longest=longest)
 
 
-def truncated_files() -> FaultMix:
+def truncated_files(*, hosts: Hosts = None) -> FaultMix:
     """Return a mix of `TruncatedFile` faults."""
-    return TruncatedFile.mix()
+    return TruncatedFile.mix().limit(hosts=hosts)

@@ -40,6 +40,6 @@ class CompromiseKey(Fault, frozen=True):
         return FaultOutcome("struck", victims)
 
 
-def key_compromise() -> FaultMix:
+def key_compromise(*, longest: float | None = None) -> FaultMix:
     """Return a mix of `CompromiseKey` faults for the scenario's `keys`."""
-    return CompromiseKey.mix()
+    return CompromiseKey.mix().limit(longest=longest)

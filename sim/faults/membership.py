@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
+from ..base.limits import Hosts
 from ..budget import affords
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from .parameters import check_not_negative, check_positive
@@ -33,6 +34,7 @@ class AddHost(Fault, frozen=True):
     `Scenario.added` can inform the running hosts.  All safety properties must still hold.  `duration` is ignored.
     """
 
+    _length_field: ClassVar[str | None] = None
     spare: str = ""
     for_real: ClassVar[bool] = True
 
@@ -58,6 +60,7 @@ class RemoveHost(Fault, frozen=True):
     The host counts as impaired for the rest of the run.  Acknowledged data must survive on the other hosts.  `duration` is ignored.
     """
 
+    _length_field: ClassVar[str | None] = None
     target: str
     for_real: ClassVar[bool] = True
 
@@ -89,6 +92,7 @@ class RollingRestart(Fault, frozen=True):
     """
 
     tags: ClassVar[Collection[str]] = ("restart",)
+    _length_field: ClassVar[str | None] = "downtime"
     version: str = ""
     gap: float = 0.5
     downtime: float = 0.1
@@ -166,9 +170,9 @@ def additions() -> FaultMix:
     return AddHost.mix()
 
 
-def removals() -> FaultMix:
+def removals(*, hosts: Hosts = None) -> FaultMix:
     """Return a mix of `RemoveHost` faults."""
-    return RemoveHost.mix()
+    return RemoveHost.mix().limit(hosts=hosts)
 
 
 def reconfigurations() -> FaultMix:
@@ -176,7 +180,7 @@ def reconfigurations() -> FaultMix:
     return additions() | removals()
 
 
-def rolling_restarts(grace: float = GRACE) -> FaultMix:
+def rolling_restarts(grace: float = GRACE, *, longest: float | None = None) -> FaultMix:
     """Return a mix of `RollingRestart` faults, to the same code or to one of the scenario's `versions`.
 
     They allow `grace` seconds for each shutdown.
@@ -185,4 +189,4 @@ def rolling_restarts(grace: float = GRACE) -> FaultMix:
     def draw(random: Random, cast: Cast) -> Fault:
         return msgspec.structs.replace(RollingRestart.draw(random, cast), grace=grace)
 
-    return FaultMix([("rolling-restart", draw)])
+    return FaultMix([("rolling-restart", draw)]).limit(longest=longest)

@@ -14,6 +14,9 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
+import msgspec
+
+from ..base.limits import Hosts, Limits
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from ..net.link_effects import LinkEffect
 from ..net.network import LATENCY, Link
@@ -86,6 +89,12 @@ class Delay(_Packets, frozen=True):
 
     def _describe_parameters(self) -> str:
         return f"{self.seconds:g} s" + (f" and about {self.jitter:g} s more" if self.jitter else "")
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._apply_limits(limits, cast)
+        if limits.max_delay is None:
+            return fault
+        return msgspec.structs.replace(fault, seconds=min(self.seconds, limits.max_delay), jitter=0.0)  # jitter has no upper bound
 
     def trouble(self) -> LinkEffect:
         """Return an effect that adds fixed and random latency."""
@@ -257,46 +266,47 @@ def _draw_rate(random: Random) -> float:
     return log_uniform(random, 0.05, 1.0, 3)
 
 
-def delays() -> FaultMix:
+def delays(*, hosts: Hosts = None, longest: float | None = None, max_delay: float | None = None) -> FaultMix:
     """Return a mix of `Delay` faults of up to half a second, plus jitter."""
-    return Delay.mix()
+    return Delay.mix().limit(hosts=hosts, longest=longest, max_delay=max_delay)
 
 
-def losses() -> FaultMix:
+def losses(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Loss` faults with rates from 5% to 100%."""
-    return Loss.mix()
+    return Loss.mix().limit(hosts=hosts, longest=longest)
 
 
-def duplicates() -> FaultMix:
+def duplicates(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Duplicate` faults with rates from 5% to 100% and delays of up to a second."""
-    return Duplicate.mix()
+    return Duplicate.mix().limit(hosts=hosts, longest=longest)
 
 
-def corruptions() -> FaultMix:
+def corruptions(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Corrupt` faults with rates from 5% to 100%."""
-    return Corrupt.mix()
+    return Corrupt.mix().limit(hosts=hosts, longest=longest)
 
 
-def reorderings() -> FaultMix:
+def reorderings(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Reorder` faults with rates from 5% to 100% and delays of up to a second."""
-    return Reorder.mix()
+    return Reorder.mix().limit(hosts=hosts, longest=longest)
 
 
-def partial_broadcasts() -> FaultMix:
+def partial_broadcasts(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `PartialBroadcast` faults, most of them on all hosts, with delays of up to 0.2 seconds."""
-    return PartialBroadcast.mix()
+    return PartialBroadcast.mix().limit(hosts=hosts, longest=longest)
 
 
-def throttles() -> FaultMix:
+def throttles(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Throttle` faults from 100 to 100,000 bytes per second."""
-    return Throttle.mix()
+    return Throttle.mix().limit(hosts=hosts, longest=longest)
 
 
-def holds() -> FaultMix:
+def holds(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Hold` faults."""
-    return Hold.mix()
+    return Hold.mix().limit(hosts=hosts, longest=longest)
 
 
-def packets() -> FaultMix:
+def packets(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Delay`, `Loss`, `Duplicate`, `Reorder`, `Throttle` and `Hold` faults."""
-    return delays() | losses() | duplicates() | reorderings() | throttles() | holds()
+    mix = delays() | losses() | duplicates() | reorderings() | throttles() | holds()
+    return mix.limit(hosts=hosts, longest=longest)

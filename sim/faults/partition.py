@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, ClassVar, NamedTuple, Self, TypeVar
 
 import msgspec
 
+from ..base.limits import Hosts, Limits
 from ..budget import affords
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, duration_of, log_uniform, target_of
 from ..net.network import Link
@@ -135,6 +136,20 @@ class Partition(_Cut, frozen=True):
         """Return a description such as `partition n1 isolate` or `partition n1 isolate from clients`."""
         text = f"{self.kind()} {' '.join([self.target, *self.companions])} {self.shape}{self._describe_groups()}"
         return f"{text}, also from {' '.join(self.lost_clients)}" if self.lost_clients else text
+
+    def _draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
+        return msgspec.structs.replace(self, target=random.choice(hosts), companions=())
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._apply_limits(limits, cast)
+        if limits.hosts is None or self.shape in ("isolate", "inbound", "outbound"):
+            return fault
+        affected = [*cast.hosts, *cast.spares]
+        if self.shape == "halves" and self.target in cast.hosts and not cast.spares:
+            _, affected = _links(self.shape, cast.hosts, self.target)
+        if set(affected).issubset(limits.hosts):
+            return fault
+        return msgspec.structs.replace(fault, shape="isolate")
 
     def _plan(self, world: World, shape: str, name: str) -> _Links:
         if not self.companions and not self.lost_clients:
@@ -301,6 +316,23 @@ class Swizzle(_Cut, frozen=True):
         """Return a description such as `swizzle n1 n3`."""
         return f"{self.kind()} {' '.join(self.targets)}{self._describe_groups()}"
 
+    def _list_targets(self) -> tuple[str, ...]:
+        return self.targets
+
+    def _draw_target_from(self, hosts: Sequence[str], random: Random) -> Self:
+        return msgspec.structs.replace(self, targets=tuple(random.sample(hosts, min(len(hosts), len(self.targets)))))
+
+    def _measure_length(self) -> float:
+        return super()._measure_length() + (len(self.targets) - 1) * self.gap
+
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:  # noqa: ARG002  # the interface of every kind
+        if limits.longest is None or self._measure_length() <= limits.longest:
+            return self
+        # Half of the time is for cutting the hosts off, and the other half for reconnecting them.
+        half = limits.longest / 2
+        targets = self.targets[: max(int(half / self.gap), 1)]
+        return msgspec.structs.replace(self, targets=targets, duration=half)
+
     def strike(self, world: World) -> FaultOutcome:
         """Cut the hosts off in order.  After `duration`, reconnect the second half of them and then the first."""
         hosts = [name for name in self.targets if name in world.system]
@@ -361,24 +393,24 @@ def _draw_overlapping(kind: type[_Partition], random: Random, cast: Cast) -> _Pa
     return kind(target=target_of(random, cast), shape=shape, duration=duration_of(random))
 
 
-def partitions() -> FaultMix:
+def partitions(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Partition` faults with the shapes `isolate`, `inbound`, `outbound` and `halves`.
 
     They cut hosts off from the rest of the system, from outsiders, from clients, or from several of these groups.
     """
-    return FaultMix([("partition", partial(_draw_two_sided, Partition))])
+    return FaultMix([("partition", partial(_draw_two_sided, Partition))]).limit(hosts=hosts, longest=longest)
 
 
-def shapes() -> FaultMix:
+def shapes(*, longest: float | None = None) -> FaultMix:
     """Return a mix of `Partition` faults with the shapes `bridge` and `majorities-ring`.  A bridge needs at least three hosts."""
-    return FaultMix([("partition", partial(_draw_overlapping, Partition))])
+    return FaultMix([("partition", partial(_draw_overlapping, Partition))]).limit(longest=longest)
 
 
-def flaps() -> FaultMix:
+def flaps(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Flap` faults."""
-    return Flap.mix()
+    return Flap.mix().limit(hosts=hosts, longest=longest)
 
 
-def swizzles() -> FaultMix:
+def swizzles(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Swizzle` faults."""
-    return Swizzle.mix()
+    return Swizzle.mix().limit(hosts=hosts, longest=longest)

@@ -6,6 +6,7 @@ from collections.abc import Collection
 from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
+from ..base.limits import Hosts
 from ..budget import strike_hosts
 from ..control.cpu import resume_incarnation
 from ..fault import Fault, FaultMix, FaultOutcome
@@ -41,6 +42,6 @@ class Pause(Fault, frozen=True):
         return strike_hosts(world, [machine for machine in machines if not machine.paused], pause)
 
 
-def pauses() -> FaultMix:
+def pauses(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `Pause` faults."""
-    return Pause.mix()
+    return Pause.mix().limit(hosts=hosts, longest=longest)

@@ -7,6 +7,9 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING, ClassVar, Self
 
+import msgspec
+
+from ..base.limits import Hosts, Limits
 from ..budget import affords, strike_hosts
 from ..disk import DiskImage
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, duration_of, log_uniform, target_of
@@ -107,6 +110,12 @@ class SlowCpu(Fault, frozen=True):
         seconds = log_uniform(random, 0.001, 0.2, 4)
         return cls(target=target_of(random, cast), seconds=seconds, duration=duration_of(random))
 
+    def _apply_limits(self, limits: Limits, cast: Cast) -> Self:
+        fault = super()._apply_limits(limits, cast)
+        if limits.max_delay is None:
+            return fault
+        return msgspec.structs.replace(fault, seconds=min(self.seconds, limits.max_delay))
+
     def strike(self, world: World) -> FaultOutcome:
         """Slow the target down for `duration` seconds.  The effect outlasts a restart of its program."""
 
@@ -167,6 +176,7 @@ class OutOfMemory(Fault, frozen=True):
 
     tags: ClassVar[Collection[str]] = ("restart",)
     for_real: ClassVar[bool] = True
+    _length_field: ClassVar[str | None] = "delay"
     target: str
     times: int = 3
     uptime: float = 0.1
@@ -208,26 +218,26 @@ class OutOfMemory(Fault, frozen=True):
 # -- mixes ------------------------------------------------------------------------------------------
 
 
-def disk_losses() -> FaultMix:
+def disk_losses(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `DiskLoss` faults."""
-    return DiskLoss.mix()
+    return DiskLoss.mix().limit(hosts=hosts, longest=longest)
 
 
-def disk_swaps() -> FaultMix:
+def disk_swaps(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `DiskSwap` faults."""
-    return DiskSwap.mix()
+    return DiskSwap.mix().limit(hosts=hosts, longest=longest)
 
 
-def slow_cpus() -> FaultMix:
+def slow_cpus(*, hosts: Hosts = None, longest: float | None = None, max_delay: float | None = None) -> FaultMix:
     """Return a mix of `SlowCpu` faults."""
-    return SlowCpu.mix()
+    return SlowCpu.mix().limit(hosts=hosts, longest=longest, max_delay=max_delay)
 
 
-def memory_limits() -> FaultMix:
+def memory_limits(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `MemoryLimit` faults from 1 KiB to 1 MiB."""
-    return MemoryLimit.mix()
+    return MemoryLimit.mix().limit(hosts=hosts, longest=longest)
 
 
-def memory_shortages() -> FaultMix:
+def memory_shortages(*, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `OutOfMemory` faults."""
-    return OutOfMemory.mix()
+    return OutOfMemory.mix().limit(hosts=hosts, longest=longest)

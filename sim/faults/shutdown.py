@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, ClassVar, Self
 
 import msgspec
 
+from ..base.limits import Hosts
 from ..budget import strike_hosts
 from ..fault import Cast, Fault, FaultMix, FaultOutcome, downtime_of, target_of
 
@@ -81,10 +82,10 @@ def restart_gracefully(world: World, machine: Machine, grace: float, downtime: f
     world.terminate(machine, cause)
 
 
-def graceful_stops(grace: float = GRACE) -> FaultMix:
+def graceful_stops(grace: float = GRACE, *, hosts: Hosts = None, longest: float | None = None) -> FaultMix:
     """Return a mix of `GracefulStop` faults that allow `grace` seconds for a shutdown."""
 
     def draw(random: Random, cast: Cast) -> Fault:
         return msgspec.structs.replace(GracefulStop.draw(random, cast), grace=grace)
 
-    return FaultMix([("graceful-stop", draw)])
+    return FaultMix([("graceful-stop", draw)]).limit(hosts=hosts, longest=longest)

@@ -1,7 +1,7 @@
 """Draw faults for chosen hosts, within what the scenario's mix allows.
 
-A mix is a list of functions, so its limits are found by sampling.  A mix that never kills a certain host, or never cuts a client off,
-stands for a system that does not promise to survive that.
+The director plans only with faults that an entry of the mix is seen to draw, such as a cut of clients.  `Contract` would otherwise move
+them to other hosts, and spoil the plan.
 """
 
 from __future__ import annotations

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from ....sim.fault import Fault
 from ....sim.faults import CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss
+from ....sim.faults.contract import Contract
 from ....sim.schedule import Action, Boundary, Inject
 from ....sim.session import Session
 
@@ -28,13 +29,15 @@ _UNDECIDED = 1e8
 class LiveRun:
     """A session that takes at most `most_actions` further actions, none of them after the virtual time `until`.
 
-    `planned` holds actions that were drawn beforehand, in order of time.  They are applied while the run waits.
+    `planned` holds actions that were drawn beforehand, in order of time.  They are applied while the run waits.  Every fault is fitted
+    to the `contract` first.
     """
 
-    def __init__(self, session: Session, most_actions: int, until: float = inf, planned: Iterable[Action] = ()) -> None:
+    def __init__(self, session: Session, contract: Contract, most_actions: int, until: float = inf, planned: Iterable[Action] = ()) -> None:
         self.session = session
         self.world = session.world
         self._most_actions = session.applied + most_actions
+        self._contract = contract
         self._until = until
         self._planned = deque(planned)
         self._open: list[int] = []
@@ -66,8 +69,9 @@ class LiveRun:
 
     def inject_here(self, fault: Fault, boundary: Boundary) -> None:
         """Inject a fault at the boundary that a host is reaching.  Its ordinal counts the host's hits in this instant."""
-        if not self.is_over:
-            self.session.apply_at_hit(Inject(self.world.now, fault, boundary))
+        action = self._fit(Inject(self.world.now, fault, boundary))
+        if action is not None and action.boundary == boundary and not self.is_over:
+            self.session.apply_at_hit(action)
 
     def begin(self, fault: Fault) -> int | None:
         """Inject a fault that lasts until `end` is called with the result.  Return None if it ends after its own duration instead."""
@@ -85,24 +89,33 @@ class LiveRun:
         for number in numbers:
             if number is not None and number in self._open:
                 self._open.remove(number)
-                self.session.set_duration(number, round(time + after - self.session.schedule.actions[number].at, _DIGITS))
+                action = self.session.schedule.actions[number]
+                assert isinstance(action, Inject)
+                duration = round(time + after - action.at, _DIGITS)
+                if duration < action.fault.duration:  # otherwise the limit of its mix ends it first
+                    self.session.set_duration(number, duration)
         self.world.run_to(time + _TICK / 4)
 
     def close(self, after: float) -> None:
         """Let all faults of `begin` end after some seconds."""
         self.end(list(self._open), after)
 
+    def _fit(self, action: Inject) -> Inject | None:
+        return self._contract.fit(action, self.session.schedule.actions)
+
     def _next_time(self) -> float:
         return round(self.world.now + _TICK, _DIGITS)
 
     def apply(self, action: Action) -> int | None:
-        """Apply an action at the next tick.  Return its position, or None if the run is over."""
+        """Apply an action at the next tick.  Return its position, or None if the run is over or the limits forbid it."""
         if self.is_over:
             return None
         time = self._next_time()
         self.world.run_to(time)  # a fault at a boundary before that time must get the earlier position
         number = self.session.applied
-        if self.is_over:
+        action = replace(action, at=time)
+        fitted = self._fit(action) if isinstance(action, Inject) else action
+        if fitted is None or self.is_over:
             return None
-        self.session.apply(replace(action, at=time))
+        self.session.apply(fitted)
         return number

@@ -40,7 +40,7 @@ def chains(ctx: Context) -> Sequence[Action] | None:
 
 def play_phases(ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
     """Direct some phases of a run that has begun already, with calls of these `operations`."""
-    Director(ctx, LiveRun(session, MAX_ACTIONS), operations, _draw_style(ctx), _draw_unit(ctx)).play(phases)
+    Director(ctx, LiveRun(session, ctx.contract, MAX_ACTIONS), operations, _draw_style(ctx), _draw_unit(ctx)).play(phases)
 
 
 def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
@@ -59,7 +59,7 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
     ctx.calls.collect_examples()
 
     def play(session: Session) -> None:
-        run = LiveRun(session, MAX_ACTIONS, until, background)
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
         Director(ctx, run, session.operations, style, unit).play(phases)
         run.apply_remaining()
         session.end_faults_at(round(session.now + 2 * unit, 4))
