@@ -53,7 +53,9 @@ def stop_writing(ctx: Context, actions: Sequence[Action]) -> list[Action] | None
         return None
     random = ctx.stream("stop writing")
     name = random.choice(names)
-    reader = random.choice([spec for spec in operations.values() if is_read(spec) and spec.weight > 0 and name in spec.arguments])
+    reader = random.choice(
+        [spec for spec in operations.values() if is_read(spec) and spec.weight > 0 and is_pool(spec.arguments.get(name))]
+    )
     pool = reader.arguments[name]
     assert is_pool(pool)
     count = random.choice([1, max(len(pool) - 1, 1)])  # one key stays in use, because many bugs need writes between their faults
@@ -67,7 +69,7 @@ def stop_writing(ctx: Context, actions: Sequence[Action]) -> list[Action] | None
     kept: list[Action] = []
     for action in actions[: MAX_ACTIONS - len(stopped)]:
         if isinstance(action, Call) and action.at > since and _writes(action, operations, name, stopped):
-            kept.append(read(action.at, action.client, action.arguments[name]))
+            kept.append(read(action.at, action.client, stopped[stopped.index(action.arguments[name])]))  # True equals 1
         else:
             kept.append(action)
     last = kept[-1].at

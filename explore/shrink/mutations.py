@@ -15,7 +15,7 @@ from random import Random
 from msgspec.structs import replace
 
 from ...properties.history import Value
-from ...sim.execution import count_unused
+from ...sim.execution import count_unused, share_arguments
 from ...sim.fault import ANY, AT_ONCE, draw_from_mix
 from ...sim.record import Record
 from ...sim.scenario import Scenario, Unique
@@ -184,13 +184,14 @@ class _Editor:
         if not specs or not self._actions:
             return
         spec, place = random.choice(specs), random.randint(1, len(self._actions))
-        earlier = [action.arguments for action in self._actions[:place] if isinstance(action, Call)]
-        unused = count_unused(self._with_mutant.operations(), self._actions)
+        operations = self._with_mutant.operations()
+        earlier = [share_arguments(operations, action, spec) for action in self._actions[:place] if isinstance(action, Call)]
+        unused = count_unused(operations, self._actions)
 
         def argument(name: str, description: object) -> Value:
             if isinstance(description, Unique):
                 return description.make_value(next(unused))
-            used = [one[name] for one in earlier if name in one and isinstance(description, Sequence) and one[name] in description]
+            used = [one[name] for one in earlier if name in one]
             return random.choice(used) if used and random.random() < 0.8 else draw_argument(random, description)
 
         arguments = {name: argument(name, description) for name, description in spec.arguments.items()}

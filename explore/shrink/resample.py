@@ -24,6 +24,7 @@ from random import Random
 
 import msgspec
 
+from ...sim.execution import share_arguments
 from ...sim.fault import AT_ONCE, Fault, draw_from_mix
 from ...sim.faults import Kill, PowerLoss
 from ...sim.noise import keyed_integer
@@ -179,6 +180,7 @@ class _Resampler:
         self._kinds = list(scenario.faults)
         self._cast = scenario.cast()
         self._programs = scenario.hosts
+        self._operations = scenario.mutant(clues.schedule.mutant).operations()
 
     # -- templates --------------------------------------------------------------------------------
 
@@ -260,11 +262,11 @@ class _Resampler:
         return sorted(timed, key=time_of)
 
     def _related_calls(self) -> list[Call]:
-        """Return one call of each relevant operation, with the arguments of the last call wherever the names match."""
+        """Return one call of each relevant operation, with the arguments of the last call wherever its sources allow them."""
         calls = self._clues.named or self._clues.calls
         alike: dict[str, Call] = {}
         for call in calls:
-            same = {name: calls[-1].arguments.get(name, value) for name, value in call.arguments.items()}
+            same = {**call.arguments, **share_arguments(self._operations, calls[-1], self._operations[call.operation])}
             alike[call.operation] = msgspec.structs.replace(call, arguments=same)
         return list(alike.values())
 
