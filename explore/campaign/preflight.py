@@ -41,7 +41,7 @@ def find_declaration_doubts(scenario: type[Scenario]) -> Iterator[Doubt]:
         return
     # Programs without operations check themselves, and are often searched only for races.
     severity = Severity.WARNING if scenario.operations() else Severity.NOTE
-    if not scenario.faults.names():
+    if not list(scenario.faults):
         yield Doubt("no-faults", severity, "The scenario declares no faults.", "Set `faults`, for example to `faults.kills()`.")
     if not scenario.properties and not scenario.liveness:
         yield Doubt(

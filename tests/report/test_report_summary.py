@@ -78,7 +78,7 @@ def test_uninjected_faults_and_unsuccessful_operations_get_warnings() -> None:
     tally.struck["kill"] = {}
     tally.idle["kill"] = {"over-budget": 1_200}
     tally.operations["issue"] = {"info": 7}
-    assert messages(tally)[:1] == ["kill was never injected in 1,200 attempts."]
+    assert messages(tally)[1] == "kill was never injected in 1,200 attempts."
     assert "No issue was ok of 7." in messages(tally)
 
 

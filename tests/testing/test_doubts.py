@@ -93,7 +93,7 @@ def test_bad_luck_does_not_void_a_write(schedules, calls, other, status):
 def test_an_object_that_is_only_read_is_in_doubt(prop, function, argument, severity):
     monitor = prop.start()
     monitor.feed(p.Invoke(index=0, time=0.0, operation=0, process="c1", function=function, argument=argument))
-    monitor.feed(p.Complete(index=1, time=1.0, operation=0, outcome=p.Outcome.OK, result=None))
+    monitor.feed(p.Complete(index=1, time=1.0, operation=0, process="c1", outcome=p.Outcome.OK, result=None))
     tally = Tally(schedules=10, judged={prop.name: monitor.count_judged()})
     assert {doubt.code: doubt.severity for doubt in tally.doubts}.get("never-written") == severity
 
