@@ -14,8 +14,8 @@ from pathlib import Path
 
 from ..fs.nodes import Directory, Inode, Node, walk
 from .protocol import Answer, Message
-from .real_files import read_file
-from .shadow import Shadow, UnseenChangeError, has_node, save_attributes
+from .real_files import has_node, read_file, save_attributes
+from .shadow import Shadow, UnseenChangeError
 
 __all__ = ["Changes"]
 
@@ -48,8 +48,8 @@ class Changes:
             try:
                 self._apply(message)
             except UnseenChangeError:
-                shadow.accept_unseen()
-                if message.first in (Change.OPENED, Change.SET_TIMES):  # the folder does not show their effects
+                shadow.absorb_all()
+                if message.first in (Change.OPENED, Change.SET_TIMES, Change.WROTE):  # the folder does not show all their effects
                     self._apply(message)
             if message.first == Change.GET_TIMES:
                 node = shadow.find(os.fstat(message.descriptors[0]))
@@ -116,6 +116,7 @@ class Changes:
             shadow.disk.resize(node, 0)
         if node is not None:
             shadow.writable.add(node)
+            shadow.written.add(node)
 
     def _change_entry(self, directory: Directory, path: Path, change: int) -> None:
         shadow, disk, name = self._shadow, self._shadow.disk, path.name
@@ -183,6 +184,7 @@ class Changes:
             if change in (Change.WROTE, Change.RESIZED, Change.REWRITTEN):
                 inode.modified = inode.changed = disk.now
         elif change == Change.WROTE:
+            shadow.written.add(inode)
             disk.write_to(inode, offset, read_file(path, offset, size))
         elif change == Change.RESIZED:
             disk.resize(inode, length)

@@ -5,10 +5,14 @@ from __future__ import annotations
 import os
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
-__all__ = ["accessible", "list_entries", "read_file", "remove_tree", "write_file"]
+from ..fs.nodes import Directory, Inode, Node, Symlink
+
+__all__ = ["NODE_KINDS", "accessible", "has_node", "list_entries", "read_file", "remove_tree", "save_attributes", "write_file"]
+
+NODE_KINDS = {stat.S_IFREG: Inode, stat.S_IFDIR: Directory, stat.S_IFLNK: Symlink}
 
 
 @contextmanager
@@ -59,3 +63,14 @@ def remove_tree(path: Path) -> None:
     for entry in list(path.iterdir()):
         remove_tree(entry)
     path.rmdir()
+
+
+def has_node(status: os.stat_result) -> bool:
+    """Return True for a regular file, a folder or a symbolic link."""
+    return stat.S_IFMT(status.st_mode) in NODE_KINDS
+
+
+def save_attributes(node: Node, path: Path) -> None:
+    """Copy the extended attributes of a real file to its node, in case a power loss has to create the file again."""
+    with suppress(OSError):
+        node.extended = {name: os.getxattr(path, name) for name in os.listxattr(path)}

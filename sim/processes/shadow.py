@@ -16,29 +16,22 @@ from operator import itemgetter
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..base.decisions import CodeUse
 from ..disk import CAPACITY, DiskImage
 from ..fs.filesystem import TEMPORARY
 from ..fs.mappings import find_differences
 from ..fs.nodes import Directory, Inode, Node, Symlink, walk
 from .protocol import SKELETON_MODE
-from .real_files import accessible, list_entries, read_file, remove_tree, write_file
+from .real_files import NODE_KINDS, accessible, has_node, list_entries, read_file, remove_tree, write_file
+from .unseen import Reconciliation, describe_unseen
 
 if TYPE_CHECKING:
     from ..machine import Machine
 
-__all__ = ["Shadow", "UnseenChangeError", "has_node", "save_attributes"]
-
-_KINDS = {stat.S_IFREG: Inode, stat.S_IFDIR: Directory, stat.S_IFLNK: Symlink}
+__all__ = ["Shadow", "UnseenChangeError"]
 
 
 class UnseenChangeError(Exception):
     """The folder has a change that the library did not report, as after a static executable has run."""
-
-
-def has_node(status: os.stat_result) -> bool:
-    """Return True for a regular file, a folder or a symbolic link."""
-    return stat.S_IFMT(status.st_mode) in _KINDS
 
 
 class Shadow:
@@ -46,6 +39,7 @@ class Shadow:
 
     Attributes:
         writable: The files that a process has opened for writing.  Only those can be mapped and changed.
+        written: The files that a process was seen to open for writing or to change, in any start.
         oversized: The files that have outgrown a simulated disk.  Their nodes have times, but not their content.
     """
 
@@ -54,8 +48,11 @@ class Shadow:
         self.disk = DiskImage()
         self.writable: set[Node] = set()
         self.oversized: set[Node] = set()
+        self.written: set[Node] = set()
+        self._unseen: dict[str, Node | None] = {}
         self._machine = machine
         self._nodes: dict[tuple[int, int], Node] = {}
+        self._has_seen_writes = False
         self._has_lost_power = False
 
     @property
@@ -73,7 +70,7 @@ class Shadow:
     def find(self, status: os.stat_result) -> Node | None:
         """Return the latest node of a real inode.  The kernel may have reused the inode if the node has no links."""
         node = self._nodes.get((status.st_dev, status.st_ino))
-        return node if type(node) is _KINDS.get(stat.S_IFMT(status.st_mode)) else None
+        return node if type(node) is NODE_KINDS.get(stat.S_IFMT(status.st_mode)) else None
 
     def find_mapped(self, number: int) -> Inode | None:
         """Return the file with a real inode number.  On btrfs and overlayfs, a memory map shows another device than `stat` does."""
@@ -150,16 +147,13 @@ class Shadow:
             node.permanent = True  # as the initial files of other apps
             return
         node.permanent = earlier.permanent
+        if earlier in self.written:
+            self.written.add(node)
         if earlier in self.writable:
             self.writable.add(node)
         if _content_of(node) == _content_of(earlier):
             node.accessed, node.modified, node.changed = earlier.accessed, earlier.modified, earlier.changed
             node.set_times = earlier.set_times
-
-    def accept_unseen(self) -> None:
-        """Treat the whole folder as synced, because a program that changes it unseen may sync unseen too.  The summary reports that."""
-        self._machine.world.noise.threaded_code.add((CodeUse.UNSEEN_FILES, self._machine.name))
-        self.load()
 
     def absorb(self, inode: Inode, path: Path) -> None:
         """Turn the differences between a real file and its node into pending changes.  Cost: linear in the file's size."""
@@ -174,28 +168,9 @@ class Shadow:
         self.disk.write_to(inode, length, bytes(content[length:]))
 
     def absorb_all(self) -> None:
-        """Bring the whole disk up to date.  Cost: linear in the size of the folder."""
+        """Bring the whole disk up to date.  Changes that were not reported count as synced.  Cost: linear in the size of the folder."""
         self.begin_operation()
-        try:
-            self._absorb_directory(self.disk.root, self.root)
-        except UnseenChangeError:
-            self.accept_unseen()
-
-    def _absorb_directory(self, directory: Directory, folder: Path) -> None:
-        with accessible(folder):
-            real = {name: self.find(status) for name, status in list_entries(folder).items() if has_node(status)}
-            if real != directory.entries:
-                raise UnseenChangeError
-            for name, node in real.items():
-                if isinstance(node, Directory):
-                    self._absorb_directory(node, folder / name)
-                elif isinstance(node, Inode):
-                    version = self.disk.version
-                    self.absorb(node, folder / name)
-                    if self.disk.version != version and node not in self.writable:
-                        raise UnseenChangeError
-                    save_attributes(node, folder / name)
-            save_attributes(directory, folder)
+        self._unseen |= Reconciliation(self).run()
 
     def has_stores(self) -> bool:
         """Return True if a file that outlasts a reboot differs from its node.  This changes nothing, so an observer may ask."""
@@ -215,6 +190,15 @@ class Shadow:
         if self.is_current and not self._has_lost_power:
             self.absorb_all()
             self._has_lost_power = True
+            self._report_unseen()
+
+    def _report_unseen(self) -> None:
+        lasting = walk(self.disk.root, rebooted=True)
+        self._has_seen_writes = self._has_seen_writes or any(node in self.written for _, node in lasting)
+        if self._unseen:
+            has_data = any(isinstance(node, Inode) and node.cached for node in self._unseen.values())
+            doubt = describe_unseen(self._machine.name, self._unseen, is_all=has_data and not self._has_seen_writes)
+            self._machine.world.event_log.add_doubt(doubt)
 
     def restore(self) -> None:
         """Make the folder equal to the disk if the power was lost.  Only the entries that differ are written."""
@@ -250,12 +234,6 @@ class Shadow:
                     yield from self._prune(node, folder / name)
             elif node is not None or has_node(status) or directory.is_emptied_by_reboot:
                 remove_tree(folder / name)
-
-
-def save_attributes(node: Node, path: Path) -> None:
-    """Copy the extended attributes of a real file to its node, in case a power loss has to create the file again."""
-    with suppress(OSError):
-        node.extended = {name: os.getxattr(path, name) for name in os.listxattr(path)}
 
 
 def _create_real(node: Node, path: Path) -> None:

@@ -11,7 +11,6 @@ from process_runs import declare, play, printed
 from killpoint import Boundary, Inject, Session, app, faults
 from killpoint.explore.crashes.plan import POWER_LOSS, CrashChooser, Point
 from killpoint.explore.explain.crashes import explain_crashes
-from killpoint.sim.base.decisions import CodeUse
 
 pytestmark = pytest.mark.slow
 
@@ -211,13 +210,49 @@ def test_a_crash_sweep_tries_the_states_of_the_disk(create):
     assert {"".join(printed(play(hosts, cut(crash.keep)))) for crash in crashes} == {"old", "", "\0\0\0", "new"}
 
 
-def test_the_files_of_a_static_executable_survive_and_the_run_says_so(create, tmp_path):
-    source = b'#include <stdio.h>\nint main(void) { return rename("seed", "f"); }'
-    if subprocess.run([shutil.which("cc"), "-static", "-xc", "-", "-o", tmp_path / "tool"], input=source, check=False).returncode:
-        pytest.skip("there is no static C library")
-    record = play({"a": create("subprocess.run('../tool', check=True)")}, cut())
-    assert printed(record) == ["new"]
-    assert (CodeUse.UNSEEN_FILES, "a") in record.statistics.threaded_code
+@pytest.fixture
+def build_tool(tmp_path):
+    """Return a function that compiles C statements into the static executable `tool`."""
+
+    def build(statements):
+        source = f"#include <stdio.h>\n#include <sys/stat.h>\nint main(void) {{ {statements}; }}".encode()
+        if subprocess.run([shutil.which("cc"), "-static", "-xc", "-", "-o", tmp_path / "tool"], input=source, check=False).returncode:
+            pytest.skip("there is no static C library")
+
+    return build
+
+
+@pytest.mark.parametrize("persistence", ["posix", "ext4"])
+@pytest.mark.parametrize(
+    ("statements", "left"),
+    [
+        ('rename("seed", "f")', "new None"),
+        ('fputs("er", fopen("f", "a"))', "older None"),
+        ('remove("f")', "None None"),
+        ('mkdir("d", 0755); rename("f", "d/f")', "None old"),
+        ('rename("e", "d"); fputs("made", fopen("d/f", "w"))', "old made"),
+    ],
+)
+def test_only_the_files_of_a_static_executable_survive_and_the_run_says_so(create, build_tool, statements, left, persistence):
+    build_tool(statements)
+    before = "os.mkdir('e'), os.write(os.open('../started', os.O_WRONLY), b'bad'), subprocess.run('../tool', check=True)"
+    record = play({"a": create(before, "print(read('f'), read('d/f'), read('../started'))")}, cut(), persistence=persistence)
+    assert printed(record) == [f"{left} new"]
+    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("unseen-files", "warning")]
+
+
+def test_later_writes_to_an_unseen_file_can_be_lost(create):
+    record = play({"a": create("write('f'), os.mknod('g'), write('g')", "print([read('f'), read('g')])")}, cut())
+    assert printed(record)[0] in ("['old', '']", "['old', None]")
+
+
+def test_a_power_loss_is_not_tested_if_no_write_was_seen(script, build_tool, tmp_path):
+    build_tool('fputs("data", fopen("f", "a"))')
+    hosts = {"a": script(f"import subprocess, time; subprocess.run('{tmp_path}/tool', check=True); time.sleep(99)")}
+    record = play(hosts, cut())
+    assert printed(record) == []
+    assert [(doubt.code, doubt.severity) for doubt in record.doubts] == [("all-files-synced", "unknown")]
+    assert not play(hosts).doubts
 
 
 def test_a_power_loss_is_refused_after_a_file_has_outgrown_the_disk(create):
