@@ -108,6 +108,8 @@ class LockstepEngine:
         """End the host, because its first process has ended or a thread has failed.  As in a container, the others are killed."""
         assert self._group is not None
         machine, status = self._machine, self._group.kill()
+        if status != 0 and machine.stack is not None:
+            machine.stack.mark_streams_cut()
         self.lockstep.poll()
         for level, reader in zip(("print", "stderr"), self._readers, strict=False):
             if rest := reader.take_rest():
@@ -261,6 +263,8 @@ class LockstepEngine:
         if child.threads and self._program.is_app and self._machine.world.event_log.trace is not None:
             keep_sites(self._dump_stacks(child))
         if child.threads:
+            if self._machine.stack is not None:
+                self._machine.stack.mark_streams_cut()
             self.lockstep.send_signal(child, signal.SIGKILL)
 
     def _keep_sites(self, strike: int | None, dump: str) -> None:
