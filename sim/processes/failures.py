@@ -62,6 +62,7 @@ class _ErrorType(NamedTuple):
 
     bases: list[str]
     errno: int
+    is_assertion: bool = False
 
     def is_among(self, kinds: Collection[type[BaseException] | str]) -> bool:
         names = set(self.bases)
@@ -183,7 +184,7 @@ class Failures:
             return
         if all(member.is_among(world.errors.tolerated) for member in error.members):
             self._count(Handling.TOLERATED if error.origin in (_Origin.LOOP, _Origin.TASK) else handling, error)
-        elif is_abandoned or any(member.is_among([AssertionError]) for member in error.members):
+        elif is_abandoned or any(member.is_assertion for member in error.members):
             world.crash(self._machine, *self._describe(error, _REMARKS[error.origin]))
         else:
             self._count(handling, error)

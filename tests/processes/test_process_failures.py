@@ -129,3 +129,15 @@ def test_the_summary_names_a_python_whose_exceptions_are_not_seen(script, option
 def test_a_scenario_can_tolerate_assertions(judge, kind):
     statement = "catch(logging.exception); multiprocessing.Process(target=fail).start()"
     assert [each[:3] for each in judge(statement, ASSERTION, tolerated_errors=(kind,))] == [("logged", "AssertionError", 2)]
+
+
+@pytest.mark.parametrize("handler", ["logging.exception('failed')", "raise"])
+def test_pytest_fail_is_an_assertion_that_neither_a_log_nor_a_restart_hides(script, handler):
+    source = f"import logging, pytest\ntry: pytest.fail('negative')\nexcept BaseException: {handler}"
+    reason = play({"a": script(source, restart="always", preload=False)}).failure.reason
+    assert reason.endswith("crashed with Failed")
+
+
+def test_a_process_host_can_import_the_file_of_its_scenario(script):
+    source = "from killpoint import Scenario, app, faults, machine, operation, servers\nclass Own(Scenario): ..."
+    assert play({"a": script(source, preload=False)}).status == "valid"

@@ -15,6 +15,7 @@ import time
 from collections.abc import Callable
 from datetime import UTC, datetime, tzinfo
 from functools import partial
+from inspect import isbuiltin
 from types import BuiltinFunctionType
 from typing import TYPE_CHECKING, Any
 
@@ -193,8 +194,9 @@ def wall_clock(caller: Callable[[], Any] = running.machine) -> tuple[Native | Da
 NATIVES = (
     *wall_clock(),
     *list_originals(_WALL_FUNCTIONS | {name: partial(_of_class, datetime, simulated) for name, simulated in _SIMULATED.items()}),
-    *(Native(function, _monotonic) for function in (time.monotonic, time.perf_counter)),
-    *(Native(function, _monotonic_ns) for function in (time.monotonic_ns, time.perf_counter_ns)),
+    # A process host may import Killpoint.  Its finest clocks are not built in, and call `clock_gettime`.
+    *(Native(function, _monotonic) for function in (time.monotonic, time.perf_counter) if isbuiltin(function)),
+    *(Native(function, _monotonic_ns) for function in (time.monotonic_ns, time.perf_counter_ns) if isbuiltin(function)),
     *(Native(function, _processor) for function in (time.process_time, time.thread_time)),
     *(Native(function, _processor_ns) for function in (time.process_time_ns, time.thread_time_ns)),
     Native(time.sleep, _sleep),

@@ -22,9 +22,9 @@ from types import ModuleType
 from typing import TYPE_CHECKING, Any
 
 if TYPE_CHECKING or __package__:
-    from .killpoint_notes import LONGEST, list_members, note, note_error
+    from .killpoint_notes import LONGEST, is_assertion, list_members, note, note_error
 else:
-    from killpoint_notes import LONGEST, list_members, note, note_error
+    from killpoint_notes import LONGEST, is_assertion, list_members, note, note_error
 
 _SEEN = "_killpoint_seen"
 """The attribute that marks a reported exception.  One log line reaches several hooks."""
@@ -87,7 +87,7 @@ def _note_logged(error: object) -> None:
     origin = "worker" if _name_catcher(error) in _CHILD_MAINS else "logged"
     if _SEEN not in vars(error):
         vars(error)[_SEEN] = origin
-        assertions = (member for member in list_members(error) if isinstance(member, AssertionError))
+        assertions = filter(is_assertion, list_members(error))
         note_error(origin, next(assertions, error))
 
 

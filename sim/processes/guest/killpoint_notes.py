@@ -38,7 +38,7 @@ def note_error(origin: str, error: BaseException, key: str = "") -> None:
     members = list_members(error)
     if len(members) == 1:
         error = members[0]
-    may_fail = origin != "logged" or isinstance(error, AssertionError)
+    may_fail = origin != "logged" or is_assertion(error)
     fields = {
         "origin": origin,
         "key": key,
@@ -61,6 +61,11 @@ def list_members(error: BaseException) -> list[BaseException]:
     return [member for each in error.exceptions for member in list_members(each)]
 
 
+def is_assertion(error: BaseException) -> bool:
+    """Return True for a failed assertion.  `pytest.fail` and `pytest.raises` count, as they do in `runtime/host_errors.py`."""
+    return isinstance(error, AssertionError) or type(error) is getattr(sys.modules.get("_pytest.outcomes"), "Failed", None)
+
+
 def _has_assertion(error: BaseException) -> bool:
     """Return True if an exception is, contains or follows a failed assertion."""
     chain = list_members(error)
@@ -68,7 +73,7 @@ def _has_assertion(error: BaseException) -> bool:
         for cause in (link.__cause__, link.__context__):
             if cause is not None:
                 chain += [member for member in list_members(cause) if not any(member is seen for seen in chain)]
-    return any(isinstance(link, AssertionError) for link in chain)
+    return any(map(is_assertion, chain))
 
 
 def _format_message(error: BaseException) -> str:
@@ -78,11 +83,11 @@ def _format_message(error: BaseException) -> str:
         return f"a {type(error).__name__} whose text cannot be made"
 
 
-def _describe_type(error: BaseException) -> tuple[list[str], int]:
+def _describe_type(error: BaseException) -> tuple[list[str], int, bool]:
     bases = [f"{base.__module__}.{base.__name__}" for base in type(error).__mro__]
     if isinstance(error, OSError) and isinstance(error.errno, int):
-        return bases, error.errno
-    return bases, 0
+        return bases, error.errno, is_assertion(error)
+    return bases, 0, is_assertion(error)
 
 
 def _list_frames(error: BaseException, *, has_source: bool) -> list[_Frame]:
