@@ -11,11 +11,13 @@ from types import MappingProxyType
 
 from ...properties._support.atomic_write import write_atomically
 from ...sim import codec
+from ...sim.processes import find_process_hosts
 from ...sim.record import Record
 from ...sim.scenario import Scenario
 from .stale import strike_notes
 
 __all__ = ["FIRST", "ORIGINALS", "STEP", "UNSHRUNK", "encode_run", "file_name", "next_step", "sanitize_name", "save", "write_failure"]
+__all__ += ["prepare_folder"]
 
 UNSHRUNK = ".unshrunk.json"
 """The suffix of a schedule file that is being shrunk, or whose process died during shrinking."""
@@ -39,6 +41,16 @@ def file_name(name: str, record: Record | str, suffix: str = ".json") -> str:
     """Return a safe file name made of `name` and the start of the run's digest, such as `TestRegister-3fa91c02.json`."""
     digest = record if isinstance(record, str) else record.digest
     return f"{sanitize_name(name) or 'schedule'}-{digest[:8]}{suffix}"
+
+
+def prepare_folder(folder: Path, scenario: type[Scenario]) -> None:
+    """Create the folder for failures before the first run, if its later appearance would keep them from replaying exactly.
+
+    The Python of a process host lists the folders on its path, and one more name there moves all later objects to other addresses.
+    """
+    if any(program.is_app for _, program in find_process_hosts(scenario)):
+        with suppress(OSError):  # `save` reports it, if there is anything to save
+            folder.mkdir(parents=True, exist_ok=True)
 
 
 def save(

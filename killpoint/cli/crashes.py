@@ -24,7 +24,7 @@ from ..explore.crashes.sweep import schedule_with, state_limit
 from ..explore.crashes.workload import workload
 from ..explore.explain.failure import command_lines
 from ..explore.findings.finding import Finding, shrink_and_save
-from ..explore.storage.schedule_files import UNSHRUNK, file_name, sanitize_name, save
+from ..explore.storage.schedule_files import UNSHRUNK, file_name, prepare_folder, sanitize_name, save
 from ..explore.support.reasons import pattern_of
 from ..explore.support.workers import Worker, WorkerDiedError, WorkerError, messages
 from ..properties._support.atomic_write import write_atomically
@@ -103,6 +103,7 @@ class _Sweep:
     def __init__(self, options: Namespace) -> None:
         self.options = options
         self.scenario = load_valid_scenario(options.scenario, options.mutant)
+        prepare_folder(options.out, self.scenario)
         options.states = state_limit(self.scenario, options.states)
         options.persistence = options.persistence or self.scenario.persistence
         self.tally = SweepTally()

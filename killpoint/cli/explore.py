@@ -30,6 +30,7 @@ from ..explore.crashes.script_schedules import UNFINISHED
 from ..explore.findings.finding import Finding, format_saved_notice, shrink_and_save
 from ..explore.findings.regressions import SavedFailure, saved_failures
 from ..explore.generate import check_nemesis
+from ..explore.storage.schedule_files import prepare_folder
 from ..explore.support.sources import edited_since
 from ..properties._support.interruption import check_watcher
 from ..properties.verdict import Status
@@ -291,6 +292,7 @@ def run(options: Namespace) -> int:
         raise UsageError(f"--start {options.start} leaves nothing to run: schedules go up to --examples {options.examples}")
     refuse_unwritable_folder(options.out)
     scenario = with_persistence(with_faults(load_valid_scenario(options.scenario, options.mutant), options.faults), options.persistence)
+    prepare_folder(options.out, scenario)
     check_nemesis(scenario, options.nemesis, mutant=options.mutant)
     if options.results is not None:
         if scenario._private_hooks().is_unfinished():

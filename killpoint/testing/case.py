@@ -14,6 +14,7 @@ from ..explore.campaign.failed_call import save_failed_call
 from ..explore.determinism.compare import check_determinism
 from ..explore.determinism.report import divergence_lines
 from ..explore.generate import generate
+from ..explore.storage.schedule_files import prepare_folder
 from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
@@ -51,6 +52,7 @@ class MachineTestCase(unittest.TestCase):
         refuse_misplaced_checks(type(self), "the TestCase", kind.scenario)
         config = configure(kind, self.settings, options)
         warn_about_guards(kind.scenario)
+        prepare_folder(options.folder, kind.scenario)
         with monitor_checks(CheckTimer(options.tell, limit=check_time_limit())):
             failed = _run_test(kind, config)
         if failed is not None:

@@ -28,13 +28,14 @@ raise KeyError
 """
 
 
-def test_neither_a_new_output_folder_nor_a_local_copy_of_a_package_changes_the_replay(tmp_path):
+@pytest.mark.parametrize("out", [".killpoint", "tests/found"])
+def test_neither_a_new_output_folder_nor_a_local_copy_of_a_package_changes_the_replay(tmp_path, out):
     files = {"site/shop.py": f"PROGRAM = {SEND_ADDRESSES!r}", "checkout/shop.py": "PROGRAM = ''", "checkout/tests/broken.py": SCENARIO}
     for name, text in files.items():
         (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
         (tmp_path / name).write_text(text)
     env = {**os.environ, "PYTHONPATH": str(tmp_path / "site"), "PYTHONSAFEPATH": "", "KILLPOINT_SHRINKING": "0"}
-    command = [sys.executable, "-P", "-m", "killpoint", "explore", "tests/broken.py:Broken", "--examples=1", "--jobs=1"]
+    command = [sys.executable, "-P", "-m", "killpoint", "explore", "tests/broken.py:Broken", "--examples=1", "--jobs=1", f"--out={out}"]
     ended = subprocess.run(command, cwd=tmp_path / "checkout", env=env, capture_output=True, text=True, check=False)
     assert "KeyError" in ended.stdout
     assert ", confirmed in a fresh process" in ended.stdout
