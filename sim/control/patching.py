@@ -19,6 +19,7 @@ from ..interpose.network import dns, polling, socket_class, socket_descriptors
 from ..interpose.packages import cffi_functions, libpq, psutil_calls
 from ..interpose.process import (
     credentials,
+    environment,
     exit_hooks,
     file_input,
     host_signals,
@@ -50,7 +51,7 @@ _OTHER_MODULES = (
     *(files, memory_maps, procfs, real_files, temporary, interception),
     *(dns, polling, socket_class),
     *(exit_hooks, file_input, host_signals, interpreter, logged_errors, logs, mutexes, resource_limits, system_info, unsupported),
-    *(times, randomness, shared_generators, object_ids),
+    *(environment, times, randomness, shared_generators, object_ids),
     *(c_calls, foreign, libpq, psutil_calls),
     *(finalizers, trio_parts, trio_scopes),
 )

@@ -41,7 +41,7 @@ __all__ = [
     "stop_host",
     "watch",
 ]
-__all__ += ["is_importing_shared_module"]
+__all__ += ["allows_escapes", "is_importing_shared_module"]
 
 POLICIES = ("error", "warn")
 
@@ -80,6 +80,9 @@ _INSTEAD = {
 
 WRITING = os.O_WRONLY | os.O_RDWR | os.O_CREAT | os.O_TRUNC | os.O_APPEND
 """The flags with which `open` can change a file."""
+
+_ENVIRON_MODULES = ("os", "collections.abc", f"{__package__}.process.environment")
+"""The modules that have the methods of `os.environ`."""
 
 _installed: list[bool] = []
 
@@ -140,7 +143,7 @@ def _is_harmless(machine: Machine, event: str, arguments: tuple[Any, ...]) -> bo
 
 def _is_package_import(frame: FrameType | None) -> bool:
     """Return True if the call is in the body of an installed module.  That runs once per process, as if it were imported before the run."""
-    while frame is not None and frame.f_globals.get("__name__") in ("os", "collections.abc"):  # the methods of `os.environ`
+    while frame is not None and frame.f_globals.get("__name__") in _ENVIRON_MODULES:
         frame = frame.f_back
     return frame is not None and _is_package_body(frame)
 
@@ -176,7 +179,7 @@ def crash_host(machine: Machine, function: str, argument: str, advice: str, call
     frames = [frame for frame in walk_host_frames(caller) if is_program(frame.f_code.co_filename)]
     own = next((frame for frame in frames if not is_installed(frame.f_code.co_filename)), caller)
     where = locate_program(own)
-    if _is_allowed():
+    if allows_escapes():
         machine.world.event_log.escaped(machine, function, where)
         return None
     error = EscapeError(_explain(machine, f"{function}({repr(argument)[:200] if argument else ''})", f"; {advice}"))
@@ -210,14 +213,15 @@ def _is_below(folder: str | None, path: object) -> bool:
 def _handle_escape(machine: Machine, event: str, arguments: tuple[Any, ...]) -> None:
     what = f"{event}({', '.join(repr(argument)[:80] for argument in arguments[:2])})"
     where = locate_program(sys._getframe(2))
-    if not _is_allowed():
+    if not allows_escapes():
         error = EscapeError(_explain(machine, what, _INSTEAD.get(event, "")))
         machine.world.errors.count_refusal(Handling.ESCAPED, event, locate_own_code(sys._getframe(2)), error)
         raise error
     machine.world.event_log.escaped(machine, event, where)
 
 
-def _is_allowed() -> bool:
+def allows_escapes() -> bool:
+    """Return True under the `warn` policy."""
     return os.environ.get(VARIABLE, POLICIES[0]) == "warn"
 
 

@@ -42,6 +42,7 @@ class ProcessState:
         object_numbers: The repeatable results of `id`, as an `ObjectNumbers`, which only `interpose/` uses.
         hashed: For each class's name, how many of its instances have received a repeatable hash.
         exit_hooks: The functions that were given to `atexit`, each with its call.
+        environment: The content of `os.environ`, once a program that is not an app has changed it.
         fileinput_globals: The globals of `fileinput`, once the program has used it.
         libpq: The sockets and connections of PostgreSQL's C client, once the program has used it.
         previous: The state of the last incarnation.  Freeing its hooks before teardown could run finalizers.
@@ -65,6 +66,7 @@ class ProcessState:
     object_numbers: Any = None
     hashed: Counter[str] = field(default_factory=Counter)
     exit_hooks: list[tuple[object, Callable[[], object]]] = field(default_factory=list)
+    environment: dict[bytes, bytes] | None = None
     fileinput_globals: dict[str, Any] = field(default_factory=dict)
     libpq: Any = None
     previous: ProcessState | None = None
