@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from random import Random
 from weakref import WeakKeyDictionary
 
-from ...sim.execution import find_stateful_packages, first_scenario_problem, has_apps
+from ...sim.execution import find_apps, find_stateful_packages, first_scenario_problem
 from ...sim.scenario import Scenario, Unique
 from ...sim.schedule import Call
 from ...sim.session import Session
@@ -21,10 +21,10 @@ _decisions: WeakKeyDictionary[type[Scenario], tuple[str, ...]] = WeakKeyDictiona
 
 
 def find_reloaded(scenario: type[Scenario], mutant: str | None = None) -> tuple[str, ...]:
-    """Return the value of `Schedule.reload`.  Cost: one short run if the scenario has apps."""
+    """Return the value of `Schedule.reload`.  Cost: that of `find_apps`, and one short run if the scenario has apps."""
     kind = scenario.mutant(mutant)
     if kind not in _decisions:
-        needs_probe = first_scenario_problem(kind) is None and has_apps(kind)
+        needs_probe = first_scenario_problem(kind) is None and bool(find_apps(kind, Session))
         _decisions[kind] = find_stateful_packages(kind, list(_list_calls(kind)), Session) if needs_probe else ()
     return _decisions[kind]
 

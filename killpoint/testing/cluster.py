@@ -25,7 +25,7 @@ from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
-from ..sim.execution import count_unused, find_unknown_names, find_unknown_names_in
+from ..sim.execution import count_unused, find_unknown_names, find_unknown_names_in, may_start_apps
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
@@ -155,7 +155,7 @@ class Cluster:
             budget=limit,
             reference=reference,
             persistence=persistence,
-            reload=find_reloaded(scenario, mutant),
+            reload=find_reloaded(scenario, mutant) if may_start_apps(scenario.mutant(mutant)) else (),
         )
         self._open(scenario, session, check=check)
         self._infer_budget = budget is None

@@ -9,7 +9,7 @@ import os
 import re
 import runpy
 import sys
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import reduce
 from pathlib import Path, PurePosixPath
@@ -30,12 +30,14 @@ from .interpreter_state import InterpreterState
 from .process_app import ProcessApp
 from .sources import find_sources
 
-__all__ = ["App", "AppRunner", "Launch", "app"]
+__all__ = ["App", "AppRunner", "Launch", "app", "list_started_apps"]
 
 _NAME = r"[^\W\d]\w*(?:\.[^\W\d]\w*)*"
 
 _installed: WeakKeyDictionary[Machine, set[str]] = WeakKeyDictionary()
 """The digests of the apps whose initial files a simulated machine has received."""
+_started: WeakKeyDictionary[Machine, float] = WeakKeyDictionary()
+"""The virtual time at which a simulated machine first started an app."""
 
 
 def app(
@@ -113,6 +115,11 @@ def app(
     if any("/" in pattern.rstrip("/") for pattern in hide):
         raise ScenarioError("app(): with process=True, `hide` applies only to names in the working directory, so it cannot have a '/'")
     return ProcessApp(command)
+
+
+def list_started_apps(machines: Iterable[Machine]) -> dict[str, float]:
+    """Return the names of the machines that have started an in-process app, each with the virtual time of its first start."""
+    return {machine.name: _started[machine] for machine in machines if machine in _started}
 
 
 def _resolve_target(target: object, folder: Path, *, process: bool) -> str | Path:
@@ -269,6 +276,7 @@ class App:
 
     def _start_simulated(self, engine: ThreadEngine, launch: Launch) -> None:
         machine = running.machine_of(engine)
+        _started.setdefault(machine, machine.world.now)
         engine.may_be_trio = False
         machine.world.supervisor.watch(machine, self._command.restart)
         installed = _installed.setdefault(machine, set())

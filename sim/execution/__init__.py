@@ -1,5 +1,6 @@
 """The parts of a session: validation, operations, injected faults, and the check for hangs."""
 
+from .app_hosts import find_apps
 from .argument_pools import POOL, argument_pool
 from .call_targets import ClientSendTrace
 from .duration import await_programs, find_returned, is_server
@@ -9,7 +10,7 @@ from .keys import is_known_write, is_pool, is_read, list_chosen_keys, list_poole
 from .learning import prepare_hosts
 from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
-from .reloading import find_stateful_packages, has_apps
+from .reloading import find_stateful_packages, may_start_apps
 from .schedule_validation import find_unknown_names, find_unknown_names_in
 from .settings import MARKER_SETTINGS, describe_place, list_misplaced
 from .shared_arguments import can_share, share_arguments
@@ -19,8 +20,8 @@ from .unique_values import count_unused, find_unique, number_in_order
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
 __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "find_returned", "find_silence", "find_stateful_packages"]
-__all__ += ["find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "has_apps", "is_pool", "is_read", "is_server"]
+__all__ += ["find_apps", "find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "is_pool", "is_read", "is_server"]
 __all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
-__all__ += ["classify_message", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
+__all__ += ["classify_message", "may_start_apps", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
 __all__ += ["MARKER_SETTINGS", "can_share", "describe_place", "is_known_write", "list_misplaced", "share_arguments"]
 __all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "find_unique", "number_in_order", "prepare_hosts", "restrict_noise"]

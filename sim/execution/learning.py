@@ -9,7 +9,7 @@ from __future__ import annotations
 import sys
 import time
 from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, closing, suppress
+from contextlib import ExitStack, suppress
 from functools import partial
 from itertools import count
 from pathlib import Path
@@ -20,21 +20,19 @@ import msgspec
 
 from ...properties.history import Value
 from ..apps.command import Command
-from ..apps.probe import Probe, probing
+from ..apps.probe import Probe
 from ..apps.process_app import ProcessApp, is_learning, learning_imports
 from ..apps.sources import find_sources
 from ..apps.zygotes import Preload, plan_preload
-from ..base.thread_observer import observe_threads
 from ..processes import ProcessProgram, find_process_hosts, prepare_process_hosts
 from ..processes.file_states import read_inputs
 from ..processes.read_cache import Entry
-from ..runtime.debugging import ignoring_breakpoints
 from ..scenario import Scenario, Unique
 from ..schedule import Call
 from ..state.packages import is_user_module
 from ..state.watch import find_module
+from .app_hosts import TrialSession, list_programs, open_trial
 from .argument_pools import argument_pool
-from .reloading import TrialSession, has_apps, list_programs
 
 __all__ = ["prepare_hosts"]
 
@@ -164,12 +162,11 @@ def _list_sources(kind: type[Scenario]) -> Iterator[Path]:
 
 def _run(kind: type[Scenario], open_session: Callable[..., TrialSession]) -> bool:
     """Execute the learning run.  Return False if an error has ended it."""
-    with ExitStack() as stack, observe_threads(None), ignoring_breakpoints():
-        if has_apps(kind):
-            stack.enter_context(probing(Probe(frozenset())))  # a caller's probe must find the same with a warm cache
+    with ExitStack() as stack:
         try:
             calls = _draw_rounds(kind)
-            session = stack.enter_context(closing(open_session(kind, judge=False, reload=())))
+            probe = Probe(frozenset())  # a caller's probe must find the same with a warm cache
+            session = stack.enter_context(open_trial(kind, open_session, probe))
             _play(session, calls)
         except Exception:  # noqa: BLE001  # a run that meets the error reports it, and other runs must not fail
             return False

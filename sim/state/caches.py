@@ -12,9 +12,9 @@ from weakref import ref
 from .holders import MISSING, SCALARS, Attributes, FunctionCache, Items, attributes_of, globals_of
 from .watch import Change, find_module
 
-__all__ = ["is_lazy_import", "is_state"]
+__all__ = ["HOST_FACTS", "is_lazy_import", "is_state"]
 
-_HOST_FACTS = frozenset(
+HOST_FACTS = frozenset(
     {"environ", "getenv", "argv", "getpid", "getcwd", "open", "read_text", "read_bytes", "listdir"}
     | {"socket", "gethostname", "getfqdn", "getaddrinfo", "gethostbyname"}
     | {"time", "time_ns", "monotonic", "now", "utcnow", "random", "urandom", "uuid1", "uuid4", "token_hex", "token_bytes"}
@@ -120,6 +120,6 @@ def _reads_host(function: object, depth: int) -> bool:
     if type(function) is not FunctionType:
         return False
     names = function.__code__.co_names
-    if not _HOST_FACTS.isdisjoint(names):
+    if not HOST_FACTS.isdisjoint(names):
         return True
     return depth > 0 and any(_reads_host(function.__globals__.get(name), depth - 1) for name in names)

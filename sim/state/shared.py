@@ -16,6 +16,7 @@ from weakref import ref
 from ..base.frames import is_installed, part_of_importlib
 from .caches import is_state
 from .holders import SCALARS, Value, globals_of
+from .memos import is_memo
 from .packages import can_reload, is_library, is_user_module
 from .resets import DRIVERS
 from .watch import Change, StateWatch, find_module, list_standard_objects
@@ -91,13 +92,13 @@ class SharedState:
 
     Args:
         roots: The scenario's classes and programs.
-        has_apps: Whether hosts may have their own copies of packages.
+        has_apps: Returns True if the hosts of the current run may have their own copies of packages.
 
     Attributes:
         names: The attributes in which runs have changed something other than a cache, the user's first.
     """
 
-    def __init__(self, roots: Iterable[object], *, has_apps: bool) -> None:
+    def __init__(self, roots: Iterable[object], *, has_apps: Callable[[], bool]) -> None:
         self._own = StateWatch(_is_program, list_standard_objects())
         self._packages: dict[str, _Package] = {}
         self._has_apps = has_apps
@@ -161,7 +162,7 @@ class SharedState:
         """Return `names`, after updating it if this run is one that is compared."""
         if self._is_compared() and self._inspected < self._runs:
             self._inspected = self._runs
-            paths = [change.path for change in self.find_changes() if not _is_unavoidable(change)]
+            paths = [change.path for change in self.find_changes() if not _is_unavoidable(change) and not is_memo(change)]
             self.names = tuple(dict.fromkeys([*self.names, *paths]))
         return self.names
 
@@ -206,7 +207,7 @@ class SharedState:
             self._packages[name].watch.accept()
         for name, module in imported:
             self._packages[name].add_module(module)
-        if not self._has_apps:  # a package that was loaded before is not executed, so `execute` does not see it
+        if not self._has_apps():  # a package that was loaded before is not executed, so `execute` does not see it
             used = {
                 each for name, _ in imported for each in self._packages[name].list_imports() if _is_installed(each, sys.modules.get(each))
             }

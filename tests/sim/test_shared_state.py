@@ -284,3 +284,45 @@ def test_the_known_attributes_of_a_driver_are_set_back_and_not_named(write):
     start = "import redis.lock\ndef start(host):\n  redis.lock.Lock.lua_release = [host.name]\n"
     assert run(RESTART, load(write, start + PROGRAMS["threads"] + SYSTEM)).statistics.shared_state == ()
     assert lock.lua_release is before
+
+
+LATEST = """
+key = text = None
+def use(name):
+  global key, text
+  now = int(time.time())
+  if now != key:
+    text = {}
+    key = now
+  return text
+"""
+TABLE = """
+table = {{}}
+def make(name):
+  return {}
+def use(name):
+  if name not in table:
+    table[name] = make(name)
+  return table[name]
+"""
+MEMOS = {
+    "date": LATEST.format("time.ctime(now)"),
+    "pure_table": TABLE.format("name.upper()"),
+    "lazy_logger": "log = None\ndef use(name):\n  global log\n  log = logging.getLogger('vendor')",
+}
+NOT_MEMOS = {
+    "first_caller": LATEST.format("name"),
+    "accumulator": LATEST.format("f'{text}+'"),
+    "host_name": LATEST.format("socket.gethostname()"),
+    "exposed_result": MEMOS["date"] + "\ndef peek():\n  return text",
+    "mutable_entries": TABLE.format("[name]"),
+    "read_through": TABLE.format("socket.gethostbyname(name)"),
+    "writable_table": MEMOS["pure_table"] + "\ndef put(name, value):\n  table[name] = value",
+}
+
+
+@pytest.mark.parametrize("package", [*MEMOS, *NOT_MEMOS])
+def test_a_handwritten_cache_of_a_library_is_not_named_but_similar_state_is(write, package):
+    write(f"site-packages/{package}.py", "import logging, socket, time\n" + (MEMOS | NOT_MEMOS)[package])
+    scenario = load(write, f"from {package} import use\ndef start(host):\n  use(host.name)\n" + PROGRAMS["threads"] + SYSTEM)
+    assert bool(run(RESTART, scenario).statistics.shared_state) == (package in NOT_MEMOS)
