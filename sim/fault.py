@@ -38,6 +38,9 @@ EFFECTS = ("struck", "nothing", "over-budget")
 AT_ONCE = 0.0005
 """The downtime of a host that a supervisor restarts immediately, in seconds.  It is shorter than a message's latency."""
 
+_AT_LIMIT = 0.3
+"""The share of draws that last exactly `longest`.  A wrong timing assumption shows there, and log-uniform durations are mostly short."""
+
 
 class Cast(msgspec.Struct, frozen=True):
     """The names in a scenario that faults can target: system hosts, roles, keys, versions, spares and external hosts."""
@@ -236,6 +239,9 @@ class LimitedDraw(msgspec.Struct, frozen=True):
         fault = self.draw(random, cast)
         if self.limits.hosts is not None and fault._list_targets():
             fault = fault._draw_target_from(self.limits.hosts, random)
+        longest = self.limits.longest or inf
+        if longest < inf and fault._length_field is not None and random.random() < _AT_LIMIT:
+            fault = msgspec.structs.replace(fault, **{fault._length_field: longest})
         return fault._apply_limits(self.limits, cast)
 
 

@@ -315,7 +315,7 @@ class ClusterMachine(BaseMachine):
         contract = find_contract(self.scenario, self.mutant)
         action = Inject(self.cluster.now, fault, boundary)
         if not contract.allows_target(action):  # moving the fault would make the printed step name the wrong host
-            self.cluster._validate(Inject(action.at, fault))
+            self.cluster._validate(action)  # a misspelt name is still an error
             return
         fitted = contract.fit(action, self.cluster._session.schedule.actions)
         if fitted is not None:

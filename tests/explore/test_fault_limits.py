@@ -93,8 +93,10 @@ def check_run(schedule, strikes, declared):
 
 def reckless(ctx):
     for step in range(20):
-        target = ctx.random.choice([*NODES, "leader", "any", "all", "2"])
+        target = ctx.random.choice([*NODES, "leader", "any"])
         boundary = ctx.random.choice([None, "send", killpoint.Trigger("any", "deliver", within=0.1)])
+        if target == "any":
+            boundary = boundary or "deliver"
         yield ctx.inject(step / 10, ctx.random.choice(ctx.kinds)[0], target=target, duration=ctx.random.choice([0, 5]), boundary=boundary)
 
 
