@@ -20,10 +20,8 @@ _LOGIN_PATH = re.compile(
     r"[/_-](log|sign)[_-]?[io]n([_-]?(page|form|required))?([/.]|$)|/(auth|authenticate|authorize|sso|sessions?/new)/?$", re.IGNORECASE
 )
 _RETURN_PARAMETER = re.compile(r"next|came_from|(return|redirect)_?(to|url)", re.IGNORECASE)
-_SESSION_CHANGE = re.compile(r"(?<![a-z])(re)?(log|sign)[_-]?(in|on|out|off|up)(?![a-z])|^/?register/?$", re.IGNORECASE)
-_ACCOUNT_CHANGE = re.compile(
-    r"password|(?<![a-z])(register|registration|activate|auth|sessions?|users?|accounts?)(/delete)?/?$", re.IGNORECASE
-)
+_SESSION_CHANGE = re.compile(r"(?<![a-z])(re)?(log|sign)[_-]?(in|on|out|off|up)(?![a-z])|(^|/)(register|sessions?)/?$", re.IGNORECASE)
+_ACCOUNT_CHANGE = re.compile(r"password|(?<![a-z])(register|registration|activate|auth|users?|accounts?)(/delete)?/?$", re.IGNORECASE)
 _PASSWORD_FIELD = re.compile(rb"<input\b[^<>]*\btype=[\"']?password", re.IGNORECASE)
 
 
@@ -47,7 +45,7 @@ def find_login_redirect(response: httpx.Response, operation: str) -> LoginRedire
     if response.next_request is not None:
         targets.append(response.next_request.url)
     path = request.url.path
-    if not targets or _SESSION_CHANGE.search(path) or _SESSION_CHANGE.search(operation):
+    if not targets or _SESSION_CHANGE.search(path) or _SESSION_CHANGE.fullmatch(operation):
         return None
     page = targets[-1]
     if page.path.rstrip("/") == path.rstrip("/"):
@@ -56,11 +54,18 @@ def find_login_redirect(response: httpx.Response, operation: str) -> LoginRedire
     if _leads_back(page, path):
         return LoginRedirect(message, is_certain=True)
     if _LOGIN_PATH.search(page.path):
-        # A new account or password usually leads to the login page too.
-        return LoginRedirect(message, is_certain=not _ACCOUNT_CHANGE.search(path))
+        # A new account or password leads to the login page too, as does a logout under any name.
+        may_be_intended = _ACCOUNT_CHANGE.search(path) or _deletes_cookie(replies[0])
+        return LoginRedirect(message, is_certain=not may_be_intended)
     if len(_PASSWORD_FIELD.findall(response.content)) == 1:  # a form that changes a password has several
         return LoginRedirect(message, is_certain=False)
     return None
+
+
+def _deletes_cookie(reply: httpx.Response) -> bool:
+    """Return True if a reply deletes or empties a cookie of a client that had one."""
+    kept = [cookie for cookie in reply.cookies.jar if cookie.value]
+    return "cookie" in reply.request.headers and len(kept) < len(reply.headers.get_list("set-cookie"))
 
 
 def _leads_back(page: httpx.URL, path: str) -> bool:

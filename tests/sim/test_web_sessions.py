@@ -101,7 +101,7 @@ def test_a_set_up_names_the_server_that_never_came(play):
 @pytest.mark.parametrize(("cookie", "sent"), [("sid=new", "sid=new None"), ("sid=; Max-Age=0", "None None")])
 def test_a_server_replaces_or_deletes_a_given_cookie_before_its_redirect(play, cookie, sent):
     def script(http):
-        return (yield http.post(WEB, cookies={"sid": "old"}, headers={"X-Cookie": cookie, "X-Redirect": "/home"})).text
+        return (yield http.post(WEB, cookies={"sid": "old"}, headers={"X-Cookie": cookie, "X-Redirect": "/shop"})).text
 
     assert list_results(play(script)) == [sent]
 
@@ -127,6 +127,13 @@ def test_a_write_that_ends_at_a_login_page_is_unknown(play, path, target, option
     record = play(script)
     assert list_results(record) == [result]
     assert any(doubt.code == "login-redirect" for doubt in record.doubts) == warns
+
+
+def test_a_logout_is_recognized_by_its_deleted_cookie(play):
+    def script(http):
+        yield http.post(f"{WEB}/bye", cookies={"sid": "ann"}, headers={"X-Redirect": "/login", "X-Cookie": "sid=; Max-Age=0"})
+
+    assert list_results(play(script)) == [None]
 
 
 def test_a_write_that_is_repeated_after_a_login_is_ok(play):
