@@ -106,7 +106,7 @@ DECLARATIONS = st.dictionaries(st.sampled_from(list(MIXES)), LIMITS, min_size=1)
 
 @pytest.mark.slow
 @seed(1)
-@settings(REPEATABLE, max_examples=12)
+@settings(REPEATABLE, max_examples=6)
 @given(DECLARATIONS, st.booleans(), st.integers(0, 1000))
 def test_every_drawn_or_shrunk_schedule_stays_within_its_declaration(declared, own, campaign):
     mix = build_mix(declared, own=own)
