@@ -28,11 +28,11 @@ from ..sim import codec
 from ..sim.apps.entry import App
 from ..sim.base.http_client import HttpCalls, Login
 from ..sim.execution import find_returned, first_scenario_problem, list_chosen_keys, list_readers
+from ..sim.execution.app_hosts import list_programs
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
 from ..sim.execution.read_back import PAUSE, ReadBack
-from ..sim.execution.reloading import list_programs
 from ..sim.execution.set_ups import STARTUP
 from ..sim.execution.written_keys import list_written_keys
 from ..sim.fault import ANY
