@@ -35,7 +35,7 @@ A real run must treat a scenario as a simulated run does, so `real/` also shares
 - For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.operations`, `execution.read_back`,
   `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`.
 - For faults: `devices.memory`, `disk.errors`, `execution.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
-- For hosts: `base.exit_status`, `execution.reloading`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
+- For hosts: `base.exit_status`, `execution.app_hosts`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
   `threaded.wrappers`.
 - For the files of apps: `apps.imports`, `cpython.objects`, `fs.filesystem`, `fs.paths`, `interpose.filesystem.files`,
   `interpose.filesystem.project_files`, `sqlite.library`.

@@ -290,6 +290,7 @@ ALLOWED = {
         (f"sim/{name}.py", "time"): "compares a command's start with the files that it read"
         for name in ("apps/process_app", "apps/zygotes", "execution/learning", "servers/schemas")
     },
+    ("sim/state/memos.py", "datetime"): "recognizes a time zone by its type",
     **{(f"sim/servers/{name}.py", "time"): "compares the server's clock with a simulated client's" for name in ("postgres", "redis")},
     ("sim/cpython/tracing.py", "threading"): "keeps a view of each real thread's state",
     ("sim/runtime/host_threads.py", "threading"): "runs the calls of trio.to_thread, one at a time",
