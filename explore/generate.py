@@ -286,7 +286,9 @@ def _for_calibration(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
     The nemeses choose evenly among the injection points, so points that only these disturbances reach would dilute the protocol's own.
     """
     contract = find_contract(scenario, schedule.mutant)
-    has_links = len(scenario.cast().hosts) > 1
+    cast = scenario.cast()
+    # Hosts without roles may talk only to their outsiders, as web servers do to a database.
+    has_links = len(cast.hosts) > 1 and bool(cast.roles or not cast.outsiders)
     actions: list[Action] = []
     for action in schedule.actions:
         if has_links and isinstance(action, Inject) and isinstance(action.fault, Partition | Flap | Swizzle):

@@ -69,7 +69,8 @@ def list_allowances(entry: tuple[str, Draw], cast: Cast) -> list[Allowance]:
     name, draw = entry
     stated = Limits()
     if isinstance(draw, LimitedDraw):
-        draw, stated = draw.draw, draw.limits
+        stated = draw.limits
+        draw = draw.draw
     is_own = not _is_built_in(draw)
     random = Random(0)
     samples: dict[type[Fault], list[Fault]] = {}
