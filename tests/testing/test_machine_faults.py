@@ -175,7 +175,7 @@ def test_drawn_faults_obey_the_budget(records):
 
 def test_the_nemeses_do_not_bypass_an_overridden_or_removed_rule(records):
     class Gentle(ClusterMachine):
-        scenario = Correct
+        scenario = type("OnlyRead", (Correct,), {"waive": ["never-written"]})
         call_write = inject_background = None
 
         @rule(host=st.just("n3"))
