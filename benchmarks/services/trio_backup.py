@@ -22,6 +22,7 @@ async def primary(host, *, resend):
     value = None
     version = 0
     writes = deque()
+    seen = set()  # The network may duplicate a request. Each write has its own value.
 
     def send_copy():
         if writes:
@@ -38,7 +39,8 @@ async def primary(host, *, resend):
         while True:
             message = await host.receive()
             match message.body:
-                case ("write", _):
+                case ("write", new) if new not in seen:
+                    seen.add(new)
                     writes.append(message)
                     if len(writes) == 1:
                         send_copy()

@@ -1,6 +1,6 @@
 """A leader that evicts silent followers for good. An evicted follower never serves a client again."""
 
-import itertools
+import uuid
 from functools import partial
 
 import trio
@@ -15,8 +15,7 @@ SESSION_SECONDS = 1.0
 
 
 async def leader(host, *, readmit):
-    count = 0
-    applied = set()  # The network may duplicate a message.
+    amounts = {}  # By request id, because the network may duplicate a message.
     last_seen = dict.fromkeys(host.peers, trio.current_time())
     while True:
         message = await host.receive()
@@ -25,13 +24,12 @@ async def leader(host, *, readmit):
         match message.body:
             case ("heartbeat", name) if readmit or name in last_seen:
                 last_seen[name] = now
-            case ("forward", name, number, amount) if name in last_seen and (name, number) not in applied:
-                applied.add((name, number))
-                count += amount
-                host.send(name, ("result", number, count))
-            case ("add", amount):
-                count += amount
-                message.reply(count)
+            case ("forward", name, request_id, amount) if name in last_seen:
+                amounts[request_id] = amount
+                host.send(name, ("result", request_id, sum(amounts.values())))
+            case ("add", request_id, amount):
+                amounts[request_id] = amount
+                message.reply(sum(amounts.values()))
 
 
 async def follower(host):
@@ -44,12 +42,12 @@ async def follower(host):
 
     async with trio.open_nursery() as nursery:
         nursery.start_soon(send_heartbeats)
-        for number in itertools.count():
+        while True:
             message = await host.receive()
             match message.body:
-                case ("add", amount):
-                    waiting[number] = message
-                    host.send(LEADER, ("forward", host.name, number, amount))
+                case ("add", request_id, amount):
+                    waiting[request_id] = message
+                    host.send(LEADER, ("forward", host.name, request_id, amount))
                 case ("result", answered, count) if answered in waiting:
                     waiting.pop(answered).reply(count)
 
@@ -62,11 +60,11 @@ class Broken(Scenario):
 
     @operation()
     async def inc(self, client):
-        await client.request(client.random.choice(NODES), ("add", 1), timeout=1.0)
+        await client.request(client.random.choice(NODES), ("add", uuid.uuid4().hex, 1), timeout=1.0)
 
     @operation()
     async def read(self, client):
-        return await client.request(client.random.choice(NODES), ("add", 0), timeout=1.0)
+        return await client.request(client.random.choice(NODES), ("add", uuid.uuid4().hex, 0), timeout=1.0)
 
 
 class Corrected(Broken):
