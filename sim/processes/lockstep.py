@@ -192,7 +192,8 @@ class Lockstep:
         self.running = thread.process
         number, thread.signal = thread.signal, 0
         self._command(thread, HEADER.pack(RUN, self._wall + self.ticks, self._monotonic, number) + self._frozen_flag)
-        self.poll()
+        if 0 in self.processes:  # otherwise the engine polls, once it knows the exit status
+            self.poll()
 
     def dump_stacks(self, process: Process) -> None:
         """Let a Python process write the stacks of its threads to the notes.  This does not change the run."""
