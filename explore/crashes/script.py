@@ -12,6 +12,7 @@ import inspect
 import re
 import sys
 from collections.abc import Awaitable, Iterable, Mapping
+from contextlib import suppress
 from functools import cache
 from hashlib import sha256
 from pathlib import Path
@@ -242,10 +243,20 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
 
     host = trio_host if functions[0] in on_trio else threaded_host
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
-    members |= {"name": name, "__module__": __name__}
+    members |= {"name": name, "__module__": __name__, "waive": _read_waiver(source)}
     if functions != FUNCTIONS:
         members |= {"functions": functions, "name": f"{name}-{functions[0]}"}
     return type("Script", (Script,), members)
+
+
+def _read_waiver(source: str) -> object:
+    """Return the literal value of a script's top-level `waive`.  Only hosts execute a script, so the value comes from its source."""
+    for statement in ast.parse(source).body:
+        match statement:
+            case ast.Assign(targets=[ast.Name(id="waive")], value=value):
+                with suppress(ValueError):  # the script's own variable
+                    return ast.literal_eval(value)
+    return ()
 
 
 def _scenario_of(host: SimHost) -> Script:

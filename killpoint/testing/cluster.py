@@ -25,6 +25,7 @@ from ..properties.history import Complete, History, Invoke, Outcome, Value
 from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
+from ..sim.base.doubts import list_waived
 from ..sim.execution import count_unused, find_unknown_names, find_unknown_names_in, may_start_apps
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
@@ -658,7 +659,7 @@ class Cluster:
             return
         record = self._finish()
         for verdict in record.verdicts:
-            if verdict.name == NO_REFUSAL:
+            if verdict.name == NO_REFUSAL and "failed-after-refusal" not in list_waived(self._kind.waive):
                 raise UndecidedError(str(verdict))
         if record.failure is not None:
             self._unreported = True

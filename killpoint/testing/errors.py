@@ -48,8 +48,6 @@ class PropertyFailedError(AssertionError):
 class NothingSucceededError(AssertionError):
     """No operation succeeded in any run, so the properties held vacuously."""
 
-    in_its_own_words = True
-
 
 class NotDeterministicError(AssertionError):
     """Two runs of the same schedule differ.  The message has the first event that differs and its likely cause."""

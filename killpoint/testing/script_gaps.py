@@ -6,6 +6,7 @@ import warnings
 
 import msgspec
 
+from ..explore.campaign.preflight import find_declaration_doubts
 from ..explore.support.options import ExploreOptions
 from ..report.campaigns.doubts import OF_ONE_RUN, find_unmet_needs
 from ..report.campaigns.stats import Tally
@@ -51,7 +52,7 @@ def report_script_doubts(record: Record, scenario: type[Scenario], options: Expl
 
 
 def _count(record: Record, scenario: type[Scenario]) -> Tally:
-    tally = Tally(waive=list_waived(scenario.waive))
+    tally = Tally(waive=list_waived(scenario.waive), given_doubts=list(find_declaration_doubts(scenario)))
     tally.expect(functions=scenario.operations())
     tally.add(record)
     return tally
@@ -63,7 +64,7 @@ def _select(tally: Tally) -> list[Doubt]:
     for doubt in tally.doubts:
         if doubt.code == "host-unreached":  # the script may have kept the listener down
             doubts.append(msgspec.structs.replace(doubt, severity=Severity.WARNING))
-        elif doubt.code in (*OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
+        elif doubt.code in ("ignored-setting", *OF_ONE_RUN, *UNDECIDED, *tally.run_doubts):
             doubts.append(doubt)
     if "need-unmet" not in tally.waive:
         unmet = list(find_unmet_needs(tally))

@@ -54,7 +54,7 @@ def test_conditions_that_were_false_or_never_reached_are_reported():
     search(Counting, seed=1, examples=5, each=lambda _, record: tally.add(record))
     assert tally.never_held == ["huge request", "negative request"]
     assert tally.conditions["request from c1"] > 0
-    assert 'The condition "huge request" never held.' in tally.warnings
+    assert 'The condition "huge request" never held.' in [doubt.message for doubt in tally.doubts]
 
 
 def test_a_condition_does_not_change_the_digest():

@@ -241,7 +241,9 @@ def test_an_unknown_mutant_is_refused_when_the_machine_is_made() -> None:
 def test_a_test_in_which_nothing_succeeded_fails_and_says_so() -> None:
     options = ExploreOptions(examples=5)
     ((_, told),) = outcome(machine(Silent), options).failures
-    assert re.search(r"NothingSucceededError: The system never served a client: none of \d+ operations was ok", told)
+    assert re.search(
+        r"NothingSucceededError: unknown \[nothing-ok\]: The system never served a client: none of \d+ operations was ok", told
+    )
     assert "No ask was ok" in options.notes["vacuous"]
     assert "compromise-key was never injected" in options.notes["vacuous"]
 

@@ -286,7 +286,9 @@ def test_a_system_that_does_nothing_fails_its_test(project: pytest.Pytester) -> 
     )
     result = project.runpytest_inprocess("--killpoint-examples=2")
     result.assert_outcomes(failed=1)
-    result.stdout.re_match_lines([r".*NothingSucceededError: The system never served a client: none of \d+ operations"])
+    result.stdout.re_match_lines(
+        [r".*NothingSucceededError: unknown \[nothing-ok\]: The system never served a client: none of \d+ operations"]
+    )
 
 
 class Misjudging:

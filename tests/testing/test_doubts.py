@@ -170,6 +170,14 @@ def test_a_crash_sweep_has_doubts_too(capsys, name, flags, code):
 
 
 @pytest.mark.slow
+def test_a_plain_script_can_waive(tmp_path, capsys):
+    script = tmp_path / "idle.py"
+    script.write_text("waive = ['no-crashes']\ndef main(): ...\ndef check(): ...\n")
+    assert main(["crashes", str(script), "--most=0"]) == 0
+    assert "Waived: no-crashes" in capsys.readouterr().out
+
+
+@pytest.mark.slow
 def test_strictness_can_be_configured_and_the_marker_can_waive(pytester):
     pytester.makepyfile(
         """

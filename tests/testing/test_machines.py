@@ -339,7 +339,7 @@ def rules_of(kind):
 
 def test_the_rules_follow_the_scenario_and_can_be_removed():
     class Other(Steps):
-        scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks()})
+        scenario = type("Clocks", (Forgetful,), {"faults": faults.kills() | faults.clocks(), "waive": ["never-written"]})
         call_write = None
 
     drawn = {"inject_at", "inject_background", "hand_over"}
