@@ -243,15 +243,15 @@ def _make_script_class(path: str, source: str, functions: tuple[str, str]) -> ty
 
     host = trio_host if functions[0] in on_trio else threaded_host
     members: dict[str, object] = {"hosts": {re.sub(r"\W+", "-", name) or "script": host}, "source": source, "file": path}
-    members |= {"name": name, "__module__": __name__, "waive": _read_waiver(source)}
+    members |= {"name": name, "__module__": __name__, "waive": _read_waiver(tree)}
     if functions != FUNCTIONS:
         members |= {"functions": functions, "name": f"{name}-{functions[0]}"}
     return type("Script", (Script,), members)
 
 
-def _read_waiver(source: str) -> object:
+def _read_waiver(tree: ast.Module) -> object:
     """Return the literal value of a script's top-level `waive`.  Only hosts execute a script, so the value comes from its source."""
-    for statement in ast.parse(source).body:
+    for statement in tree.body:
         match statement:
             case ast.Assign(targets=[ast.Name(id="waive")], value=value):
                 with suppress(ValueError):  # the script's own variable

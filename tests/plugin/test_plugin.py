@@ -43,6 +43,7 @@ class Refusing(Scenario):
 
     hosts: ClassVar = {"n1": idle}
     properties: ClassVar = [Linearizable(Register())]
+    waive = ("never-written",)
 
     @operation()
     async def read(self, client: Client) -> None:
