@@ -3,7 +3,8 @@
     python benchmarks/services [--schedules N] [--seed N] [NAME ...]
 
 Each other file in this folder has the scenarios `Broken` and `Corrected`. They use little more than the README teaches,
-so the table shows what a new user would see. The exit code is 1 if a broken service passes, a correction does not, or a search has no verdict.
+so the table shows what a new user would see. The exit code is 1 if a broken service passes without a warning that it is stuck, a
+correction does not pass, or a search has no verdict.
 """
 
 import argparse
@@ -47,6 +48,13 @@ def describe(search: subprocess.CompletedProcess[str]) -> str:
     return " ".join(reasons + summary["warnings"])
 
 
+def warns_of_stall(search: subprocess.CompletedProcess[str]) -> bool:
+    """Return True if a search passed, but warned that an operation did not recover."""
+    if search.returncode != VALID:
+        return False
+    return any(doubt["code"] == "stuck-operation" for doubt in json.loads(search.stdout)["summary"]["doubts"])
+
+
 def main() -> int:
     """Print one row for each scenario, and return the exit code."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
@@ -69,6 +77,8 @@ def main() -> int:
             search = explore(f"{FOLDER / name}.py:{scenario}", options.schedules, options.seed)
             seconds = measure_cpu() - before
             print(f"| {name} | {scenario} | {search.returncode} | {seconds:.1f} | {describe(search)} |", flush=True)
+            if scenario == "Broken" and warns_of_stall(search):
+                continue
             if search.returncode not in expected:
                 exit_code = 1
     return exit_code

@@ -143,6 +143,7 @@ class Stall:
         is_answered: Whether any call was accepted or refused.
         blames_clients: Whether restarted clients fared better.
         errors: The latest error of each operation that did not work.
+        unsteady: The operations of which only some calls were answered.
         unreadable: An acknowledged key that could not be read.
         symptoms: The hosts' own errors, or else their stacks.
         hosts: The system hosts.
@@ -154,6 +155,7 @@ class Stall:
     is_answered: bool
     blames_clients: bool
     errors: Mapping[str, str]
+    unsteady: Sequence[str]
     unreadable: Unreadable | None
     symptoms: Sequence[str]
     hosts: tuple[str, ...]
@@ -186,6 +188,7 @@ def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Call
         if not world.stopped:
             prober.restart_clients()
             prober.call_round(prober.works)
+            prober.check_steady()
     return Stall(
         seconds=seconds,
         is_owed=recovery is Recovery.OWED,
@@ -193,6 +196,7 @@ def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Call
         is_answered=prober.is_answered,
         blames_clients=prober.works() or (is_total and bool(prober.succeeded)),
         errors=errors,
+        unsteady=prober.unsteady,
         unreadable=prober.unreadable,
         symptoms=lines,
         hosts=tuple(world.system),
@@ -216,13 +220,15 @@ def probe_control(prober: Prober, stall: Stall) -> None:
         if not prober.works():
             prober.call_round(prober.works)
         prober.call_in_rounds(lambda: bool(prober.succeeded) or _is_brief_over(prober))
+        prober.check_steady(stall.unsteady)
 
 
 def judge_stall(stall: Stall, control: Prober, record: Record) -> Verdict | Doubt | None:
     """Compare a stall with the probes of its control run.  Return an invalid verdict, a doubt, or None if both runs behave alike."""
     if not control.succeeded:
         return _doubt_exhaustion(stall, record.history)
-    stuck = {name: error for name, error in stall.errors.items() if name in control.succeeded}
+    working = control.succeeded.difference(control.unsteady)
+    stuck = {name: error for name, error in stall.errors.items() if name in working}
     if stall.is_total:
         problem = f"no call succeeded in {stall.seconds:,.0f} virtual seconds after the faults had ended"
         return _judge_failure(stall, record, "no-recovery", problem, _describe_errors(stall.errors))
@@ -237,7 +243,8 @@ def judge_stall(stall: Stall, control: Prober, record: Record) -> Verdict | Doub
     if stall.blames_clients:
         message = f"After faults, calls worked again only when the clients were restarted ({example})."
         return Doubt("stuck-clients", Severity.WARNING, message, "Let the operation reconnect after an error.")
-    message = f"An operation did not work again within {stall.seconds:,.0f} virtual seconds after the faults ({example})."
+    subject = "Some calls of an operation" if next(iter(stuck)) in stall.unsteady else "An operation"
+    message = f"{subject} did not work again within {stall.seconds:,.0f} virtual seconds after the faults ({example})."
     return Doubt("stuck-operation", Severity.WARNING, message, "To fail such a run, call it in a `final` operation and add Progress().")
 
 
@@ -261,7 +268,7 @@ def _judge_failure(stall: Stall, record: Record, kind: str, problem: str, errors
         remedy = f"The system could not be simulated for {_PATIENCE:.0f} s.  Add a `final` operation and Progress(), or raise `calm`."
         return Doubt("recovery-unconfirmed", Severity.UNKNOWN, message, remedy)
     lines = (*errors, *stall.symptoms, f"the system works after the same calls without faults; {_OPT_OUT}")
-    calls = record.history.operations
+    calls: Sequence[Operation] = record.history.operations
     if stall.unreadable is not None and not stall.is_total:
         calls = [call for call in calls if _has_argument(call, stall.unreadable.key)]
     return Verdict("NoHang", Status.INVALID, problem, _make_evidence(kind, lines, calls, record, stall.hosts))

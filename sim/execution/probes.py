@@ -40,6 +40,9 @@ _SLICE = 5.0
 _READS = 9
 """The reads of a missing key in one round.  A client may choose a host at random, while only the leader answers."""
 
+_STREAK = 12
+"""The answers in a row that show a steady operation.  If one of three hosts is silent, random choices miss it this often in 1 % of tries."""
+
 _STARTUP = 1.0
 """The virtual seconds in which restarted clients get ready."""
 
@@ -66,6 +69,7 @@ class Prober:
         succeeded: The operations for which another host has reported success.
         is_answered: Whether another host has accepted or refused any call.
         pending: The operations that have not been seen to work.
+        unsteady: The operations that have been seen to work, but of which further calls got no answer.
         missing: The keys that have not been read.
         unreadable: The first of those keys, once it has been probed.
         events: The history of the probes.
@@ -95,6 +99,9 @@ class Prober:
         self.errors: dict[str, str] = {}
         """The error of each operation whose latest call did not succeed."""
         calls = list(_pair_events(world.event_log.history))
+        self._earlier_calls = calls
+        self._unanswered: set[str] = set()
+        self.unsteady: list[str] = []
         self._used: dict[str, list[Value]] = {}
         self._latest_ok: dict[str, Value] = {}
         for invoke, end in calls:
@@ -155,6 +162,29 @@ class Prober:
             while world.now < until and not world.stopped and not is_done():
                 world.run_to(min(until, world.now + _SLICE), last=True)
             self.call_round(self.works)
+            self.check_steady()
+
+    def check_steady(self, names: Sequence[str] | None = None) -> None:
+        """Repeat operations that seem to work, and make them pending again if a call gets no answer.
+
+        Clients that choose a host at random hide one that never came back.  The default is the operations that have left a probe
+        unanswered, in a run whose calls were once answered steadily.
+        """
+        if not self.works():
+            return
+        if names is None:
+            if not _has_streak(end for _, end in self._earlier_calls):
+                return
+            names = sorted(self._unanswered)
+        self.unsteady = [spec.name for spec in self._specs if spec.name in names and not self._is_steady(spec)]
+        self.pending.extend(self.unsteady)
+
+    def _is_steady(self, spec: OperationSpec) -> bool:
+        for _ in range(_STREAK):
+            call = self._make_call(self._world.clients[0], spec, self._repeat_arguments(spec))
+            if any(end.outcome is INFO for end in self._call([call])):
+                return False
+        return True
 
     def call_round(self, is_done: Callable[[], bool] = bool) -> None:
         """Call each operation on all clients at once, as a barrier needs.  Then overlap different operations, as a long poll needs."""
@@ -256,6 +286,8 @@ class Prober:
             self.is_answered = True
         if is_remote and end.outcome is OK:
             self.succeeded.add(name)
+        if end.outcome is INFO:
+            self._unanswered.add(name)
         if end.outcome is OK:
             self.errors.pop(name, None)
         else:
@@ -279,6 +311,16 @@ def _pair_events(events: Iterable[Event]) -> Iterator[tuple[Invoke, Complete]]:
             invoked[event.operation] = event
         elif type(event) is Complete and event.operation in invoked:
             yield invoked[event.operation], event
+
+
+def _has_streak(ends: Iterable[Complete]) -> bool:
+    """Return True if `_STREAK` calls in a row were answered."""
+    streak = 0
+    for end in ends:
+        streak = 0 if end.outcome is INFO else streak + 1
+        if streak >= _STREAK:
+            return True
+    return False
 
 
 def _choose_simplest(spec: OperationSpec) -> dict[str, Value]:

@@ -174,3 +174,19 @@ def test_an_uncalled_operation_with_a_strategy_is_probed():
         await ask(client, "put", size)
 
     assert "resize keeps ending with: status 500" in play(after_restart("status 500"), resize=resize).failure.evidence.lines
+
+
+@pytest.mark.parametrize(("silent_from", "doubts"), [(2, ["stuck-operation"]), (3, [])])
+def test_one_silent_replica_is_noticed_although_the_others_answer(silent_from, doubts):
+    async def serve(host):
+        while True:
+            message = await host.receive()
+            if host.incarnation < silent_from:
+                message.reply("done")
+
+    @operation(key=any_key, value=unique)
+    async def put(self, client, key, value):
+        await client.request(("db", "other", "db")[value % 3], "put", timeout=0.5)
+
+    calls = [Call(number / 20, "c1", "put", {"key": "k1", "value": number + 1}) for number in range(13)]
+    assert summarize(play(serve, *calls, KILL, others=["other"], put=put, get=None)) == ("valid", doubts)
