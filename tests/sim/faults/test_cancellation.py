@@ -18,6 +18,7 @@ def three_steps(library, steps):
     class Steps(Scenario):
         hosts = {"srv": idle}  # noqa: RUF012
         loop = library.__name__
+        check_hangs = False  # probes would add calls to the counts
 
         @operation()
         async def walk(self, client):
