@@ -45,7 +45,10 @@ _SEE_ERRORS = "Correct the cause of the calls' errors."
 def find_doubts(counts: Counts) -> list[Doubt]:
     """Return all doubts, waived or not, gravest first."""
     if not counts.schedules:
-        return [Doubt("few-schedules", Severity.UNKNOWN, "No schedule was run to its end.", "Give the search more time.")]
+        return [
+            Doubt("few-schedules", Severity.UNKNOWN, "No schedule was run to its end.", "Give the search more time."),
+            *counts.given_doubts,
+        ]
     doubts = [
         *_check_faults(counts),
         *_check_operations(counts),
