@@ -47,6 +47,7 @@ from .schedule import (
     DelayNoise,
     DiskNoise,
     Inject,
+    Load,
     MessageNoise,
     Noise,
     Override,
@@ -77,6 +78,8 @@ __all__ = [
 ]
 
 FORMAT = "killpoint.schedule/1"
+FORMAT_WITH_LOADS = "killpoint.schedule/2"
+"""The format of a file that has a `Load`.  Other files keep format 1, so that earlier releases can read them."""
 BEHAVIOUR = 6
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
@@ -125,7 +128,7 @@ def versions() -> Mapping[str, str]:
 def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> str:
     """Return a schedule as JSON with one action per line.  `notes` go into `made_by`, which every release can read."""
     head: dict[str, object] = {
-        "format": FORMAT,
+        "format": FORMAT_WITH_LOADS if any(isinstance(action, Load) for action in schedule.actions) else FORMAT,
         "scenario": schedule.scenario,
         "mutant": schedule.mutant,
         "seed": schedule.seed,
@@ -154,6 +157,8 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
 
 
 def _plain(item: Action | Override) -> object:
+    if isinstance(item, Load):
+        return {**msgspec.to_builtins(item), "count": item.count, "gap": item.gap}  # even the defaults: "count" marks a load
     if not isinstance(item, Inject):
         return msgspec.to_builtins(item)
     fault = msgspec.to_builtins(item.fault)
@@ -284,10 +289,10 @@ class _Decoder:
         if not isinstance(document, dict) or not isinstance(document.get("format"), str):
             raise self.fail('this is not a schedule: it has no "format"')
         form = document["format"]
-        if form != FORMAT:
+        if form not in (FORMAT, FORMAT_WITH_LOADS):
             family, _, number = form.partition("/")
             if family == FORMAT.partition("/")[0] and number.isdigit():
-                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1): upgrade killpoint", "format")
+                raise self.fail(f"made by a newer Killpoint (format {number}, this one reads 1 and 2): upgrade killpoint", "format")
             raise self.fail(f"format {form[:40]!r} is not {FORMAT}", "format")
         unknown = next((str(key) for key in document if key not in _FIELDS), None)
         if unknown is not None:
@@ -376,6 +381,9 @@ class _Decoder:
     def _action(self, item: object) -> Action:
         if not isinstance(item, dict):
             raise ValueError("an action is an object")  # noqa: TRY004  # the caller catches ValueError
+        if "fault" not in item and "count" in item:
+            load = msgspec.convert(item, Load, strict=True)
+            return self._convert_arguments(msgspec.structs.replace(load, others=tuple(map(self._convert_arguments, load.others))))
         if "fault" not in item:
             return self._convert_arguments(msgspec.convert(item, Call, strict=True))
         fields = dict(item)

@@ -1,15 +1,15 @@
 """Schedules: the complete, immutable input of a run.
 
 A run is a pure function of its schedule and the code under test.  A schedule holds a seed, noise levels, overrides of single noise
-decisions, and a list of actions.  An action is a client call or a fault, at a virtual time.  A fault may instead be armed at that time and
-injected at a **boundary**: a host's n-th send, delivery, disk operation or kill point from then on.
+decisions, and a list of actions.  An action is a client call, a load of many calls, or a fault, at a virtual time.  A fault may instead be
+armed at that time and injected at a **boundary**: a host's n-th send, delivery, disk operation or kill point from then on.
 
 The generator and Hypothesis build schedules, the shrinker edits them, and `codec.py` stores them as JSON.  They compare by value.
 """
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
@@ -35,10 +35,12 @@ from .injecting.targeting import STEP, UNSYNCED
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
-__all__ += ["STEP", "Schedule", "StepNoise", "TaskNoise", "TcpNoise", "Trigger", "follows_read_back"]
+__all__ += ["STEP", "Load", "Schedule", "StepNoise", "TaskNoise", "TcpNoise", "Trigger", "find_last_time", "follows_read_back"]
 
 READ_BACK = "read-back"
 """The event of the boundary that is reached when all keys have been read."""
+MAX_COUNT = 100_000
+"""The largest count of a `Load`.  A replicated call takes some 30 events, so more calls would exceed the event limit of a run."""
 
 
 class Boundary(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -111,6 +113,8 @@ class Trigger(Boundary, frozen=True, omit_defaults=True, forbid_unknown_fields=T
         times = self.quiet, self.after, self.within, self.delay, *(call.at for call in self.calls)
         if not all(0 <= number < 1e9 for number in (*times, self.served, self.effects, self.recent)):
             raise ValueError("the times and counts of a trigger must be at least 0 and below 1e9")
+        if any(isinstance(call, Load) for call in self.calls):
+            raise ValueError("the calls of a trigger cannot be loads; make the load an action of its own")
 
 
 class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
@@ -122,6 +126,56 @@ class Call(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_field
     arguments: Mapping[str, Value] = {}
 
 
+class Load(Call, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """An action that makes `count` calls, one every `gap` seconds, while later actions go on.
+
+    It repeats a pattern: its own call, and then `others`.  Each call gets the next `unique` values of the run.  An idle client replaces a
+    busy one.  If all are busy, that turn counts, but its call waits for the next turn.
+
+    A load is a `Call`, so code that knows only calls and faults sees its first call.
+
+    Attributes:
+        count: The number of turns, from 1 to 100,000.
+        gap: The virtual seconds between two turns.
+        others: The further calls of the pattern.  Their times have no meaning.
+        fresh_keys: Whether each repetition of the pattern has new keys for `any_key`.
+    """
+
+    count: int = 1
+    gap: float = 0.01
+    others: tuple[Call, ...] = ()
+    fresh_keys: bool = False
+
+    def __post_init__(self) -> None:
+        if not isinstance(self.count, int) or not 1 <= self.count <= MAX_COUNT:
+            raise ValueError(f"the count of a load must be a whole number from 1 to {MAX_COUNT:,}, not {self.count!r:.40}")
+        if not 0 < self.gap * self.count < 1e9:
+            raise ValueError(f"the gap of a load is {self.gap} s, but it must be above 0, and the load must last less than 1e9 s")
+        if any(type(call) is not Call for call in self.others):
+            raise ValueError("the `others` of a load must be single calls")
+
+    @classmethod
+    def repeat(cls, at: float, pattern: Iterable[Call], count: int, gap: float, *, fresh_keys: bool = False) -> Load:
+        """Return a load that repeats a pattern of at least one call."""
+        first, *rest = pattern
+        others = tuple(msgspec.structs.replace(call, at=0.0) for call in rest)
+        return cls(at, first.client, first.operation, first.arguments, count, gap, others, fresh_keys)
+
+    @property
+    def pattern(self) -> tuple[Call, ...]:
+        """The calls that the load repeats."""
+        return (Call(self.at, self.client, self.operation, self.arguments), *self.others)
+
+    @property
+    def end(self) -> float:
+        """The virtual time of the last turn."""
+        return self.time_of(self.count - 1)
+
+    def time_of(self, turn: int) -> float:
+        """Return the virtual time of a turn.  The first is turn 0."""
+        return round(self.at + turn * self.gap, 9) if turn else self.at
+
+
 class Inject(msgspec.Struct, frozen=True, omit_defaults=True):
     """An action that injects a fault at virtual time `at`, or at the `boundary` counted from that time."""
 
@@ -131,6 +185,11 @@ class Inject(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 Action = Call | Inject
+
+
+def find_last_time(actions: Iterable[Action]) -> float:
+    """Return the virtual time of the last action or the last turn of a load, or 0 without actions."""
+    return max((action.end if isinstance(action, Load) else action.at for action in actions), default=0.0)
 
 
 def follows_read_back(action: Action) -> bool:

@@ -36,6 +36,7 @@ from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.key_use import count_key_use
 from .execution.keys import list_readers
 from .execution.learning import prepare_hosts
+from .execution.loads import LoadCalls, Loads
 from .execution.probes import Prober
 from .execution.read_back import Unread, read_keys_back
 from .execution.reloading import choose_reload
@@ -68,7 +69,7 @@ from .recording.trace import TraceEvent
 from .runtime.debugging import ignoring_breakpoints
 from .runtime.world_config import WorldConfig
 from .scenario import Client, Scenario, ScenarioError
-from .schedule import QUORUM_SAFE, Action, Call, Inject, Noise, Override, Schedule, Trigger, follows_read_back
+from .schedule import QUORUM_SAFE, Action, Call, Inject, Load, Noise, Override, Schedule, Trigger, follows_read_back
 from .state.resets import Resets
 from .world import World
 
@@ -182,6 +183,7 @@ class Session:
         self._strikes: list[Strike] = []
         self._waiting: dict[int, Inject] = {}
         self._triggers: TriggerQueue | None = None
+        self._loads: Loads | None = None
         self._read_back_ids: list[int] = []
         self._unread = Unread()
         self._declared = scenario
@@ -313,7 +315,7 @@ class Session:
         return state.waiter is not None and not state.machine.paused
 
     def _list_idle(self) -> list[str]:
-        return [name for name in self.world.clients if self.is_idle(name)]
+        return self._clients.list_idle()
 
     def end_faults_at(self, calm_at: float) -> None:
         """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
@@ -328,7 +330,7 @@ class Session:
         """Process every event before the action's time, then execute the action.  After a violation, actions are only recorded.
 
         Args:
-            action: A `Call` or an `Inject`.
+            action: A `Call`, a `Load` or an `Inject`.
 
         Raises:
             ScenarioError: A call names an unknown operation or client, or has the wrong arguments.
@@ -342,8 +344,14 @@ class Session:
         world = self.world
         if not world.stopped:
             world.run_to(action.at)
+        if self._loads is not None:
+            if isinstance(action, Call):
+                self._clients.resolve(action)
+            action = self._actions[number] = self._loads.calls.admit(action)
         if world.stopped:
             self._missed[number] = ENDED
+        elif isinstance(action, Load):
+            self._begin_load(number, action)
         elif isinstance(action, Call):
             if not self._clients.call(action):
                 self._missed[number] = self._clients.explain_skip(action.client)
@@ -354,6 +362,26 @@ class Session:
             self._triggers.add(number, action, action.boundary)
         else:
             self._arm(number, action)
+
+    def _begin_load(self, number: int, load: Load) -> None:
+        for call in load.pattern:
+            self._clients.resolve(call)
+        if self._loads is None:
+            self._loads = Loads(self.world, LoadCalls(self.operations, self._actions[:number]), self._clients)
+        self._loads.add(number, load)
+
+    def end_load(self, number: int) -> None:
+        """End a load now, and lower its count in the schedule to the turns that it has had.
+
+        Args:
+            number: The position of a `Load`.
+        """
+        if self._loads is not None and number not in self._missed:
+            self._actions[number] = self._loads.stop(number)
+
+    def _list_used(self) -> Sequence[Action]:
+        """Return actions among which is the highest `unique` value of the run."""
+        return self._actions if self._loads is None else [*self._actions, *self._loads.calls.latest]
 
     @contextmanager
     def report_events(
@@ -510,6 +538,8 @@ class Session:
         start = self.world.now if self._lingers_from is None else self._lingers_from
         if self._triggers is not None:
             start = max(start, self._triggers.drain())
+        if self._loads is not None:
+            start = max(start, self._loads.end)
         earliest = max(self._header.calm_at, self.scenario._duration() or 0.0)
         with self.world.drive:
             if self._actions or self.world.clients or earliest or self._header.until_return:
@@ -605,7 +635,7 @@ class Session:
         if self._is_disturbed():
             result = self._check_recovery(record)
         elif (silence := hangs.find_silence(record.history)) is not None:
-            prober = Prober(self.world, self._clients, self.operations, self._actions, since=inf)
+            prober = Prober(self.world, self._clients, self.operations, self._list_used(), since=inf)
             result = hangs.check_silence(self.world, prober, silence)
         if isinstance(result, Verdict):
             return replace(record, verdicts=(*record.verdicts, self.world.errors.doubt(result)))
@@ -614,7 +644,7 @@ class Session:
         return record
 
     def _create_prober(self) -> Prober:
-        return Prober(self.world, self._clients, self.operations, self._actions, self._recovery_began, self._unread.keys)
+        return Prober(self.world, self._clients, self.operations, self._list_used(), self._recovery_began, self._unread.keys)
 
     def _check_recovery(self, record: Record) -> Verdict | Doubt | None:
         stall = hangs.find_stall(self.world, self._create_prober(), self._recovery, self._tear_down)
@@ -805,7 +835,7 @@ def _play_to_end(session: Session, play: Callable[[Session], None]) -> Record:
     finally:
         session.close()
     session.world.dissolve()
-    session._triggers = None
+    session._triggers = session._loads = None
     session._clients.dissolve()
     del session.world
     return record

@@ -86,8 +86,12 @@ class Clients:
         """Return True if a call has not ended."""
         return any(client.open is not None for client in self.states.values())
 
-    def call(self, action: Call) -> bool:
-        """Start an operation on a client.  Return False if the client is busy, paused or down."""
+    def list_idle(self) -> list[str]:
+        """Return the clients that can start an operation."""
+        return [name for name, client in self.states.items() if client.waiter is not None and not client.machine.paused]
+
+    def resolve(self, action: Call) -> tuple[OperationSpec, _ClientState]:
+        """Return the operation and the client of a call.  Raise ScenarioError if the call does not fit the scenario."""
         spec = self._specs.get(action.operation)
         client = self.states.get(action.client)
         if spec is None or client is None:
@@ -97,7 +101,12 @@ class Clients:
         arguments = action.arguments
         if (arguments or spec.arguments) and arguments.keys() != spec.arguments.keys():
             raise ScenarioError(f"operation {spec.name} takes {', '.join(spec.arguments) or 'no arguments'}, not {arguments}")
-        machine = client.machine
+        return spec, client
+
+    def call(self, action: Call) -> bool:
+        """Start an operation on a client.  Return False if the client is busy, paused or down."""
+        spec, client = self.resolve(action)
+        arguments, machine = action.arguments, client.machine
         if client.waiter is None or machine.paused:
             self.skipped += 1
             return False
