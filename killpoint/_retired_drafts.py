@@ -11,7 +11,12 @@ from .explore.generate import apply_nemesis, calibrate
 from .explore.inspection.arguments import draw_argument
 from .explore.nemeses.calls import Arguments
 from .explore.nemeses.context import Context
-from .explore.nemeses.default import DEFAULT_WITHOUT_REWRITES, ONE_IN
+from .explore.nemeses.default import SHARES, find_share
+from .explore.nemeses.leader_churn import single_failover
+from .explore.nemeses.leader_pause import leader_pause
+from .explore.nemeses.quorum_contention import CONTENTION
+from .explore.nemeses.shares import Share, combine_timed
+from .explore.nemeses.stale_leader import stale_leader
 from .sim.noise import keyed_integer
 from .sim.scenario import Scenario
 from .sim.schedule import Action
@@ -42,10 +47,34 @@ class Traits(NamedTuple):
     @classmethod
     def of(cls, seed: int, number: int) -> Traits:
         """Return the traits of a numbered schedule."""
-        return cls(*(bool(ONE_IN[key]) and keyed_integer(seed, key, number) % ONE_IN[key] == 0 for key in _TRAIT_KEYS))
+        flags = {}
+        for trait, share in _SHARES_OF_TRAITS.items():
+            if share.one_in:
+                flags[trait] = keyed_integer(seed, share.key, number) % share.one_in == 0
+        return cls(**flags)
 
 
-_TRAIT_KEYS = ("sleep", "limp", "straggle", "relapse rounds", "once", "partial", "rivals", "bridge")
+_SHARES_OF_TRAITS = {
+    "limping": find_share("slow-disk"),
+    "straggling": find_share("late-messages"),
+    "relapses": find_share("double-crash"),
+    "partial": find_share("partial-broadcasts"),
+    "bridged": find_share("bridge-restart"),
+}
+
+
+def _list_shares(traits: Traits) -> list[Share]:
+    """Return the default mix, with the nemeses that only a trait enables in their released order."""
+    shares = list(SHARES)
+    for is_enabled, share, before in (
+        (traits.partial, CONTENTION, "bridge-restart"),
+        (traits.rivals, Share(stale_leader), "double-crash"),
+        (traits.sleepy, Share(leader_pause), "fault-pairs"),
+        (traits.once, Share(single_failover, only_if=lambda ctx: not ctx.calibrating), "targeted"),
+    ):
+        if is_enabled:
+            shares.insert(shares.index(find_share(before)), share)
+    return shares
 
 
 class Draft:
@@ -62,17 +91,18 @@ class Draft:
         where: Sequence[InjectionPoint] | None = None,
         traits: Traits = Traits(),  # noqa: B008  # immutable
     ) -> None:
-        selected = dict(zip(_TRAIT_KEYS, traits, strict=True)) | {"contention": traits.partial}
+        selected = {share.key for trait, share in _SHARES_OF_TRAITS.items() if getattr(traits, trait)}
+        nemesis = combine_timed(_list_shares(traits))
 
         def selects(key: str, _count: int) -> bool:
-            return selected.get(key, False)
+            return key in selected
 
         calibration = calibrate(scenario)
         ctx = Context(calibration, random, seed=seed, mutant=mutant, budget=budget, where=where, selects=selects, arguments=draw_argument)
         if ctx.has_calls and scenario.mutant(mutant)._duration() is None:
-            self._actions: Iterator[Action] = iter(DEFAULT_WITHOUT_REWRITES(ctx) or ())
+            self._actions: Iterator[Action] = iter(nemesis(ctx) or ())
         else:  # the times of the actions depend on the last one
-            self._actions = iter(apply_nemesis(ctx, DEFAULT_WITHOUT_REWRITES).actions)
+            self._actions = iter(apply_nemesis(ctx, nemesis).actions)
         self._ctx, self.header = ctx, ctx.header
 
     def next(self, random: Random, arguments: Arguments = draw_argument) -> Action | None:

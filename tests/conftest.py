@@ -84,9 +84,9 @@ def worlds_of_a_test_are_torn_down() -> Iterator[None]:
 @pytest.fixture
 def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""
-    from killpoint.explore.nemeses.default import DIRECTED, ONE_IN
+    from killpoint.explore.nemeses.default import DIRECTED, find_share
 
-    monkeypatch.setitem(ONE_IN, DIRECTED, 0)
+    monkeypatch.setattr(find_share(DIRECTED), "one_in", 0)
 
 
 @pytest.hookimpl(wrapper=True)

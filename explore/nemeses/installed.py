@@ -11,8 +11,7 @@ from dataclasses import replace
 from ...properties._support.plugins import PluginError, PluginGroup
 from ...sim.scenario import ScenarioError
 from .base import Nemesis, as_nemesis
-from .default import DEFAULT
-from .key_theft import key_theft
+from .catalog import BUILT_IN
 
 __all__ = ["INSTALLED", "installed_nemeses"]
 
@@ -27,7 +26,7 @@ def _as_nemesis(name: str, found: object) -> Nemesis:
     return replace(nemesis, name=name)
 
 
-INSTALLED = PluginGroup("killpoint.nemeses", _as_nemesis, lambda point: point.name in DEFAULT.named() or point.name == key_theft.name)
+INSTALLED = PluginGroup("killpoint.nemeses", _as_nemesis, lambda point: point.name in BUILT_IN)
 
 
 def installed_nemeses(names: Iterable[str]) -> dict[str, Nemesis]:

@@ -17,8 +17,17 @@ from ..calibration import log_uniform
 from .base import BACKGROUND, built_in
 from .context import Context
 from .plans import Intent, Plan
+from .shares import Share
 
-__all__ = ["can_contend", "draw_lateness", "inject_partial_broadcasts", "partial_broadcasts", "plan_contention", "quorum_contention"]
+__all__ = [
+    "CONTENTION",
+    "can_contend",
+    "draw_lateness",
+    "inject_partial_broadcasts",
+    "partial_broadcasts",
+    "plan_contention",
+    "quorum_contention",
+]
 
 LEAST, MOST = 0.01, 0.2
 """The range of a schedule's longest broadcast delay, in seconds."""
@@ -81,3 +90,7 @@ def plan_contention(start: float, clients: Sequence[str], late: float, calm: flo
     if copies:
         plan.insert(0, Inject(0.0, Duplicate(target="all", rate=0.3, seconds=copies, duration=round(at, 4))))
     return plan
+
+
+CONTENTION = Share(quorum_contention, only_if=lambda ctx: ctx.adds_faults and can_contend(ctx), probability=0.7)
+"""A row to put before the default mix when contention is wanted.  It leaves some schedules to the other main nemeses, for variety."""

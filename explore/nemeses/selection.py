@@ -6,6 +6,7 @@ from difflib import get_close_matches
 
 from ...sim.scenario import Scenario, ScenarioError
 from .base import BACKGROUND, MAIN, REWRITE, Nemesis, NemesisLike, any_of, as_nemesis, first_of, when, with_background, with_rewrites
+from .catalog import BUILT_IN
 from .default import DEFAULT, DEFAULT_MAIN
 from .installed import INSTALLED, installed_nemeses
 from .key_theft import key_theft
@@ -18,18 +19,17 @@ THEFT = "theft"
 
 _THEFTS = when(lambda ctx: ctx.selects(THEFT, 3) and ctx.record is None, key_theft)
 _STANDARD = with_rewrites(DEFAULT, _THEFTS)
-_BUILT_IN = frozenset(_STANDARD.named())
 
 
 def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
     """Return the built-in nemeses and the scenario's own, by name."""
     own = None if scenario is None else scenario.nemesis
-    return _STANDARD.named() | ({} if own is None else as_nemesis(own).named())
+    return BUILT_IN | ({} if own is None else as_nemesis(own).named())
 
 
 def is_built_in(name: str) -> bool:
     """Return True for the name of a nemesis that comes with Killpoint."""
-    return name in _BUILT_IN
+    return name in BUILT_IN
 
 
 def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -> Nemesis:

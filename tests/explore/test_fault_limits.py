@@ -16,7 +16,7 @@ from hypothesis.stateful import invariant, run_state_machine_as_test
 import killpoint
 from killpoint import ClusterMachine, Scenario, faults, operation
 from killpoint.explore.generate import generate
-from killpoint.explore.nemeses.default import DEFAULT
+from killpoint.explore.nemeses.catalog import BUILT_IN
 from killpoint.explore.shrink import runner
 from killpoint.explore.shrink.shrinker import shrink
 from killpoint.sim.fault import FaultError
@@ -117,7 +117,7 @@ def test_every_drawn_or_shrunk_schedule_stays_within_its_declaration(declared, o
         check_run(schedule, record.strikes, declared)
         return record
 
-    for number, nemesis in enumerate([*[None] * 8, reckless, *DEFAULT.named()]):
+    for number, nemesis in enumerate([*[None] * 8, reckless, *BUILT_IN]):
         schedule = generate(scenario, campaign, number, nemesis=nemesis)
         run_and_check(schedule, scenario)
         # The shrinker applies the limits only to a schedule that keeps them.

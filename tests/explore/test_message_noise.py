@@ -7,7 +7,7 @@ from hypothesis import settings
 
 from killpoint import Call, ClusterMachine, Inject, Noise, Scenario, ScenarioError, Schedule, faults, operation, unique
 from killpoint.explore.generate import generate
-from killpoint.explore.nemeses.default import DEFAULT
+from killpoint.explore.nemeses.catalog import BUILT_IN
 from killpoint.explore.shrink.runner import CandidateRunner
 from killpoint.sim.session import run
 
@@ -55,7 +55,7 @@ def test_messages_suffer_only_what_is_listed(name):
 
 def test_no_built_in_nemesis_disturbs_a_reliable_network():
     scenario = forbid("duplicate", message_noise=(), faults=faults.kills() | faults.partitions() | faults.pauses())
-    for name in DEFAULT.named():
+    for name in BUILT_IN:
         for number in range(8):
             schedule = generate(scenario, 1, number, nemesis=name)
             kinds = {action.fault.kind() for action in schedule.actions if isinstance(action, Inject)}

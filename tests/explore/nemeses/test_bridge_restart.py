@@ -12,7 +12,7 @@ from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import Traits, generate
 from killpoint.explore.nemeses.bridge_restart import plan_bridge_restarts
-from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.default import find_share
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.shrink import shrink
 from killpoint.explore.shrink.ordering import has_noise
@@ -145,7 +145,7 @@ def test_messages_are_not_delayed_where_the_faults_were_chosen():
 @pytest.mark.usefixtures("without_director")
 def test_without_three_hosts_partitions_and_crashes_no_schedule_changes(scenario, monkeypatch):
     before = [generate(scenario, 1, number) for number in range(20)]
-    monkeypatch.setitem(ONE_IN, "bridge", 1)
+    monkeypatch.setattr(find_share("bridge-restart"), "one_in", 1)
     assert [generate(scenario, 1, number) for number in range(20)] == before
 
 

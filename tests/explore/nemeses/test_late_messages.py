@@ -11,7 +11,7 @@ from killpoint import faults, operation, unique
 from killpoint.explore.campaign import search
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import generate
-from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.default import find_share
 from killpoint.explore.nemeses.late_messages import LEAST, MOST, inject_late_messages
 from killpoint.explore.shrink import shrink
 from killpoint.explore.shrink.ordering import has_noise
@@ -27,7 +27,7 @@ def late_faults(scenario):
 
 def test_a_share_of_the_schedules_has_late_messages_or_late_copies():
     found = late_faults(OneServer)
-    assert 120 / ONE_IN["straggle"] / 2 < len(found) < 120 / ONE_IN["straggle"] * 2
+    assert 120 / find_share("late-messages").one_in / 2 < len(found) < 120 / find_share("late-messages").one_in * 2
     assert {type(fault) for fault in found} == {Duplicate, Reorder}
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 

@@ -9,7 +9,6 @@ import pytest
 from killpoint import faults
 from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
 from killpoint.explore.generate import calibrate, generate
-from killpoint.explore.nemeses.default import DEFAULT, ONE_IN
 from killpoint.explore.nemeses.leader_churn import LeaderChurn
 from killpoint.model.civictrust.scenario import CivicTrust
 from killpoint.sim.fault import AT_ONCE, Cast
@@ -76,13 +75,11 @@ def test_many_schedules_replace_leaders_again_and_again() -> None:
     assert sum(len(each) > 5 and {getattr(fault, "target", None) for fault in each} == {"leader"} for each in blows) > 7
 
 
-@pytest.mark.usefixtures("without_director")
-def test_some_schedules_disturb_the_leader_once_and_then_only_call(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setitem(ONE_IN, "once", 3)
+def test_a_single_failover_disturbs_the_leader_once_and_then_only_calls() -> None:
     single = 0
-    for number in range(200):
-        actions = generate(CivicTrust, 3, number, nemesis=DEFAULT).actions
+    for number in range(20):
+        actions = generate(CivicTrust, 3, number, nemesis="single-failover").actions
         blows = [action for action in actions if isinstance(action, Inject) and action.at > 0]
         if len(blows) == 2 and getattr(blows[0].fault, "target", None) == "leader" and blows[1].boundary is not None:
             single += blows[0].at == blows[1].at and isinstance(actions[-1], Call)
-    assert 10 < single < 40
+    assert single == 20

@@ -9,11 +9,10 @@ from typing import ClassVar
 import pytest
 import trio
 
-from killpoint import Client, Host, Scenario, faults, operation
+from killpoint import Client, Host, Scenario, faults, nemeses, operation
 from killpoint.explore.calibration import InjectionPoint
 from killpoint.explore.campaign import search
-from killpoint.explore.generate import calibrate, draw_schedule, generate
-from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.leader_pause import LeaderPause
 from killpoint.properties import NoDuplicates
 from killpoint.sim.fault import Cast
@@ -129,14 +128,9 @@ class Killed(Tickets):
     faults = faults.kills()
 
 
-@pytest.mark.usefixtures("without_director")
-def test_the_nemesis_needs_a_leader_that_can_be_paused(monkeypatch: pytest.MonkeyPatch) -> None:
-    before = [generate(Killed, 1, number) for number in range(10)]
-    monkeypatch.setitem(ONE_IN, "sleep", 1)
-    assert [generate(Killed, 1, number) for number in range(10)] == before
-    monkeypatch.setitem(ONE_IN, "burst", 10**9)
-    monkeypatch.setitem(ONE_IN, "partial", 10**9)
-    monkeypatch.setitem(ONE_IN, "rivals", 10**9)
-    schedules = [draw_schedule(calibrate(Tickets), 1, number).schedule for number in range(10)]
+def test_the_nemesis_needs_a_leader_that_can_be_paused() -> None:
+    before = [generate(Killed, 1, number, nemesis=nemeses.poisson) for number in range(10)]
+    assert [generate(Killed, 1, number, nemesis=nemeses.leader_pause) for number in range(10)] == before
+    schedules = [generate(Tickets, 1, number, nemesis=nemeses.leader_pause) for number in range(10)]
     struck = [one.fault for schedule in schedules for one in schedule.actions if isinstance(one, Inject)]
     assert {(type(fault), fault.target) for fault in struck} == {(Pause, "leader"), (Partition, "leader")}

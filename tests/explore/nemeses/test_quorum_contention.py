@@ -11,7 +11,7 @@ from explore_scenarios import OneServer
 from killpoint import Scenario, Unknown, faults, operation, unique
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import generate
-from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.default import find_share
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.quorum_contention import LEAST, MOST, draw_lateness, plan_contention
 from killpoint.explore.shrink import shrink
@@ -110,7 +110,7 @@ def partial_faults(scenario):
 @pytest.mark.usefixtures("without_director")
 def test_a_share_of_the_schedules_has_partial_broadcasts():
     found = partial_faults(Paxos)
-    assert 120 / ONE_IN["partial"] / 2 < len(found) < 120 / ONE_IN["partial"] * 2
+    assert 120 / find_share("partial-broadcasts").one_in / 2 < len(found) < 120 / find_share("partial-broadcasts").one_in * 2
     assert all(LEAST <= fault.seconds <= MOST for fault in found)
 
 

@@ -9,7 +9,7 @@ import pytest
 from killpoint import Client, Host, Scenario, faults, operation, unique
 from killpoint.explore.catalog import with_faults
 from killpoint.explore.generate import generate
-from killpoint.explore.nemeses.default import ONE_IN
+from killpoint.explore.nemeses.default import find_share
 from killpoint.explore.nemeses.slow_disk import LEAST, MOST, inject_slow_disk
 from killpoint.sim.faults import SlowDisk
 from killpoint.sim.schedule import Call, Inject, Schedule
@@ -66,7 +66,7 @@ def slow_disks(scenario: type[Scenario]) -> list[Inject]:
 @pytest.mark.usefixtures("without_director")
 def test_in_a_share_of_the_schedules_one_disk_is_slow_to_the_end() -> None:
     found = slow_disks(Stores)
-    assert 60 / ONE_IN["limp"] / 2 < len(found) < 60 / ONE_IN["limp"] * 2
+    assert 60 / find_share("slow-disk").one_in / 2 < len(found) < 60 / find_share("slow-disk").one_in * 2
     assert {action.fault.target for action in found} == {"a", "b"}
     assert all(LEAST <= action.fault.seconds <= MOST for action in found)
 

@@ -7,10 +7,9 @@ import pytest
 import trio
 from explore_scenarios import OneServer
 
-from killpoint import Scenario, faults, operation, unique
+from killpoint import Scenario, faults, nemeses, operation, unique
 from killpoint.explore.calibration import FailoverMeasurement, InjectionPoint
 from killpoint.explore.generate import Draft, Traits, generate
-from killpoint.explore.nemeses.default import ONE_IN
 from killpoint.explore.nemeses.plans import Intent
 from killpoint.explore.nemeses.stale_leader import StaleLeader
 from killpoint.explore.nemeses.swarm import SLOW_NETWORK
@@ -140,10 +139,9 @@ def test_planned_calls_use_the_callers_argument_source():
     assert {action.arguments["key"] for action in actions if isinstance(action, Call)} == {"given"}
 
 
-def test_a_system_without_leaders_has_no_such_schedules(monkeypatch):
-    before = [generate(OneServer, 1, number) for number in range(10)]
-    monkeypatch.setitem(ONE_IN, "rivals", 1)
-    assert [generate(OneServer, 1, number) for number in range(10)] == before
+def test_a_system_without_leaders_has_no_such_schedules():
+    before = [generate(OneServer, 1, number, nemesis=nemeses.poisson) for number in range(10)]
+    assert [generate(OneServer, 1, number, nemesis=nemeses.stale_leader) for number in range(10)] == before
 
 
 @pytest.mark.slow

@@ -1,0 +1,21 @@
+"""All built-in nemeses by name, including those that the default mix leaves out."""
+
+from __future__ import annotations
+
+from .default import DEFAULT
+from .director.nemesis import chains
+from .double_crash import crash_pairs
+from .evidence import read_again, stop_writing
+from .held_messages import held_messages
+from .key_theft import key_theft
+from .leader_churn import single_failover
+from .leader_pause import leader_pause
+from .quorum_contention import quorum_contention
+from .stale_leader import stale_leader
+
+__all__ = ["BUILT_IN"]
+
+_ON_REQUEST = (chains, quorum_contention, stale_leader, leader_pause, single_failover, crash_pairs, held_messages, stop_writing, read_again)
+"""These run only when they are named.  No search of `benchmarks/ablation.py` was slower without them."""
+
+BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, *_ON_REQUEST)}
