@@ -20,6 +20,7 @@ if TYPE_CHECKING:
     from .graph_properties import GraphProperty, Violation, graph_property, ordered_pairs
     from .history import Complete, Event, History, HistoryError, Incident, Invoke, Observe, Operation, Outcome, Value
     from .invariants.agreement import Agreement
+    from .invariants.availability import Available
     from .invariants.recovery import Durable, Progress, Terminal
     from .invariants.revocation import RevocationEnforced
     from .invariants.safety import Converges, NoCrash, NoDuplicates
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
 
 __all__ = [
     "Agreement",
+    "Available",
     "Bank",
     "Call",
     "CasRegister",
@@ -147,6 +149,7 @@ _NAMES_BY_MODULE = {
     "models.ledger": ("IssuanceLedger",),
     "linearizability.checker": ("Linearizable",),
     "models.locks": ("FencedMutex", "OwnedMutex", "ReentrantMutex"),
+    "invariants.availability": ("Available",),
     "invariants.recovery": ("Durable", "Progress", "Terminal"),
     "models.registers": ("CasRegister", "MultiRegister", "Register"),
     "invariants.revocation": ("RevocationEnforced",),

@@ -1,0 +1,131 @@
+"""The property that a connected quorum serves while a fault lasts.
+
+Only the simulator can keep a fault and make the calls, so `sim/execution/availability.py` does that.  It records its result as an incident,
+which this property turns into a verdict.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from dataclasses import dataclass
+from enum import StrEnum
+from math import inf
+
+import msgspec
+
+from ..history import Event, Incident
+from ..judged import Judged, Need
+from ..verdict import Evidence, Monitor, Status, Verdict
+
+__all__ = ["INCIDENT", "Available", "Finding", "Service", "list_available"]
+
+INCIDENT = "availability"
+"""The kind of the incident whose details are a `Finding`."""
+
+_NEED = (
+    "a run that serves a call and then keeps a kill, pause or partition (within `tolerates`, and not cut short by `longest`) "
+    "while clients ask the healthy hosts"
+)
+
+
+class Service(StrEnum):
+    """The result of calling a system under a lasting fault."""
+
+    SERVED = "served"
+    STALLED = "stalled"
+    UNDECIDED = "undecided"
+    """Calls did not succeed, but the quorum may not be to blame."""
+    NOT_OWED = "not-owed"
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """A result for the property `name`, with its reason and the parts of its `Evidence`."""
+
+    name: str
+    service: str
+    message: str
+    output: tuple[str, ...] = ()
+    operations: tuple[int, ...] = ()
+    hosts: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class Available:
+    """A connected quorum serves calls while a fault lasts.  List it in `liveness`.
+
+    Some runs of a search then keep one kill, pause or partition, stop the noise, and call the operations until each has succeeded.
+    Many safe protocols do not promise this under one-way or partial cuts.
+
+    Cost: a run that stalls is simulated for all of `within`.  The evidence's kind is `unavailable`.
+
+    Attributes:
+        within: The virtual seconds in which each operation must succeed.  The default is 90 or four times the scenario's `calm`, whichever
+            is longer, and up to 600 for a system with few events.
+        functions: Check only the operations with these names.  None checks all that have a weight.
+
+    Raises:
+        ValueError: `within` is not a positive number, or `functions` is not a collection of names.
+    """
+
+    within: float | None = None
+    functions: frozenset[str] | None = None
+
+    def __post_init__(self) -> None:
+        within: object = self.within
+        if within is not None and not (isinstance(within, int | float) and 0 < within < inf):
+            raise ValueError(f"Available: within is {within!r}; give a positive number of virtual seconds")
+        functions: object = self.functions
+        if functions is not None and not (isinstance(functions, set | frozenset | list | tuple) and functions):
+            raise ValueError(f'Available: functions is {functions!r}; give a set of operation names, such as {{"put"}}')
+
+    @property
+    def name(self) -> str:
+        """The name used in verdicts: `Available`, with the names of its functions if it has any."""
+        return "Available" if self.functions is None else f"Available({', '.join(sorted(self.functions))})"
+
+    def start(self) -> Monitor:
+        """Return a monitor for one run."""
+        return _AvailabilityMonitor(self.name)
+
+
+def list_available(properties: Iterable[object]) -> list[Available]:
+    """Return each `Available` among the properties and their parts."""
+    found = []
+    for prop in properties:
+        if isinstance(prop, Available):
+            found.append(prop)
+        elif isinstance(parts := getattr(prop, "properties", None), tuple | list):
+            found += list_available(parts)
+    return found
+
+
+class _AvailabilityMonitor:
+    kinds = (Incident,)
+
+    def __init__(self, name: str) -> None:
+        self._name = name
+        self._finding: Finding | None = None
+        self._index = 0
+
+    def feed(self, event: Event) -> Verdict | None:
+        if not isinstance(event, Incident) or event.kind != INCIDENT or event.detail.get("name") != self._name:
+            return None
+        self._finding = msgspec.convert(event.detail, Finding)
+        self._index = event.index
+        return self.finish() if self._finding.service == Service.STALLED else None
+
+    def finish(self) -> Verdict:
+        finding = self._finding
+        if finding is None:
+            return Verdict(self._name, Status.VALID, "this run kept no fault")
+        if finding.service == Service.STALLED:
+            evidence = Evidence("unavailable", finding.output, finding.operations, (self._index,), finding.hosts)
+            return Verdict(self._name, Status.INVALID, finding.message, evidence)
+        status = Status.UNKNOWN if finding.service == Service.UNDECIDED else Status.VALID
+        return Verdict(self._name, status, finding.message)
+
+    def count_judged(self) -> Judged:
+        if self._finding is None:
+            return Judged(0, "lasting fault")
+        is_decided = self._finding.service in (Service.SERVED, Service.STALLED)
+        return Judged(int(is_decided), "lasting fault", (Need(_NEED, is_decided),))
