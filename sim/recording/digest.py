@@ -45,7 +45,7 @@ class Tag:
 class Digest:
     """Collects and hashes entries.  `note` adds an entry, and is a bound `list.append` for speed."""
 
-    __slots__ = ("_hash", "blocks", "entries", "note")
+    __slots__ = ("_hash", "blocks", "entries", "note", "size")
 
     def __init__(self) -> None:
         self._hash = blake2b(digest_size=16)
@@ -53,12 +53,21 @@ class Digest:
         """Entries that are not hashed yet.  The world calls `flush` when they fill a block."""
         self.note = self.entries.append
         self.blocks: list[str] = []
+        self.size = 0
+        """The bytes of the hashed blocks."""
+
+    @property
+    def length(self) -> int:
+        """The number of entries so far."""
+        return len(self.blocks) * BLOCK + len(self.entries)
 
     def flush(self) -> None:
         """Hash all complete blocks of entries."""
         entries = self.entries
         while len(entries) >= BLOCK:
-            self._hash.update(marshal.dumps(entries[:BLOCK], 2))
+            block = marshal.dumps(entries[:BLOCK], 2)
+            self._hash.update(block)
+            self.size += len(block)
             del entries[:BLOCK]
             self.blocks.append(self._hash.hexdigest())
 

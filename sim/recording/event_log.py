@@ -33,6 +33,9 @@ __all__ = ["Chronicle", "EventLog"]
 _NOT_HASHED = ("message", "traceback", "where", "output", "advice", "loss")
 """The details of incidents that the digest omits.  Crash texts contain paths and addresses that vary, and `loss` repeats `kept`."""
 
+_BYTES_PER_WORK = 200
+"""The bytes that cost about as much to build, check and encode as one event costs to simulate."""
+
 
 class _Host(Protocol):
     name: str
@@ -66,6 +69,7 @@ class EventLog:
         self.logs: list[LogLine] = []
         self.written = b""
         """The data of the latest operation on a simulated disk, for observers."""
+        self.disk_bytes = 0
         self.repeatable = repeatable
         """See `Schedule.repeatable`."""
         self.unhashed: list[int] = []
@@ -90,6 +94,11 @@ class EventLog:
         self.failed: Exception | None = None
         self.looks: Counter[int] = Counter()
         """For each monitor's position, how many samples of the check timeout found that monitor running."""
+
+    @property
+    def work(self) -> int:
+        """A repeatable measure of the run's cost so far: its events and wake-ups, and the size of its payloads and disk operations."""
+        return self.digest.length + (self.digest.size + self.disk_bytes) // _BYTES_PER_WORK
 
     def start_monitors(self, properties: list[Property]) -> None:
         """Check all further events against `properties`."""
@@ -240,6 +249,7 @@ class EventLog:
     def disk_operation(self, machine: _Host, operation: str, path: str, size: int, offset: int, checksum: int, failed: str) -> None:
         """Record a disk operation.  `failed` is its errno name, or "" if it succeeded."""
         self.index = index = self.index + 1
+        self.disk_bytes += size
         if path.startswith(self._unhashed_folders):
             checksum = 0
         self.note((Tag.DISK, self.world.now, machine.index, f"{operation} {failed}" if failed else operation, path, size, offset, checksum))
