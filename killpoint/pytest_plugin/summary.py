@@ -107,7 +107,7 @@ def _collect_notes(terminal: TerminalReporter, outcome: str) -> list[tuple[str, 
 def _describe_explored(passed: Notes, prefix: str = "") -> list[str]:
     """Describe what the passing tests exercised, since a pass means little without that."""
     explored = [(nodeid, notes) for nodeid, notes in passed if "summary" in notes]
-    details = ["checked", "novelty", "slow", "waived"]
+    details = ["checked", "longest", "novelty", "slow", "waived"]
     if len(explored) <= _DETAILED:
         details = ["struck", *details, "failover", "background"]
     lines = []

@@ -84,6 +84,7 @@ class Progress:
         notes["background"] = tally.describe_background(self._background_switch)
         if not failed:
             notes["checked"] = describe_judged(tally.judged)
+            notes["longest"] = tally.describe_longest()
             notes["slow"] = "  ".join(describe_slow_starts(tally.threaded_code))
             notes["novelty"] = self._novelty_line()
         if options.statistics:

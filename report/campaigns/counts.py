@@ -16,6 +16,7 @@ from ...properties.history import Complete, Invoke, Observe, Outcome
 from ...properties.judged import Judged
 from ...properties.verdict import Status, Verdict
 from ...sim.base.doubts import Doubt
+from ...sim.execution import measure_longest_outage
 from ...sim.record import Contact, FailoverTime, Handling, KeyUse, Record, Unreached
 from ...sim.recording import list_last_output
 from ...sim.schedule import READ_BACK, STEP, UNLIMITED, Action, Inject, Trigger
@@ -120,6 +121,10 @@ class Counts(msgspec.Struct):
     """The doubts that do not follow from runs, such as those about the declaration."""
     waive: list[str] = []
     """The codes that the scenario accepts."""
+    longest_outage: float = 0.0
+    """The most virtual seconds for which one fault kept a host down, paused or cut off."""
+    longest_history: int = 0
+    """The most calls in one run."""
 
     def expect(
         self, *, faults: Iterable[str] = (), functions: Iterable[str] = (), hosts: Iterable[str] = (), aims: Iterable[str] = ()
@@ -154,6 +159,8 @@ class Counts(msgspec.Struct):
         self.messages += record.statistics.messages_sent
         self.dropped += record.statistics.messages_dropped
         self.busy += record.statistics.busy
+        self.longest_outage = max(self.longest_outage, round(measure_longest_outage(record.strikes, record.ended), 3))
+        self.longest_history = max(self.longest_history, sum(isinstance(event, Invoke) for event in record.history))
         self.key_use = self.key_use.add(record.statistics.key_use)
         self.unreadable_runs += bool(record.statistics.unreadable)
         self.first_unreadable = self.first_unreadable or record.statistics.unreadable
@@ -279,6 +286,8 @@ class Counts(msgspec.Struct):
             for key, number in getattr(other, name).items():
                 _count(getattr(self, name), key, number)
         self._trim_call_errors()
+        self.longest_outage = max(self.longest_outage, other.longest_outage)
+        self.longest_history = max(self.longest_history, other.longest_history)
         self.reasons = {**other.reasons, **self.reasons}
         self.last_output = {**other.last_output, **self.last_output}
         self._add_judged(other.judged)
@@ -322,6 +331,16 @@ class Counts(msgspec.Struct):
         if "partition" in self.mix:
             added.discard("split")  # a partition of chosen hosts
         return sorted(added)
+
+    def describe_longest(self) -> str:
+        """Return the longest outage and history, which bound the thresholds that were tested.  It is empty without either."""
+        parts = []
+        if self.longest_outage:
+            digits = 3 if self.longest_outage < 1 else 1
+            parts.append(f"longest outage {self.longest_outage:,.{digits}f} s")
+        if self.longest_history:
+            parts.append(f"longest history {format_count(self.longest_history, 'call')}")
+        return ", ".join(parts)
 
     def describe_background(self, options: str) -> str:
         """Return a note on the added faults and the `options` that turn them off, or an empty string if there were none."""

@@ -150,6 +150,7 @@ def _verdict(tally: Tally, *, failures: bool = True) -> list[RenderableType]:
     """Return the doubts, the reasons of failed properties if `failures` is set, and the verdict line."""
     background = tally.describe_background("--faults KINDS or --nemesis NAMES")
     notes = (
+        "" if tally.has_failed else tally.describe_longest(),
         describe_failover(tally.failover),
         background,
         *describe_errors(tally.errors),
