@@ -16,11 +16,12 @@ from msgspec.structs import replace
 from ....sim.fault import Cast, Fault, draw_from_mix
 from ....sim.faults import Partition
 from ..kinds import Kind, tags_of
+from . import tuning
 
 __all__ = ["AllowedFaults", "list_examples"]
 
 _SAMPLES = 30
-"""The faults that are drawn from an entry of the mix for each host."""
+"""The faults that are drawn from an entry of the mix for each host.  With this many, a host that it can hit is hardly ever missed."""
 
 
 class _Limits(NamedTuple):
@@ -84,7 +85,7 @@ class AllowedFaults:
             return None
         kind, limits = self._random.choice(others)
         fault = draw_from_mix(kind, self._random, self._cast)
-        if preferred in limits.hosts and hasattr(fault, "target") and self._random.random() < 0.6:
+        if preferred in limits.hosts and hasattr(fault, "target") and self._random.random() < tuning.AIM_OTHER_FAULT_CHANCE:
             return replace(fault, target=preferred)
         return fault
 

@@ -13,14 +13,19 @@ from typing import NamedTuple
 from ....sim.budget import affords
 from ....sim.fault import AT_ONCE, Fault
 from ....sim.faults import Hold, Partition
-from ....sim.noise import LATENCY
 from ....sim.schedule import Boundary
 from ..context import Context
+from . import tuning
 from .allowed_faults import AllowedFaults
 from .live_run import LiveRun
 from .style import Style
 
 __all__ = ["HandOvers", "Sides"]
+
+_RESTART_SECONDS = 2 * AT_ONCE
+"""Long enough for a host that restarts at once to be up again."""
+_FALLBACKS = "halt", "crash", "cut"
+"""The tags of the faults that exclude a host when the mix allows no split."""
 
 
 class Sides(NamedTuple):
@@ -64,20 +69,20 @@ class HandOvers:
         random = self._random
         shared = self._choose_suspect()
         before = self.sides
-        excluded = self._choose_excluded(leader, shared, depose=0.85 if is_new else 0.58)
+        excluded = self._choose_excluded(leader, shared, depose=tuning.DEPOSE_NEW_CHANCE if is_new else tuning.DEPOSE_CHANCE)
         majority = tuple(name for name in self._world.membership.members if name not in excluded)
         self.sides = Sides(majority, excluded, has_deposed=leader in excluded)
         is_unlimited = self._world.tolerates is None
-        overlaps = is_unlimited and random.random() < 0.1
-        self._run.end(self._exclusions, after=random.uniform(0.0, 2.0) * self._unit if overlaps else 0.0)
+        overlaps = is_unlimited and random.random() < tuning.OVERLAP_CHANCE
+        self._run.end(self._exclusions, after=random.uniform(*tuning.OVERLAP_UNITS) * self._unit if overlaps else 0.0)
         if is_unlimited:
             self._exclude()
             self._restart(shared, before)
         else:  # the budget has no room for a restart beside the excluded hosts
             self._restart(shared, before)
-            self._run.wait(2 * AT_ONCE, lambda: affords(self._world, excluded))
+            self._run.wait(_RESTART_SECONDS, lambda: affords(self._world, excluded))
             self._exclude()
-        if random.random() < 0.4:
+        if random.random() < tuning.OTHER_FAULT_CHANCE:
             # A single server is never excluded, so it gets its pauses and partitions here.
             self._inject(self._faults.draw_other(random.choice(excluded or majority), may_impair=not excluded))
 
@@ -134,23 +139,23 @@ class HandOvers:
         if not suspects and self._crashed is not None:
             suspects = [self._crashed]
         self._crashed = None
-        if suspects and self._random.random() < 0.7:
+        if suspects and self._random.random() < tuning.SHARE_SUSPECT_CHANCE:
             return self._random.choice(suspects)
         return None
 
     def _choose_excluded(self, leader: str | None, shared: str | None, depose: float) -> tuple[str, ...]:
         random, hosts = self._random, self._world.membership.members
         size = (len(hosts) - 1) // 2
-        if not size or random.random() < 0.25:
-            size = len(hosts) // 2  # a controller can let one of two halves go on
+        if not size or random.random() < tuning.EXCLUDE_HALF_CHANCE:
+            size = len(hosts) // 2
         if self._world.tolerates is not None:
             size = min(size, self._world.tolerates)
         candidates = [name for name in hosts if name != shared]
-        candidates.sort(key=lambda name: random.random() * (1 + 2 * self._stalls[name]))
+        candidates.sort(key=lambda name: random.random() * (1 + tuning.STALL_PENALTY * self._stalls[name]))
         if leader is not None and leader in candidates:
             candidates.remove(leader)
             candidates.insert(0 if random.random() < depose else len(candidates), leader)
-        if random.random() < 0.9:
+        if random.random() < tuning.ROTATE_CHANCE:
             candidates.sort(key=self.sides.excluded.__contains__)
         return tuple(candidates[:size])
 
@@ -161,7 +166,7 @@ class HandOvers:
         self._exclusions = []
         if not self.sides.excluded:
             return
-        for way in (self._random.choice(self._style.exclusions), "split", *self._random.sample(["halt", "crash", "cut"], 3)):
+        for way in (self._random.choice(self._style.exclusions), "split", *self._random.sample(_FALLBACKS, len(_FALLBACKS))):
             faults = self._draw_exclusion(way, self.sides.excluded)
             if faults:
                 self._exclusions = [self._run.begin(fault) for fault in faults]
@@ -173,7 +178,7 @@ class HandOvers:
             return [self._draw_split(hosts)] if self._faults.can_split(hosts) else []
         if way == "hold" and self._ctx.adds_faults and self._faults.can_split(hosts):
             return [Hold(target=name) for name in hosts]
-        duration = round(self._random.uniform(1.5, 4.0) * self._unit, 4)
+        duration = round(self._random.uniform(*tuning.EXCLUSION_UNITS) * self._unit, 4)
         drawn = [self._faults.draw_for(name, way, duration) for name in hosts]
         return [fault for fault in drawn if fault is not None]
 
@@ -182,28 +187,29 @@ class HandOvers:
         random, clients = self._random, self._world.clients
         if self._faults.cuts_clients and random.random() < self._style.take_clients:
             order = tuple(random.sample(clients, len(clients)))
-            count = (
-                random.choice([0, 0, len(order) - 1, len(order) - 1, len(order)]) if self.sides.has_deposed else random.choice([0, 0, 1])
-            )
+            if self.sides.has_deposed:  # taking all clients is rarest, because it leaves the majority without work
+                count = random.choice([0, 0, len(order) - 1, len(order) - 1, len(order)])
+            else:
+                count = random.choice(tuning.CLIENTS_WITH_FOLLOWER_CHOICES)
             self.sides = self.sides._replace(stranded=order[:count], shielded=order[count : count + 1])
-        outsiders = self._faults.cuts_outsiders and random.random() < 0.6
+        outsiders = self._faults.cuts_outsiders and random.random() < tuning.CUT_OUTSIDERS_CHANCE
         companions = (*hosts[1:], *sorted(self.sides.stranded))
         return Partition(target=hosts[0], outsiders=outsiders, companions=companions, lost_clients=self.sides.shielded)
 
     def _restart(self, suspect: str | None, before: Sides) -> None:
-        """Perhaps restart hosts of the new majority.  A second restart tests whether recovery is as durable as other work."""
+        """Perhaps restart hosts of the new majority."""
         random, majority = self._random, self.sides.majority
         if suspect is not None and suspect in self.list_unsynced():
-            if random.random() < 0.6:  # otherwise the host first acts on its unsynced data
+            if random.random() < tuning.POWER_LOSS_CHANCE:
                 self._inject(self._faults.draw_for(suspect, "power-loss", AT_ONCE))
             return
         if random.random() >= self._style.restart:
             return
         shared = [name for name in majority if name in before.majority] or majority
-        hosts: Sequence[str] = [random.choice(shared if random.random() < 0.75 else majority)]
-        if random.random() < 0.35 and affords(self._world, majority):
+        hosts: Sequence[str] = [random.choice(shared if random.random() < tuning.RESTART_SHARED_CHANCE else majority)]
+        if random.random() < tuning.RESTART_MAJORITY_CHANCE and affords(self._world, majority):
             hosts = majority
-        for delay in (0.0, 1.5 * LATENCY)[: random.choice([1, 1, 2])]:
+        for delay in (0.0, tuning.SECOND_RESTART_SECONDS)[: random.choice(tuning.RESTART_COUNT_CHOICES)]:
             self._run.wait(delay)
             for name in hosts:
                 self._inject(self._faults.draw_for(name, "crash", AT_ONCE))

@@ -6,13 +6,11 @@ from collections.abc import Callable
 from random import Random
 
 from ....sim.schedule import Boundary
+from . import tuning
 from .steps import Stage
 from .style import Style
 
 __all__ = ["Interruptions"]
-
-_MOST = 16
-"""The latest step or effect that is drawn.  A longer stage mostly repeats itself."""
 
 
 class Interruptions:
@@ -23,7 +21,7 @@ class Interruptions:
         self._style = style
         self._crash_at = crash_at
         self._elects = elects
-        self._completed = [Stage(steps=5, effects=6, syncs=3)]
+        self._completed = [Stage(*tuning.GUESSED_STAGE)]
 
     def learn(self, stage: Stage) -> None:
         """Remember the length of a stage that has just ended."""
@@ -35,23 +33,26 @@ class Interruptions:
         """Perhaps arm a crash in a stage that is beginning.  Return the condition on which the next hand-over comes early."""
         random = self._random
         usual = random.choice(self._completed)
-        if random.random() < self._style.crash * (0.5 if self._elects else 1.0):
+        if random.random() < self._style.crash * (tuning.ELECTION_CRASH_FACTOR if self._elects else 1.0):
             has_crashed = self._arm_crash(stage, usual)
-            if random.random() < 0.5:
+            if random.random() < tuning.HAND_OVER_AT_CRASH_CHANCE:
                 return has_crashed
         if random.random() >= self._style.interrupt:
             return bool
-        if self._elects and random.random() < 0.5:
-            further = random.choice([0, 0, 0, 1, 2])
+        if self._elects and random.random() < tuning.INTERRUPT_WINNER_CHANCE:
+            further = random.choice(tuning.STEPS_AFTER_WIN_CHOICES)
             return lambda: stage.elected_at is not None and stage.steps >= stage.elected_at + further
         step = self._draw_ordinal(usual.steps)
         return lambda: stage.steps >= step
 
     def _arm_crash(self, stage: Stage, usual: Stage) -> Callable[[], bool]:
-        """Crash the host of a drawn effect.  Return a condition that holds at the crash, or a few steps later."""
-        counts_syncs = usual.syncs > 0 and self._random.random() < 0.5
+        """Draw N, and crash the host that is about to make the stage's Nth sync or effect (see `steps`).
+
+        Return a condition that holds at the crash, or a few steps later.
+        """
+        counts_syncs = usual.syncs > 0 and self._random.random() < tuning.CRASH_AT_SYNC_CHANCE
         ordinal = self._draw_ordinal(usual.syncs if counts_syncs else usual.effects)
-        further = self._random.choice([0, 2])
+        further = self._random.choice(tuning.STEPS_AFTER_CRASH_CHOICES)
         crashed_at: int | None = None
 
         def crash_if_due(boundary: Boundary) -> None:
@@ -65,4 +66,4 @@ class Interruptions:
         return lambda: crashed_at is not None and stage.steps >= crashed_at + further
 
     def _draw_ordinal(self, length: int) -> int:
-        return self._random.randint(1, min(max(length, 1), _MOST))
+        return self._random.randint(1, min(max(length, 1), tuning.LATEST_STEP))

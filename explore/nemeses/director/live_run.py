@@ -17,8 +17,11 @@ from ....sim.session import Session
 __all__ = ["LiveRun"]
 
 _DIGITS = 5
+"""Times are rounded to keep schedules readable.  A tick is still far shorter than the latency of a message."""
 _TICK = 10.0**-_DIGITS
 """The least seconds between an event and the action that reacts to it.  A replay applies an action before the events of its instant."""
+_ROUNDING_MARGIN = _TICK / 4
+"""Passes a fault's end despite floating-point error, and still rounds to the same tick."""
 
 _OPEN_ENDED = (CompromiseKey, Hold, Kill, Partition, Pause, PowerLoss)
 """The kinds that use their duration only to schedule their end, so that it can be decided later."""
@@ -94,7 +97,7 @@ class LiveRun:
                 duration = round(time + after - action.at, _DIGITS)
                 if duration < action.fault.duration:  # otherwise the limit of its mix ends it first
                     self.session.set_duration(number, duration)
-        self.world.run_to(time + _TICK / 4)
+        self.world.run_to(time + _ROUNDING_MARGIN)
 
     def close(self, after: float) -> None:
         """Let all faults of `begin` end after some seconds."""

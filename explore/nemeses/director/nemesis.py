@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from math import inf
 
-from ....sim.noise import LATENCY
 from ....sim.scenario import OperationSpec
 from ....sim.schedule import Action, Inject, Noise
 from ....sim.session import Session, run_with
@@ -14,16 +13,13 @@ from ...inspection.cost import is_expensive
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
 from ..swarm import SLOW_NETWORK
+from . import tuning
 from .allowed_faults import list_examples
 from .live_run import LiveRun
 from .phases import Director
 from .style import Style, draw_style
 
 __all__ = ["chains", "hand_overs", "play_phases"]
-
-PHASES, EXPENSIVE_PHASES = 24, 6
-_PHASE_UNITS = 2.5
-"""A generous estimate of the length of a phase, in failover times."""
 
 
 @built_in("faults and operations")
@@ -35,7 +31,7 @@ def hand_overs(ctx: Context) -> Sequence[Action] | None:
 @built_in("faults and operations")
 def chains(ctx: Context) -> Sequence[Action] | None:
     """Play hand-overs in which most faults strike while the system still reacts to the one before."""
-    return _direct(ctx, _draw_style(ctx)._replace(interrupt=0.6, crash=0.6, rest=0.0))
+    return _direct(ctx, _draw_style(ctx)._replace(interrupt=tuning.CHAIN_CHANCE, crash=tuning.CHAIN_CHANCE, rest=0.0))
 
 
 def play_phases(ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
@@ -48,13 +44,14 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
     if not ctx.kinds or not ctx.has_calls or ctx.calibrating:
         return None
     scenario = ctx.scenario.mutant(ctx.header.mutant)
-    if not scenario.survives() or ctx.random.random() < (0.4 if scenario.liveness else 0.8):
+    unlimited = tuning.UNLIMITED_WITH_LIVENESS_CHANCE if scenario.liveness else tuning.UNLIMITED_CHANCE
+    if not scenario.survives() or ctx.random.random() < unlimited:
         ctx.unlimited()
     _reduce_noise(ctx)
     unit = _draw_unit(ctx)
-    phases = EXPENSIVE_PHASES if is_expensive(scenario) else PHASES
+    phases = tuning.EXPENSIVE_PHASES if is_expensive(scenario) else tuning.PHASES
     until = scenario._duration() or inf
-    ctx.swarm.start, ctx.swarm.span = 0.0, min(phases * _PHASE_UNITS * unit, until)
+    ctx.swarm.start, ctx.swarm.span = 0.0, min(phases * tuning.PHASE_UNITS * unit, until)
     background = ctx.draw_backgrounds()
     ctx.calls.collect_examples()
 
@@ -62,7 +59,7 @@ def _direct(ctx: Context, style: Style) -> Sequence[Action] | None:
         run = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
         Director(ctx, run, session.operations, style, unit).play(phases)
         run.apply_remaining()
-        session.end_faults_at(round(session.now + 2 * unit, 4))
+        session.end_faults_at(round(session.now + tuning.CLOSING_UNITS * unit, 4))
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
     ctx.record = run_with(play, ctx.header, ctx.scenario, examples)
@@ -75,13 +72,14 @@ def _draw_style(ctx: Context) -> Style:
 
 
 def _draw_unit(ctx: Context) -> float:
-    unit = ctx.election_seconds or log_uniform(ctx.random, 0.1, max(0.6, ctx.scenario.calm / 4))
-    return max(unit, 15 * LATENCY)
+    shortest, longest = tuning.GUESSED_UNIT_SECONDS
+    unit = ctx.election_seconds or log_uniform(ctx.random, shortest, max(longest, ctx.scenario.calm / tuning.UNITS_IN_CALM))
+    return max(unit, tuning.SHORTEST_UNIT_SECONDS)
 
 
 def _reduce_noise(ctx: Context) -> None:
-    """Remove the noise of most runs.  It blurs the steps of the protocol, and multiplies the cost of a message."""
-    if ctx.random.random() < 0.9 or ctx.header.noise.latency >= SLOW_NETWORK:
+    """Remove the noise of most runs."""
+    if ctx.random.random() < tuning.QUIET_CHANCE or ctx.header.noise.latency >= SLOW_NETWORK:
         ctx.header = ctx.header.replace(noise=Noise(), overrides=())
-        ctx.set_noise(latency=ctx.random.choice([0.0, 0.0, 0.2]))
+        ctx.set_noise(latency=ctx.random.choice(tuning.QUIET_LATENCY_CHOICES))
     ctx.set_noise(threads=0.0)

@@ -16,6 +16,7 @@ from collections.abc import Callable, Mapping, Sequence
 from ....sim.scenario import OperationSpec
 from ...inspection.elections import LONGEST
 from ..context import Context
+from . import tuning
 from .calls import Attempt, Callers
 from .hand_overs import HandOvers
 from .interruptions import Interruptions
@@ -24,11 +25,6 @@ from .steps import StepCounter
 from .style import Style
 
 __all__ = ["Director"]
-
-_PATIENCE = 4.0
-"""The failover times for which a majority may serve nothing."""
-_RECENT_PHASES, _MOST_READS = 4, 4
-"""The phases whose writes are read again, and the most keys that one phase reads."""
 
 
 class Director:
@@ -41,7 +37,7 @@ class Director:
         self._unit = unit
         self._has_leader = ctx.election_seconds is not None
         self._has_roles = ctx.failover is not None
-        self._start_seconds = min(LONGEST, 100 * unit)
+        self._start_seconds = min(LONGEST, tuning.FIRST_LEADER_UNITS * unit)
         self._counter = StepCounter(run.world, ctx.leader if self._has_roles else None, ctx.scenario.killpoints)
         self._callers = Callers(ctx, run, operations)
         self._faults = HandOvers(ctx, run, style, unit)
@@ -64,14 +60,15 @@ class Director:
             while len(self._first_writes) < phases and not run.is_over:
                 self._play_phase()
             self._counter.begin_stage()  # disarms the crash of the last stage
-            run.close(after=2 * self._unit)
+            run.close(after=tuning.CLOSING_UNITS * self._unit)
 
     def _play_phase(self) -> None:
         random = self._random
         woken = self._dormant
-        if self._first_writes or random.random() < self._style.interrupt / 2:
+        early_start = self._style.interrupt * tuning.EARLY_START_FACTOR
+        if self._first_writes or random.random() < early_start:
             self._hand_over()
-        elif random.random() >= self._style.interrupt / 2:
+        elif random.random() >= early_start:
             self._await_start()
         self._first_writes.append(len(self._callers.writes))
         acknowledged = self._callers.acknowledged
@@ -85,14 +82,14 @@ class Director:
             return
         self._elections.learn(stage)
         if self._callers.acknowledged is not acknowledged:
-            self._read_everywhere(1.0 if woken else 0.4)
-        if random.random() < 0.7:
+            self._read_everywhere(1.0 if woken else tuning.READ_EVERYWHERE_CHANCE)
+        if random.random() < tuning.READ_RECENT_CHANCE:
             self._read_recent()
         if not self._work():
             return
         self._strand_more()
         if random.random() < self._style.rest:
-            self._run.wait(random.uniform(0.2, 3.0) * self._unit)
+            self._run.wait(random.uniform(*tuning.REST_UNITS) * self._unit)
 
     def _await_start(self) -> None:
         """Wait for the first leader, which may take much longer than a failover, and let followers and clients find it."""
@@ -106,7 +103,7 @@ class Director:
         leader = self._counter.find_leader() if self._has_leader else None
         is_new_leader = self._counter.stage.elected_at is not None and not self._has_served
         self._counter.begin_stage()  # disarms the crash of the last stage
-        reunion = 0.6 if self._has_stalled or self._dormant else 0.08
+        reunion = tuning.NEEDED_REUNION_CHANCE if self._has_stalled or self._dormant else tuning.REUNION_CHANCE
         if self._faults.sides.excluded and random.random() < reunion:
             self._faults.reunite()
         else:
@@ -114,7 +111,7 @@ class Director:
         self._counter.exclude(self._faults.sides.excluded)
         self._has_stalled = False
         self._dormant = None
-        if self._faults.sides.has_deposed and served and len(self._list_working()) > 1 and random.random() < 0.25:
+        if self._faults.sides.has_deposed and served and len(self._list_working()) > 1 and random.random() < tuning.DORMANT_CHANCE:
             self._dormant = served[-1].call.client
 
     # -- clients ----------------------------------------------------------------------------------
@@ -130,7 +127,7 @@ class Director:
         return next((name for name in (*self._faults.sides.shielded, *latest, *idle) if name in idle), None)
 
     def _await_idle(self, clients: Sequence[str]) -> None:
-        self._run.wait(2 * self._unit, lambda: any(map(self._run.session.is_idle, clients)))
+        self._run.wait(tuning.CALL_UNITS * self._unit, lambda: any(map(self._run.session.is_idle, clients)))
 
     # -- the election -----------------------------------------------------------------------------
 
@@ -138,31 +135,31 @@ class Director:
         """Make the calls that meet hosts which have not noticed the hand-over yet."""
         random, callers, sides = self._random, self._callers, self._faults.sides
         if woken is not None and self._run.session.is_idle(woken):
-            if random.random() < 0.7:
+            if random.random() < tuning.WOKEN_WRITE_CHANCE:
                 callers.write(woken, sides.majority)
             else:
                 callers.read(woken, sides.majority, callers.acknowledged)
             return
-        if sides.has_deposed and random.random() < 0.3:
+        if sides.has_deposed and random.random() < tuning.EARLY_WRITE_CHANCE:
             for client in callers.list_idle(sides.shielded):
                 callers.write(client, sides.majority)
                 return
-        if random.random() >= (0.8 if sides.has_deposed else 0.2):
+        if random.random() >= (tuning.STRAND_CHANCE if sides.has_deposed else tuning.STRAND_WITH_FOLLOWER_CHANCE):
             return
         writers = callers.list_idle(sides.stranded)
         if not writers:
             unshielded = [name for name in self._list_working() if name not in sides.shielded]
-            writers = callers.list_idle(unshielded)[: random.choice([1, 1, 2, None, None])]
+            writers = callers.list_idle(unshielded)[: random.choice(tuning.STRANDED_WRITERS_CHOICES)]
         for client in writers:
             callers.write(client, sides.excluded)
 
     def _await_service(self, is_interrupted: Callable[[], bool]) -> bool:
         """Wait until the majority serves.  Return False if it is interrupted first, or does not serve in time."""
         random, run = self._random, self._run
-        if not self._list_working() or random.random() < 0.15:
-            run.wait(random.uniform(1.0, 2.5) * self._unit, is_interrupted)
+        if not self._list_working() or random.random() < tuning.SILENT_ELECTION_CHANCE:
+            run.wait(random.uniform(*tuning.SILENT_ELECTION_UNITS) * self._unit, is_interrupted)
             return not is_interrupted() and bool(self._list_working())
-        if self._probe(is_interrupted, at_each_step=random.random() < 0.2):
+        if self._probe(is_interrupted, at_each_step=random.random() < tuning.PROBE_EACH_STEP_CHANCE):
             self._faults.note_service()
             return True
         if not is_interrupted():
@@ -173,7 +170,7 @@ class Director:
     def _probe(self, is_interrupted: Callable[[], bool], *, at_each_step: bool) -> bool:
         """Read after steps of the protocol, and now and then.  Return True when a call has succeeded."""
         run, callers, stage = self._run, self._callers, self._counter.stage
-        patience = self._random.uniform(0.2, _PATIENCE / 2) if self._faults.expects_stall else _PATIENCE
+        patience = self._random.uniform(*tuning.EXPECTED_STALL_UNITS) if self._faults.expects_stall else tuning.PATIENCE_UNITS
         deadline = run.world.now + patience * self._unit
         served = len(callers.served)
         began = due = run.world.now
@@ -193,11 +190,15 @@ class Director:
             else:
                 is_due = stage.steps > steps and at_each_step
             if is_due and (client := self._find_caller()):
-                about = callers.writes[-1] if callers.writes and self._random.random() < 0.3 else callers.acknowledged
+                about = (
+                    callers.writes[-1]
+                    if callers.writes and self._random.random() < tuning.PROBE_LATEST_WRITE_CHANCE
+                    else callers.acknowledged
+                )
                 probe = callers.read(client, self._faults.sides.majority, about)
-                due = run.world.now + 0.4 * self._unit
+                due = run.world.now + tuning.PROBE_INTERVAL_UNITS * self._unit
             steps, ended = stage.steps, callers.ended
-            run.wait(0.2 * self._unit, has_changed)
+            run.wait(tuning.POLL_UNITS * self._unit, has_changed)
         return False
 
     def _awaits_successor(self, since: float) -> bool:
@@ -206,7 +207,7 @@ class Director:
             return False
         if self._has_roles:
             return self._counter.find_leader() is None
-        return self._run.world.now < since + self._unit / 2
+        return self._run.world.now < since + tuning.OLD_LEADER_UNITS * self._unit
 
     # -- reads ------------------------------------------------------------------------------------
 
@@ -214,10 +215,10 @@ class Director:
         """Read the recent writes.  Read a contested key through every client, and then through all but one again."""
         if not self._callers.has_reads:
             return
-        for write in self._list_recent()[:_MOST_READS]:
+        for write in self._list_recent()[: tuning.MOST_READS]:
             if not self._read(self._find_caller(), write):
                 return
-        contested = [write for phase, write in self._contested.items() if phase >= len(self._first_writes) - 2]
+        contested = [write for phase, write in self._contested.items() if phase >= len(self._first_writes) - tuning.CONTESTED_PHASES]
         if contested:
             clients = self._callers.list_idle(self._list_working())
             for client in (*clients, *clients[:-1]):
@@ -229,7 +230,7 @@ class Director:
         callers = self._callers
         chosen: list[Attempt] = []
         end = len(callers.writes)
-        for start in reversed(self._first_writes[-_RECENT_PHASES:]):
+        for start in reversed(self._first_writes[-tuning.RECENT_PHASES :]):
             writes = callers.writes[start:end]
             acknowledged = [write for write in writes if write.succeeded]
             for write in (*acknowledged[-1:], *writes[:1]):
@@ -242,7 +243,7 @@ class Director:
         if client is None:
             return False
         attempt = self._callers.read(client, self._faults.sides.majority, about)
-        self._run.wait(2 * self._unit, attempt.has_ended)
+        self._run.wait(tuning.CALL_UNITS * self._unit, attempt.has_ended)
         return attempt.succeeded
 
     def _read_everywhere(self, probability: float) -> None:
@@ -253,7 +254,7 @@ class Director:
         if not sides.shielded and self._random.random() >= probability:
             return
         others = [name for name in self._run.world.clients if name not in (self._dormant, callers.acknowledged.call.client)]
-        self._read_through(others, self._random.choice([0.05, 0.3]) * self._unit)
+        self._read_through(others, self._random.choice(tuning.READ_EVERYWHERE_UNITS_CHOICES) * self._unit)
 
     def _read_through(self, clients: Sequence[str], seconds: float) -> None:
         """Let these clients read the latest write at the same time, and wait for them for some seconds."""
@@ -266,11 +267,11 @@ class Director:
     def _strand_more(self) -> None:
         """Perhaps let the stranded clients write again and give up, so that the old leader has writes that are never retried."""
         sides, session = self._faults.sides, self._run.session
-        if not sides.stranded or not sides.has_deposed or self._random.random() < 0.5:
+        if not sides.stranded or not sides.has_deposed or self._random.random() < tuning.SKIP_STRANDING_MORE_CHANCE:
             return
 
         def await_ends() -> None:
-            self._run.wait(_PATIENCE * self._unit, lambda: all(map(session.is_idle, sides.stranded)))
+            self._run.wait(tuning.PATIENCE_UNITS * self._unit, lambda: all(map(session.is_idle, sides.stranded)))
 
         await_ends()
         for client in self._callers.list_idle(sides.stranded):
@@ -281,21 +282,21 @@ class Director:
         """Make a few writes, one after another.  Return False if the next hand-over should come at once."""
         random = self._random
         retried, self._interrupted = self._interrupted, None
-        if random.random() < 0.5:
+        if random.random() < tuning.SKIP_RETRY_CHANCE:
             retried = None
         count = random.randint(1, self._style.most_writes)
-        if retried is None and random.random() < 0.28:
+        if retried is None and random.random() < tuning.NO_WRITES_CHANCE:
             count = 0
         for remaining in reversed(range(count)):
             if not self._write(retried, may_interrupt=not remaining):
                 return False
-            if self._faults.list_unsynced() and random.random() < 0.5:
+            if self._faults.list_unsynced() and random.random() < tuning.HAND_OVER_UNSYNCED_CHANCE:
                 return False
             retried = None
         if count:
-            self._read_everywhere(0.4)
-        if random.random() < 0.3 and self._faults.advance_theft():
-            self._run.wait(random.uniform(0.0, 0.5) * self._unit, self._writes.plan(self._counter.begin_stage()))
+            self._read_everywhere(tuning.READ_EVERYWHERE_CHANCE)
+        if random.random() < tuning.THEFT_CHANCE and self._faults.advance_theft():
+            self._run.wait(random.uniform(*tuning.AFTER_THEFT_UNITS) * self._unit, self._writes.plan(self._counter.begin_stage()))
             return False
         return True
 
@@ -313,7 +314,7 @@ class Director:
         write = self._callers.write(client, self._faults.sides.majority, retried)
         if retried is not None:
             self._contested[len(self._first_writes)] = write
-        self._run.wait(_PATIENCE * self._unit, lambda: write.has_ended() or is_interrupted())
+        self._run.wait(tuning.PATIENCE_UNITS * self._unit, lambda: write.has_ended() or is_interrupted())
         if not write.succeeded:
             self._interrupted = write
             return False

@@ -5,6 +5,8 @@ from __future__ import annotations
 from random import Random
 from typing import NamedTuple
 
+from . import tuning
+
 __all__ = ["Style", "draw_style"]
 
 
@@ -31,17 +33,21 @@ class Style(NamedTuple):
 
 
 def draw_style(random: Random, *, has_leader: bool, is_expensive: bool) -> Style:
-    """Draw the style of a run.  Without a leader there are no elections to interrupt, so more writes crash."""
-    other = random.choice(["split", "split", "crash", "crash", "pause", "hold", "hold", "cut"])
+    """Draw the style of a run."""
+    other = random.choice(tuning.EXCLUSION_CHOICES)
     style = Style(
         exclusions=("split", other),
-        restart=random.choice([0.0, 0.5, 0.5, 0.9]),
-        take_clients=random.choice([0.1, 0.6, 0.9]),
-        interrupt=random.choice([0.1, 0.35, 0.55]),
-        crash=random.choice([0.0, 0.0, 0.3, 0.8] if has_leader else [0.0, 0.4, 0.9]),
-        rest=0.6 if other == "hold" else random.choice([0.0, 0.2]),
-        most_writes=random.choice([1, 1, 2, 3]),
+        restart=random.choice(tuning.RESTART_CHOICES),
+        take_clients=random.choice(tuning.TAKE_CLIENTS_CHOICES),
+        interrupt=random.choice(tuning.INTERRUPT_CHOICES),
+        crash=random.choice(tuning.CRASH_CHOICES if has_leader else tuning.LEADERLESS_CRASH_CHOICES),
+        rest=tuning.REST_WITH_HOLDS_CHANCE if other == "hold" else random.choice(tuning.REST_CHOICES),
+        most_writes=random.choice(tuning.MOST_WRITES_CHOICES),
     )
-    if is_expensive:  # few phases fit into a search, so most should be complete failovers with clients on both sides
-        return style._replace(exclusions=("split", "split", other), take_clients=0.9, interrupt=style.interrupt / 3)
+    if is_expensive:
+        return style._replace(
+            exclusions=("split", "split", other),
+            take_clients=tuning.EXPENSIVE_TAKE_CLIENTS_CHANCE,
+            interrupt=style.interrupt / tuning.EXPENSIVE_INTERRUPT_DIVISOR,
+        )
     return style
