@@ -1,0 +1,173 @@
+"""Let an abandoned write arrive after the next one.
+
+A cancellation or a timeout ends a call, but not the requests that it has sent.  A round counts the requests of one write, and holds back one
+request of a second write until its caller has given up.  It then writes the same key again, lets the request arrive, and reads.
+
+`Hold` would stop the newer write too.  A `Delay` that lasts for an instant affects only that instant's messages, and the later bytes of
+their connections.  A loss or a partition does the same to TCP, which retransmits some time after the fault has ended.
+"""
+
+from __future__ import annotations
+
+from inspect import iscoroutinefunction
+
+from msgspec.structs import replace
+
+from ....sim.fault import Fault
+from ....sim.faults import Cancellation, Delay, Hold, Loss, Partition, Pause, Reorder
+from ....sim.noise import LATENCY
+from ....sim.schedule import Boundary, Inject
+from ..context import Context
+from ..late_messages import MOST
+from .rehearsal import CLIENT, Rehearsal, Step, sample_faults
+
+__all__ = ["can_hold_back", "play_late_writes"]
+
+_INSTANT = LATENCY / 10
+"""The duration of the fault that delays a request.  It ends before any reply is sent."""
+_IDLE = 0.5
+"""The seconds for which the system is watched without calls, to recognize heartbeats and polls."""
+_RECONNECTION = 20 * LATENCY
+"""The seconds that a write may need beyond the rehearsed one, to open a connection and log in."""
+_RETRANSMISSION = 1.0
+"""The most seconds until TCP first sends a lost segment again."""
+_OVERTAKING = 2, 4, 16
+"""The time for the newer write, in durations of a write.  The longer ones allow for a pause before a retry."""
+_CANCELLED = 0.7
+"""The share of writes that are cancelled, if the mix allows that.  The others time out, which takes longer."""
+_LAST_REQUEST = 0.4
+"""The extra share of a write's last request, which is usually the one that takes effect."""
+_SAME_CLIENT = 0.7
+"""The share of rounds in which one client makes all calls.  Many systems promise an order only within a session."""
+
+
+def can_hold_back(ctx: Context) -> bool:
+    """Return True if a fault may make one message later than the next."""
+    return _may_add_delay(ctx) or any(isinstance(fault, Delay | Reorder | Loss | Partition) for fault in sample_faults(ctx))
+
+
+def _may_add_delay(ctx: Context) -> bool:
+    return ctx.adds_faults and ctx.allows(Delay)
+
+
+def play_late_writes(rehearsal: Rehearsal, rounds: int) -> None:
+    """Hold back a request of each of `rounds` writes."""
+    rehearsal.await_service()
+    rehearsal.watch(_IDLE)
+    rehearsal.record()
+    rehearsal.watch(_IDLE)
+    idle = set(rehearsal.record())
+    for _ in range(rounds):
+        if not rehearsal.run.is_over:
+            _Round(rehearsal, idle).play()
+
+
+class _Round:
+    """One late write.  `idle` has the steps that hosts take without calls."""
+
+    def __init__(self, rehearsal: Rehearsal, idle: set[Step]) -> None:
+        self._rehearsal = rehearsal
+        self._ctx = rehearsal.ctx
+        self._run = rehearsal.run
+        self._idle = idle
+        self._arrival = 0.0
+        """The virtual time by which the held request has arrived."""
+
+    def play(self) -> None:
+        """Rehearse a write, abandon the next, overtake it and read."""
+        rehearsal, random, world = self._rehearsal, self._ctx.random, self._run.world
+        rehearsal.record()
+        began = world.now
+        first = rehearsal.write()
+        rehearsal.finish(first)
+        requests = sum(map(self._is_request, rehearsal.record()))
+        if first is None or not requests:
+            return
+        usual = round(world.now - began + _RECONNECTION, 4)
+        patience = usual if self._cancel_after(usual) else rehearsal.timeout
+        ordinal = requests if random.random() < _LAST_REQUEST else random.randint(1, requests)
+        self._arm(ordinal, patience, usual * random.choice(_OVERTAKING))
+        abandoned = rehearsal.write(first, first.call.client)
+        rehearsal.finish(abandoned)
+        rehearsal.aim(None)
+        client = first.call.client if random.random() < _SAME_CLIENT else None
+        rehearsal.finish(rehearsal.write(abandoned, client))
+        rehearsal.finish(rehearsal.read(abandoned, client))
+        self._run.wait(max(self._arrival - world.now, 0.0) + usual)
+        rehearsal.finish(rehearsal.read(abandoned, client))
+
+    def _is_request(self, step: Step) -> bool:
+        if step.event != "send" or step in self._idle:
+            return False
+        return step.peer != CLIENT and step.host not in self._rehearsal.servers
+
+    def _cancel_after(self, seconds: float) -> bool:
+        """Usually cancel the next call or its handler some seconds after its start, if the mix allows that.  Return True if so."""
+        random = self._ctx.random
+        faults = [fault for fault in self._rehearsal.faults if isinstance(fault, Cancellation)]
+        if not any(iscoroutinefunction(spec.function) for spec in self._rehearsal.operations):
+            faults = [fault for fault in faults if fault.handler]
+        if not faults or random.random() >= _CANCELLED:
+            return False
+        self._run.inject(replace(random.choice(faults), awaits=1, after=seconds))
+        return True
+
+    def _arm(self, ordinal: int, patience: float, overtaking: float) -> None:
+        """Hold back request number `ordinal` from now, for the seconds of its caller's `patience` and of the `overtaking` write."""
+        world = self._run.world
+        gives_up = world.now + patience
+        remaining = ordinal
+
+        def on_step(step: Step, boundary: Boundary) -> bool:
+            nonlocal remaining
+            remaining -= self._is_request(step)
+            if remaining:
+                return False
+            waits = max(gives_up - world.now, _INSTANT)
+            if (delay := self._draw_delay(step, waits + overtaking)) is not None:
+                self._run.inject_here(delay, boundary)
+                self._arrival = world.now + delay.seconds
+            elif (loss := self._draw_loss(step, waits)) is not None:
+                self._run.inject_here(loss, boundary)
+                self._arrival = world.now + 2 * waits + _RETRANSMISSION  # the pauses between retransmissions double
+            return True
+
+        self._rehearsal.aim(on_step)
+
+    def _draw_delay(self, request: Step, seconds: float) -> Delay | Reorder | None:
+        """Return a fault that delays a request by up to `seconds`, or None if the scenario allows none."""
+        ctx = self._ctx
+        faults = self._list_faults(request)
+        remaining = self._rehearsal.duration - self._run.world.now  # the request must arrive before the recovery phase
+        seconds = round(min(seconds, remaining, self._find_longest_delay(faults, seconds)), 4)
+        if seconds <= 0:
+            return None
+        for fault in faults:
+            if isinstance(fault, Delay):
+                return replace(fault, seconds=seconds, jitter=0.0, duration=_INSTANT)
+        for fault in faults:
+            if isinstance(fault, Reorder):
+                return replace(fault, seconds=seconds, rate=1.0, duration=_INSTANT)
+        target = request.peer if request.peer in ctx.hosts else request.host
+        if target not in ctx.hosts or not _may_add_delay(ctx):
+            return None
+        return Delay(target=target, seconds=seconds, duration=_INSTANT)
+
+    def _find_longest_delay(self, faults: list[Fault], wanted: float) -> float:
+        """Return the seconds for which these faults may stall a message.  If none does that, return the limit of `late_messages`."""
+        ctx = self._ctx
+        stalls = {type(fault): fault for fault in faults if isinstance(fault, Delay | Reorder | Loss | Hold | Partition | Pause)}
+        fitted = [ctx.contract.fit(Inject(0.0, replace(fault, duration=wanted))) for fault in stalls.values()]
+        undeclared = min(MOST * ctx.time_scale, ctx.scenario.calm / 3)
+        return max((action.fault.duration for action in fitted if action is not None), default=undeclared)
+
+    def _draw_loss(self, request: Step, seconds: float) -> Fault | None:
+        """Return a fault that drops a request for `seconds`, or None if the mix has none."""
+        faults = self._rehearsal.list_cuts(request)
+        faults += [replace(fault, rate=1.0) for fault in self._list_faults(request) if isinstance(fault, Loss)]
+        if not faults:
+            return None
+        return replace(self._ctx.random.choice(faults), duration=round(seconds, 5))
+
+    def _list_faults(self, request: Step) -> list[Fault]:
+        return self._rehearsal.list_faults(request.peer) + self._rehearsal.list_faults(request.host)

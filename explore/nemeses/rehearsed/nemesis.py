@@ -1,0 +1,83 @@
+"""The entry points of the rehearsing nemeses, for a search and for `ClusterMachine`."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping, Sequence
+from math import ceil, inf
+from typing import NamedTuple
+
+from ....sim.noise import LATENCY
+from ....sim.scenario import OperationSpec
+from ....sim.schedule import Action, Inject
+from ....sim.session import Session, run_with
+from ...inspection.cost import is_expensive
+from ..base import built_in
+from ..context import MAX_ACTIONS, Context
+from ..director.live_run import LiveRun
+from .late_write import can_hold_back, play_late_writes
+from .recovery import can_crash, play_recoveries
+from .rehearsal import Rehearsal, sample_faults
+
+__all__ = ["REHEARSED", "late_writes", "play_rounds", "recovery_faults"]
+
+_ROUNDS, _EXPENSIVE_ROUNDS = 6, 3
+"""The most rounds of a schedule.  Apps, servers and systems with a leader get fewer, because their waits cost more."""
+_PHASES_PER_ROUND = 4
+"""The phases of the director that cost about as much as one round."""
+_QUORUM_SAFE = 0.5
+"""The share of runs that keep their drawn budget in a scenario with `liveness`, which only quorum-safe runs check."""
+
+
+class _Player(NamedTuple):
+    applies: Callable[[Context], bool]
+    play: Callable[[Rehearsal, int], None]
+
+
+@built_in("operations, and a fault tagged crash")
+def recovery_faults(ctx: Context) -> Sequence[Action] | None:
+    """Crash a host during its work, and aim a second fault at a step that only its recovery takes."""
+    return _run_schedule(ctx, REHEARSED["recovery-faults"])
+
+
+@built_in("operations, and faults or `message_noise` that can delay a message")
+def late_writes(ctx: Context) -> Sequence[Action] | None:
+    """Hold back a request until its call is cancelled or times out, write again, release it and read."""
+    return _run_schedule(ctx, REHEARSED["late-writes"])
+
+
+REHEARSED = {"recovery-faults": _Player(can_crash, play_recoveries), "late-writes": _Player(can_hold_back, play_late_writes)}
+
+
+def play_rounds(name: str, ctx: Context, session: Session, operations: Mapping[str, OperationSpec], phases: int) -> None:
+    """Let a nemesis of `REHEARSED` continue a run, for about as long as `phases` of the director."""
+    rehearsal = Rehearsal(ctx, LiveRun(session, ctx.contract, MAX_ACTIONS), operations)
+    with rehearsal.observe():
+        REHEARSED[name].play(rehearsal, ceil(phases / _PHASES_PER_ROUND))
+
+
+def _run_schedule(ctx: Context, player: _Player) -> Sequence[Action] | None:
+    """Run a whole schedule, and return its actions.  Its header and its record are left in the context."""
+    if not ctx.has_calls or ctx.calibrating or not player.applies(ctx):
+        return None
+    scenario = ctx.scenario.mutant(ctx.header.mutant)
+    if not scenario.survives() or not scenario.liveness or ctx.random.random() >= _QUORUM_SAFE:
+        ctx.unlimited()
+    # With this noise, a repetition would differ from its rehearsal.
+    ctx.set_noise(latency=0.0, loss=0.0, duplicate=0.0, reorder=0.0, tcp=0.0, threads=0.0)
+    has_leader = ctx.election_seconds is not None  # the measurement is a run of its own, so it must come first
+    rounds = _EXPENSIVE_ROUNDS if has_leader or is_expensive(scenario) else _ROUNDS
+    background = ctx.draw_backgrounds()
+    ctx.calls.collect_examples()
+
+    def play(session: Session) -> None:
+        run = LiveRun(session, ctx.contract, MAX_ACTIONS, scenario._duration() or inf, background)
+        rehearsal = Rehearsal(ctx, run, session.operations)
+        with rehearsal.observe():
+            player.play(rehearsal, rounds)
+        run.apply_remaining()
+        session.end_faults_at(round(session.now + LATENCY, 4))
+
+    faults = [*sample_faults(ctx), *(action.fault for action in background if isinstance(action, Inject))]
+    ctx.record = run_with(play, ctx.header, ctx.scenario, faults)
+    ctx.header = ctx.record.schedule.replace(actions=())
+    return ctx.record.schedule.actions

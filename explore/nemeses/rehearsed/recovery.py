@@ -1,0 +1,251 @@
+"""Aim a second fault at a step that a host takes only while it recovers.
+
+Recovery code runs once, and often lacks the retries of the main loop.  Its few steps hide among the usual checks of a start, and exist only
+if the crash has interrupted some work.  So a round first crashes a host at several steps of its work, and compares the recoveries with
+normal service and with other starts.  It then repeats one of these crashes, and injects the second fault at a step that was unusual.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Sequence
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from ....sim.fault import Fault
+from ....sim.noise import LATENCY
+from ....sim.schedule import Boundary
+from ...calibration import log_uniform
+from ..context import Context
+from ..director.calls import Attempt
+from .rehearsal import CLIENT, Rehearsal, Step, sample_faults
+
+__all__ = ["can_crash", "play_recoveries"]
+
+_REHEARSALS = 4
+"""The most crashes that look for a step which depends on interrupted work.  Each costs a start."""
+_ATTEMPTS = 2
+"""The most repetitions of a crash.  Other calls or other timing may lead to a recovery without the chosen step."""
+_PREFERENCE = 0.8
+"""The probability of taking the more promising of two choices.  The rest covers the programs for which that guess is wrong."""
+_SERVER_WEIGHT = 0.2
+"""How often a database server crashes first, relative to a host with the user's code."""
+_DOWNTIMES = 0.02, 0.5
+"""The range of seconds for the first crash.  After a longer one, other hosts have often taken over the work."""
+_OUTAGES = 0.2, 6.0
+"""The range of seconds for the second fault.  The longer ones outlast a few retries."""
+_FAILOVERS = 2
+"""The failover times within which a replica is expected to recover.  Other systems get `calm`."""
+_WINDOWS = 10
+"""The waits for a recovery that must fit into a scenario's `run_for`."""
+_WRITES = 1, 1, 2, 3
+"""The writes before a crash.  With several, a recovery can be interrupted between two of them."""
+_LATER_STEPS = 0, 0, 0, 0, 0, 1, 1, 2
+"""The steps from the chosen one to the fault.  An unusual statement is often followed by a usual one, such as its commit."""
+_ARRIVAL = 1.5 * LATENCY
+"""The seconds after a send at which the request has arrived, and its reply has not."""
+
+
+class _Crash(NamedTuple):
+    """A repeatable crash: before or after a step of the last of some writes, or at once if `step` is None."""
+
+    fault: Fault
+    step: Step | None
+    is_after: bool
+    writes: int
+
+
+class _Aim(NamedTuple):
+    """The point `later` steps of its host after occurrence number `ordinal` of a step."""
+
+    step: Step
+    ordinal: int = 1
+    later: int = 0
+
+
+def can_crash(ctx: Context) -> bool:
+    """Return True if the mix crashes single hosts."""
+    names = (*ctx.hosts, *ctx.cast.roles, *ctx.cast.outsiders)
+    return any(getattr(fault, "target", None) in names and "crash" in fault.tagged() for fault in sample_faults(ctx))
+
+
+def play_recoveries(rehearsal: Rehearsal, rounds: int) -> None:
+    """Interrupt up to `rounds` recoveries.  Most runs stop after one, because the next recovery would repair its damage."""
+    player = _Recoveries(rehearsal)
+    player.learn_service()
+    for _ in range(rounds):
+        player.play_round()
+        if rehearsal.run.is_over or rehearsal.ctx.random.random() < _PREFERENCE:
+            return
+
+
+class _Recoveries:
+    """The rounds of one run."""
+
+    def __init__(self, rehearsal: Rehearsal) -> None:
+        ctx = rehearsal.ctx
+        self._rehearsal = rehearsal
+        self._run = rehearsal.run
+        self._random = ctx.random
+        window = ctx.scenario.calm if ctx.failover_seconds is None else _FAILOVERS * ctx.failover_seconds
+        self._window = min(window, rehearsal.duration / _WINDOWS)
+        self._first_start: set[Step] = set()
+        self._usual: Counter[Step] = Counter()
+        self._written: Attempt | None = None
+
+    def learn_service(self) -> None:
+        """Record the steps of the first start, and then those of normal service."""
+        rehearsal = self._rehearsal
+        rehearsal.watch(self._window)
+        rehearsal.await_service()
+        self._first_start = set(rehearsal.record())
+        for _ in rehearsal.operations:
+            self._write_and_read()
+        rehearsal.watch(self._window)
+        self._usual.update(rehearsal.record())
+
+    def play_round(self) -> None:
+        """Rehearse the recovery of one host, interrupt it, and call the system afterwards."""
+        rehearsal = self._rehearsal
+        crashes = {host: rehearsal.list_faults(host, "crash") for host in (*rehearsal.ctx.hosts, *rehearsal.ctx.cast.outsiders)}
+        hosts = [host for host in crashes if crashes[host]]
+        if not hosts:
+            return
+        (host,) = self._random.choices(hosts, [self._weigh(host) for host in hosts])
+        for crash in self._draw_crashes(host, crashes[host]):
+            self._crash(crash)
+            self._await_recovery(crash)
+            steps = self._select_steps(host, rehearsal.record())
+            if any(map(self._is_new, steps)):
+                break
+        if not steps:
+            return
+        for _ in range(_ATTEMPTS):
+            self._crash(crash)
+            if self._interrupt(crash, self._draw_aim(steps)):
+                break
+        rehearsal.watch(self._window)
+        rehearsal.finish(rehearsal.read(self._written))
+        self._write_and_read()
+
+    def _prefers(self) -> bool:
+        return self._random.random() < _PREFERENCE
+
+    def _weigh(self, host: str) -> float:
+        is_server = host in self._rehearsal.servers or host not in self._rehearsal.ctx.hosts
+        return _SERVER_WEIGHT if is_server else 1.0
+
+    def _write_and_read(self) -> None:
+        rehearsal = self._rehearsal
+        write = rehearsal.write()
+        rehearsal.finish(write)
+        rehearsal.finish(rehearsal.read(write))
+
+    # -- the first crash --------------------------------------------------------------------------
+
+    def _draw_crashes(self, host: str, faults: Sequence[Fault]) -> list[_Crash]:
+        """Draw at least one crash, each at another point.  Rare steps tend to come first, because frequent ones are polls."""
+        random = self._random
+        fault = replace(random.choice(faults), duration=round(log_uniform(random, *_DOWNTIMES), 3))
+        writes = random.choice(_WRITES)
+        points = [(step, is_after) for step in self._usual if step.host == host for is_after in (False, True)]
+        points.sort(key=lambda point: random.expovariate(1.0) * self._usual[point[0]])
+        crashes = [_Crash(fault, step, is_after, writes) for step, is_after in points[:_REHEARSALS]]
+        return crashes or [_Crash(fault, None, is_after=True, writes=writes)]
+
+    def _crash(self, crash: _Crash) -> None:
+        rehearsal = self._rehearsal
+        for _ in range(crash.writes - 1):
+            rehearsal.finish(rehearsal.write())
+        if crash.step is not None:
+            self._arm(_Aim(crash.step), None if crash.is_after else crash.fault)
+        self._written = rehearsal.write()
+        rehearsal.watch(self._window, rehearsal.has_hit)
+        if crash.is_after or not rehearsal.has_hit():
+            rehearsal.aim(None)
+            self._run.wait(_ARRIVAL)
+            self._run.inject(crash.fault)
+        rehearsal.record()
+
+    def _await_recovery(self, crash: _Crash, until: Callable[[], bool] = bool) -> None:
+        """Wait for the restart and the recovery.  Read in between, because some programs recover at their first request."""
+        rehearsal = self._rehearsal
+        self._run.wait(crash.fault.duration, until)
+        rehearsal.watch(self._window / 2, until)
+        if not until():
+            rehearsal.read(self._written)
+            rehearsal.watch(self._window / 2, until)
+
+    # -- the second fault -------------------------------------------------------------------------
+
+    def _select_steps(self, crashed: str, steps: Sequence[Step]) -> list[Step]:
+        """Return the steps of the crashed host, or those of the hosts that reconnect to it or take over its work."""
+        servers = self._rehearsal.servers
+        steps = [step for step in steps if CLIENT not in (step.host, step.peer)]
+        own = [step for step in steps if step.host == crashed]
+        others = [step for step in steps if step.host != crashed and step.host not in servers]
+        if crashed in servers:
+            return others or own
+        if any(map(self._is_new, others)) and not self._prefers():
+            return others
+        return own or others
+
+    def _is_new(self, step: Step) -> bool:
+        return step not in self._usual and step not in self._first_start
+
+    def _draw_aim(self, steps: Sequence[Step]) -> _Aim:
+        """Prefer a step that only a recovery takes, and then one that every start takes.  Repetitions add no weight."""
+        counts = Counter(steps)
+        new = [step for step in counts if self._is_new(step)]
+        unusual = [step for step in counts if step not in self._usual]
+        candidates = next((each for each in (new, unusual) if each and self._prefers()), list(counts))
+        step = self._random.choice(candidates)
+        return _Aim(step, int(log_uniform(self._random, 1, counts[step] + 1)), self._random.choice(_LATER_STEPS))
+
+    def _draw_second_fault(self, step: Step) -> Fault | None:
+        """Prefer an outage of the host that the step addresses, and then a crash of the host that takes it."""
+        rehearsal = self._rehearsal
+        outages: list[Fault] = []
+        if step.peer:
+            outages = rehearsal.list_faults(step.peer, "crash") + rehearsal.list_faults(step.peer, "halt") + rehearsal.list_cuts(step)
+        preferred = outages, rehearsal.list_faults(step.host, "crash")
+        others = rehearsal.list_faults(step.host) + rehearsal.list_faults(step.peer)
+        candidates = next((each for each in preferred if each and self._prefers()), others)
+        if not candidates:
+            return None
+        fault = self._random.choice(candidates)
+        if fault in outages:
+            return replace(fault, duration=round(log_uniform(self._random, *_OUTAGES), 3))
+        return fault
+
+    def _interrupt(self, crash: _Crash, aim: _Aim) -> bool:
+        """Inject a second fault, and wait for its end.  Return False if the recovery did not reach the aim."""
+        rehearsal = self._rehearsal
+        fault = self._draw_second_fault(aim.step)
+        is_after = not self._prefers()
+        self._arm(aim, None if is_after else fault)
+        self._await_recovery(crash, rehearsal.has_hit)
+        if fault is None or not rehearsal.has_hit():
+            rehearsal.aim(None)
+            return False
+        if is_after:
+            self._run.wait(_ARRIVAL)
+            self._run.inject(fault)
+        self._run.wait(fault.duration)
+        return True
+
+    def _arm(self, aim: _Aim, fault: Fault | None) -> None:
+        """Let the rehearsal wait for a point, and inject the fault there if one is given."""
+        remaining = aim.ordinal + aim.later
+
+        def on_step(step: Step, boundary: Boundary) -> bool:
+            nonlocal remaining
+            has_passed = remaining <= aim.later
+            if step == aim.step or (has_passed and step.host == aim.step.host):
+                remaining -= 1
+            if remaining == 0 and fault is not None:
+                self._run.inject_here(fault, boundary)
+            return remaining == 0
+
+        self._rehearsal.aim(on_step)

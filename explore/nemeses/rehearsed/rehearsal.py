@@ -1,0 +1,198 @@
+"""Record the steps that hosts take in a live run, and inject a fault at a chosen one."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Hashable, Iterator, Mapping
+from contextlib import contextmanager
+from functools import lru_cache
+from math import inf
+from random import Random
+from typing import NamedTuple
+
+from ....sim.execution import classify_message
+from ....sim.fault import Cast, Fault, draw_from_mix
+from ....sim.faults import Partition
+from ....sim.machine import Machine
+from ....sim.processes import find_process_hosts
+from ....sim.scenario import OperationSpec
+from ....sim.schedule import Boundary
+from ..context import Context
+from ..director.calls import Attempt, Callers
+from ..director.live_run import LiveRun
+from ..kinds import Kind
+
+__all__ = ["CLIENT", "Rehearsal", "Step", "sample_faults"]
+
+CLIENT = "a client"
+"""The name of every client in a `Step`, because clients are interchangeable."""
+
+_SAMPLES_PER_HOST = 30
+"""The draws from an entry of the mix.  They are enough to show each host that it can hit."""
+_STATEMENT_BYTES = 512
+"""How much of a message is examined.  Two SQL statements may differ only in their last clause."""
+_WORDS = re.compile(rb"(?<![\w-])[A-Za-z_]{2,}(?![\w-])")
+_MOST_STEPS = 600
+"""The steps after which `watch` returns early, which bounds the cost of a system that is never quiet."""
+_START_ATTEMPTS = 6
+"""The writes that may fail while the system starts.  They are spread over `calm`."""
+
+
+class Step(NamedTuple):
+    """A send, a disk operation or a kill point, without the values that differ from one time to the next."""
+
+    host: str
+    event: str
+    peer: str
+    content: Hashable
+
+
+def sample_faults(ctx: Context) -> list[Fault]:
+    """Return faults as the mix draws them, including those for outsiders."""
+    return [fault for kind in ctx.kinds for fault in _sample_entry(kind, ctx.cast)]
+
+
+@lru_cache(maxsize=256)
+def _sample_entry(kind: Kind, cast: Cast) -> list[Fault]:
+    random = Random(0)
+    return [draw_from_mix(kind, random, cast) for _ in range(_SAMPLES_PER_HOST * len(cast.hosts))]
+
+
+def _classify(body: object) -> Hashable:
+    """Return the words of a statement, or else the kind of a message."""
+    if isinstance(body, str):
+        body = body[:_STATEMENT_BYTES].encode(errors="replace")
+    if isinstance(body, bytes | bytearray | memoryview):
+        words = _WORDS.findall(bytes(body[:_STATEMENT_BYTES]))
+        if words:
+            return tuple(dict.fromkeys(words))
+    return classify_message(body)
+
+
+class Rehearsal:
+    """A live run whose clients call these `operations`.
+
+    Attributes:
+        faults: A sample of the mix.
+        servers: The hosts that run a database server, and so none of the user's code.
+        timeout: The longest time limit of an operation, in seconds.
+        duration: The scenario's `run_for`, or infinity.
+        steps: The steps since the last call of `record`, in order.
+    """
+
+    def __init__(self, ctx: Context, run: LiveRun, operations: Mapping[str, OperationSpec]) -> None:
+        self.ctx = ctx
+        self.run = run
+        self.operations = [spec for spec in operations.values() if spec.weight > 0]
+        self.faults = sample_faults(ctx)
+        self.servers = [name for name, program in find_process_hosts(ctx.scenario) if not program.is_app]
+        self.timeout = max(spec.timeout for spec in self.operations)
+        self.duration = ctx.scenario.mutant(ctx.header.mutant)._duration() or inf
+        self.steps: list[Step] = []
+        self._callers = Callers(ctx, run, operations)
+        self._on_step: Callable[[Step, Boundary], bool] | None = None
+        self._instant = -1.0
+        self._hits: Counter[tuple[str, str]] = Counter()
+
+    # -- steps ------------------------------------------------------------------------------------
+
+    @contextmanager
+    def observe(self) -> Iterator[None]:
+        """Follow the steps and the calls while the block runs."""
+        with self.run.session.report_events(self._note_boundary, self._callers.note_end, clients=True):
+            yield
+
+    def record(self) -> list[Step]:
+        """Return the steps so far, and start a new list."""
+        steps, self.steps = self.steps, []
+        return steps
+
+    def watch(self, seconds: float, until: Callable[[], bool] = bool) -> None:
+        """Process events for `seconds`, or until a condition holds or many steps have passed."""
+        limit = len(self.steps) + _MOST_STEPS
+        self.run.wait(seconds, lambda: len(self.steps) >= limit or until())
+
+    def aim(self, on_step: Callable[[Step, Boundary], bool] | None) -> None:
+        """Call a function just before each step, until it returns True.  None removes the function."""
+        self._on_step = on_step
+
+    def has_hit(self) -> bool:
+        """Return True if no function of `aim` is waiting."""
+        return self._on_step is None
+
+    def _note_boundary(self, machine: Machine, event: str, peer: str, body: object) -> None:
+        if event == "deliver":
+            return
+        world = self.run.world
+        if world.now != self._instant:
+            self._instant = world.now
+            self._hits.clear()
+        self._hits[machine.name, event] += 1
+        if peer == machine.name:
+            return
+        host, peer = (CLIENT if name in world.clients else name for name in (machine.name, peer))
+        step = Step(host, event, peer, _classify(body))
+        self.steps.append(step)
+        if self._on_step is not None and self._on_step(step, Boundary(machine.name, event, self._hits[machine.name, event])):
+            self._on_step = None
+
+    # -- faults -----------------------------------------------------------------------------------
+
+    def list_faults(self, host: str, tag: str | None = None) -> list[Fault]:
+        """Return the sampled faults that name a host or its present role, and have the tag if one is given."""
+        machine = self.run.world.machines.get(host)
+        if machine is None:
+            return []
+        names = host, machine.observed.get("role", host)
+        found = [fault for fault in self.faults if getattr(fault, "target", "") in names]
+        return [fault for fault in found if tag is None or tag in fault.tagged()]
+
+    def list_cuts(self, send: Step) -> list[Fault]:
+        """Return the sampled partitions that stop a send."""
+        cuts: list[Fault] = []
+        for host, other, one_way in ((send.host, send.peer, "outbound"), (send.peer, send.host, "inbound")):
+            group = self._find_group(other)
+            for fault in self.list_faults(host):
+                if isinstance(fault, Partition) and fault.shape in ("isolate", one_way) and group in fault.groups():
+                    cuts.append(fault)
+        return cuts
+
+    def _find_group(self, host: str) -> str:
+        if host == CLIENT:
+            return "clients"
+        return "outsiders" if host in self.ctx.cast.outsiders else "system"
+
+    # -- calls ------------------------------------------------------------------------------------
+
+    def write(self, about: Attempt | None = None, client: str | None = None) -> Attempt | None:
+        """Start a write of the same key as `about`, by `client` if that is idle.  Return None if no client is idle."""
+        client = self._choose_client(client)
+        return None if client is None else self._callers.write(client, self.ctx.hosts, about)
+
+    def read(self, about: Attempt | None, client: str | None = None) -> Attempt | None:
+        """Start a read, with arguments as for `write`.  Return None if no client is idle or no operation reads."""
+        client = self._choose_client(client)
+        if client is None or not self._callers.has_reads:
+            return None
+        return self._callers.read(client, self.ctx.hosts, about)
+
+    def finish(self, attempt: Attempt | None) -> bool:
+        """Wait for the end of a call.  Return True if it has succeeded."""
+        if attempt is None:
+            return False
+        self.run.wait(2 * self.timeout, attempt.has_ended)  # its cleanup may outlast its time limit
+        return attempt.succeeded
+
+    def await_service(self) -> None:
+        """Write until a write succeeds, or several have failed."""
+        for _ in range(_START_ATTEMPTS):
+            if self.finish(self.write()):
+                return
+            self.run.wait(self.ctx.scenario.calm / _START_ATTEMPTS)
+
+    def _choose_client(self, preferred: str | None) -> str | None:
+        idle = self._callers.list_idle(self.run.world.clients)
+        if preferred in idle:
+            return preferred
+        return next(iter(idle), None)
