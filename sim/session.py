@@ -385,16 +385,21 @@ class Session:
 
     @contextmanager
     def report_events(
-        self, on_boundary: Callable[[Machine, str, str, object], None] | None, on_outcome: Callable[[str, Outcome], None]
+        self,
+        on_boundary: Callable[[Machine, str, str, object], None] | None,
+        on_outcome: Callable[[str, Outcome], None],
+        *,
+        clients: bool = False,
     ) -> Iterator[None]:
         """Report events while the block runs.  That does not change the run.
 
         Args:
             on_boundary: Gets the machine, the event, the peer and the message of each boundary.
             on_outcome: Gets the client's name and the outcome of each call that ends.
+            clients: Report the boundaries of client hosts too.
         """
         world = self.world
-        machines = [machine for name, machine in world.machines.items() if name not in world.clients]
+        machines = [machine for name, machine in world.machines.items() if clients or name not in world.clients]
         world.targeting.observer = on_boundary
         self._clients.listeners.append(on_outcome)
         for machine in machines:
