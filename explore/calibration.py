@@ -202,6 +202,16 @@ class Calibration:
         return measure_programs(self.scenario)
 
     @cached_property
+    def usual_work(self) -> int:
+        """The work of an ordinary run, as `EventLog.work` counts it.  Cost: one calibration run of middling length."""
+        schedule = self._schedules[RUNS // 2]
+        with closing(Session.under(schedule, self.scenario, judge=False)) as session, session.world.drive:
+            for action in schedule.actions:
+                session.apply(action)
+            session.calm()
+        return session.world.event_log.work
+
+    @cached_property
     def _schedules(self) -> Sequence[Schedule]:
         return self._draw_runs(self)
 

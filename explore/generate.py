@@ -6,7 +6,8 @@ of a nemesis.  The nemeses aim at the measured injection points, and use the mea
 The first `RUNS` schedules of a seed are its **opening**.  They need no measurement, because their faults come at fixed times, and they are
 numbered from the shortest to the longest.  The calibration runs are one such opening.
 
-The director (`nemeses/director/`) takes its share of the numbers, also of the first ones.  It draws a schedule by running it.
+The director (`nemeses/director/`) takes its share of the numbers, also of the first ones.  It draws a schedule by running it, and so do
+long runs (`nemeses/long_runs/`).
 """
 
 from __future__ import annotations
@@ -31,7 +32,7 @@ from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, is_directed
+from .nemeses.default import DEFAULT, DIRECTED, LONG, is_directed, is_long
 from .nemeses.selection import THEFT, is_built_in, requested, select
 from .nemeses.starts import limit_starts
 from .nemeses.window import fit_to_duration, fit_to_programs
@@ -91,7 +92,7 @@ def generate(
 ) -> Schedule:
     """Return schedule `number` of a seed.  It depends only on the arguments and on the scenario's code.
 
-    Cost: one run for a schedule of the director.
+    Cost: one run for a schedule of the director, and one or two for a long run.
 
     Args:
         scenario: The scenario class.
@@ -123,7 +124,7 @@ def generate_named(
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.
 
-    `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the director.
+    `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the director and long runs.
     """
     scenario._private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
@@ -135,8 +136,11 @@ def generate_named(
         if own is not None:
             return Generated(own, ())
         return _draw_opening(calibration, seed, mutant, budget)[number]
+    live = DIRECTED if directed else None
+    if may_direct and is_long(number):
+        live = LONG
     return draw_schedule(
-        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, directed=directed
+        calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, live=live
     )
 
 
@@ -150,17 +154,21 @@ def draw_schedule(
     where: Sequence[InjectionPoint] | None = None,
     nemesis: str | NemesisLike | None = None,
     arguments: Arguments | None = None,
-    directed: bool = False,
+    live: str | None = None,
 ) -> Generated:
-    """Draw one schedule like `generate_named`, but never of an opening.  `directed` makes the default mix use the director."""
+    """Draw one schedule like `generate_named`, but never of an opening.  `live` makes the default mix use `DIRECTED` or `LONG`."""
     scenario = calibration.scenario
     if (own := scenario._private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
-    ctx = _make_context(calibration, seed, number, mutant, budget, where, directed=directed)
+    ctx = _make_context(calibration, seed, number, mutant, budget, where, live=live)
     ctx.calls.arguments = arguments or ctx.calls.arguments
     schedule = apply_nemesis(ctx, DEFAULT if ctx.calibrating else select(scenario.mutant(mutant), nemesis))
     if not ctx.calibrating and schedule.noise.threads:
         schedule = plan_preemptions(schedule, calibration.find_targets(mutant), ctx.stream("planned preemptions"))
+    if LONG in ctx.used and ctx.record is not None:
+        # Only the drawn run is known to need no time to catch up.  Rewrites change it, and so may Hypothesis.
+        may_differ = arguments is not None or schedule != ctx.record.schedule
+        schedule = schedule.replace(catch_up=schedule.catch_up or may_differ)
     return Generated(schedule, tuple(ctx.used), ctx.record)
 
 
@@ -193,13 +201,13 @@ def _make_context(
     budget: str | None,
     where: Sequence[InjectionPoint] | None,
     *,
-    directed: bool = False,
+    live: str | None = None,
 ) -> Context:
     def selects(key: str, count: int) -> bool:
         if where is not None or not count:
             return False
-        if key == DIRECTED:
-            return directed
+        if key in (DIRECTED, LONG):
+            return key == live
         return (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
 
     return Context(

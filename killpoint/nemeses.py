@@ -25,6 +25,7 @@ from .explore.nemeses.key_theft import key_theft
 from .explore.nemeses.late_messages import late_messages
 from .explore.nemeses.leader_churn import leader_churn, single_failover
 from .explore.nemeses.leader_pause import leader_pause
+from .explore.nemeses.long_runs.nemesis import long_runs
 from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
@@ -52,6 +53,7 @@ __all__ = [
     "late_messages",
     "leader_churn",
     "leader_pause",
+    "long_runs",
     "partial_broadcasts",
     "pause_race",
     "poisson",

@@ -79,12 +79,13 @@ __all__ = [
 
 FORMAT = "killpoint.schedule/1"
 FORMAT_WITH_LOADS = "killpoint.schedule/2"
-"""The format of a file that has a `Load`.  Other files keep format 1, so that earlier releases can read them."""
+"""The format of a file that has a `Load` or `catch_up`.  Other files keep format 1, so that earlier releases can read them."""
 BEHAVIOUR = 6
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
+_FIELDS += ("catch_up",)
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -128,12 +129,13 @@ def versions() -> Mapping[str, str]:
 def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> str:
     """Return a schedule as JSON with one action per line.  `notes` go into `made_by`, which every release can read."""
     head: dict[str, object] = {
-        "format": FORMAT_WITH_LOADS if any(isinstance(action, Load) for action in schedule.actions) else FORMAT,
+        "format": FORMAT_WITH_LOADS if schedule.catch_up or any(isinstance(action, Load) for action in schedule.actions) else FORMAT,
         "scenario": schedule.scenario,
         "mutant": schedule.mutant,
         "seed": schedule.seed,
         "budget": schedule.budget,
         **({"uptime": schedule.uptime} if schedule.uptime else {}),
+        **({"catch_up": True} if schedule.catch_up else {}),
         **({"calm_at": schedule.calm_at} if schedule.calm_at else {}),
         **({"until_return": True} if schedule.until_return else {}),
         **({"servers": list(schedule.servers)} if schedule.servers else {}),
@@ -310,6 +312,7 @@ class _Decoder:
             mutant=mutant,
             budget=self._field(document, "budget", str, QUORUM_SAFE),
             uptime=self._field(document, "uptime", int, 0),
+            catch_up=self._field(document, "catch_up", bool, False),
             calm_at=self._field(document, "calm_at", float, 0.0),
             persistence=self._field(document, "persistence", str, LEGACY),
             repeatable=self._field(document, "repeatable", bool, False),

@@ -35,7 +35,7 @@ from .injecting.targeting import STEP, UNSYNCED
 
 __all__ = ["BUDGETS", "EXT4", "MODELS", "QUORUM_SAFE", "READ_BACK", "UNLIMITED", "UNSYNCED", "UPTIME", "Action", "Boundary", "Call"]
 __all__ += ["CollectionNoise", "DelayNoise", "DiskNoise", "Inject", "MessageNoise", "Noise", "Override", "Place", "PreemptNoise"]
-__all__ += ["STEP", "Load", "Schedule", "StepNoise", "TaskNoise", "TcpNoise", "Trigger", "find_last_time", "follows_read_back"]
+__all__ += ["MAX_COUNT", "STEP", "Load", "Schedule", "StepNoise", "TaskNoise", "TcpNoise", "Trigger", "find_last_time", "follows_read_back"]
 
 READ_BACK = "read-back"
 """The event of the boundary that is reached when all keys have been read."""
@@ -211,6 +211,7 @@ class Schedule(msgspec.Struct, frozen=True):
         budget: `quorum-safe` skips faults that would impair more hosts than the system tolerates.  `unlimited` injects all faults.
         uptime: The longest uptime of a machine at the start, in seconds.  With 0, the default for files without this field, all hosts share
             one monotonic clock that no reboot resets.
+        catch_up: Prolong the recovery phase in proportion to the longest outage and the number of calls.
         calm_at: All faults end at this virtual time, or one second after the last action if that is later.
         persistence: The disk model: `posix`, `ext4`, or `legacy` for files without this field.
         until_return: Whether the run lasts until the programs of the system hosts return.  A program that is stuck then fails it.
@@ -235,6 +236,7 @@ class Schedule(msgspec.Struct, frozen=True):
     servers: tuple[str, ...] = ()
     repeatable: bool = True
     reload: tuple[str, ...] = ()
+    catch_up: bool = False
 
     def replace(self, **changes: object) -> Schedule:
         """Return a copy with the given fields changed."""

@@ -28,6 +28,7 @@ from .budget import impaired
 from .devices.clock import UPTIME
 from .execution import hangs
 from .execution.call_targets import find_call_targets
+from .execution.catch_up import let_catch_up
 from .execution.clients import Clients
 from .execution.duration import check_returns, find_finished, is_standalone, list_clients
 from .execution.following_calls import FollowingCalls
@@ -272,8 +273,11 @@ class Session:
         reference = reference or schedule.scenario
         if cls.__init__ is not Session.__init__:  # a subclass's constructor expects the keywords
             keywords = asdict(schedule)
-            del keywords["scenario"], keywords["actions"]
-            return cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
+            del keywords["scenario"], keywords["actions"], keywords["catch_up"]
+            session = cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
+            if schedule.catch_up:
+                session.allow_catch_up()
+            return session
         session = cls.__new__(cls)
         session._open(schedule.replace(scenario=reference), scenario, schedule.reload, trace=trace, keep_noise=keep_noise, judge=judge)
         return session
@@ -321,6 +325,10 @@ class Session:
         """Set the schedule's `calm_at`, and end the faults when a replay would, although time has passed since the last action."""
         self._header = self._header.replace(calm_at=calm_at)
         self._lingers_from = self._actions[-1].at if self._actions else 0.0
+
+    def allow_catch_up(self) -> None:
+        """Set the schedule's `catch_up`."""
+        self._header = self._header.replace(catch_up=True)
 
     def advance_to(self, time: float) -> None:
         """Process every event before `time`."""
@@ -576,6 +584,8 @@ class Session:
         if not self._survived:
             excuse_progress(world.event_log.monitors)
         world.advance(self.scenario.calm)
+        if self._header.catch_up:
+            let_catch_up(world, self._strikes, self._clients.started, self.scenario.calm)
         self._hooks.prolong_phase(world)
         if self._header.until_return and self.scenario._duration() is None:
             self._unfinished = check_returns(world, self._header.servers, check_hangs=self.scenario.check_hangs)

@@ -84,9 +84,10 @@ def worlds_of_a_test_are_torn_down() -> Iterator[None]:
 @pytest.fixture
 def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""
-    from killpoint.explore.nemeses.default import DIRECTED, find_share
+    from killpoint.explore.nemeses.default import DIRECTED, LONG, find_share
 
     monkeypatch.setattr(find_share(DIRECTED), "one_in", 0)
+    monkeypatch.setattr(find_share(LONG), "one_in", 0)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from ...sim.execution import find_silence
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.schedule import Call
+from ...sim.schedule import Call, Load
 from ...sim.session import run
 
 __all__ = ["find_fault_free_failure"]
@@ -32,6 +32,8 @@ def find_fault_free_failure(scenario: type[Scenario], number: int, record: Recor
     schedule = record.schedule
     calls = tuple(action for action in schedule.actions if isinstance(action, Call))
     if not calls:
+        return None
+    if any(isinstance(call, Load) for call in calls):  # turns that an outage has cost would all become calls, beyond any budget
         return None
     again = run(schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=()), scenario)
     return again if again.failure is not None else None

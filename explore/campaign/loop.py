@@ -19,6 +19,7 @@ from ...sim.schedule import Schedule
 from ...sim.session import run
 from ..generate import calibrate, generate_named
 from ..nemeses.base import NemesisLike
+from ..nemeses.default import LONG
 from ..nemeses.selection import is_built_in
 from .fault_free import find_fault_free_failure
 from .first_run import check_first_run
@@ -58,6 +59,8 @@ def search(
             generated = generate_named(scenario, seed, number, mutant=mutant, budget=budget, nemesis=nemesis)
             schedule, nemeses = generated.schedule, generated.nemeses
             schedule = schedule.replace(scenario=reference or schedule.scenario, actions=schedule.actions[:max_actions])
+            if LONG in nemeses and schedule.actions != generated.schedule.actions:  # it may now end in the middle of an outage
+                schedule = schedule.replace(catch_up=True)
             crashed = None
             if number == 0 and nemeses and all(map(is_built_in, nemeses)):  # a user's nemesis may have to order the calls
                 crashed = check_first_run(scenario, schedule, seed)

@@ -13,16 +13,18 @@ from .fault_pairs import fault_pairs
 from .first_start import first_start
 from .late_messages import late_messages
 from .leader_churn import leader_churn
+from .long_runs.nemesis import long_runs
 from .pause_race import pause_race
 from .poisson import poisson, targeted
 from .quorum_contention import partial_broadcasts
 from .shares import Share, combine, combine_mains
 from .slow_disk import slow_disk
 
-__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "SHARES", "find_share", "is_directed"]
+__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share", "is_directed", "is_long"]
 
 SHARES = (
     # Main nemeses.  Each takes its share of the schedules that the rows above it have left.
+    Share(long_runs, one_in=40, live=True),  # counted by `is_long`, not hashed
     Share(hand_overs, one_in=2, live=True),  # counted by `is_directed`, not hashed
     Share(bridge_restart, one_in=10),
     Share(double_crash, one_in=16),
@@ -47,6 +49,12 @@ DEFAULT_MAIN = combine_mains(SHARES)
 DIRECTED = hand_overs.name
 """The key that selects the schedules for which `is_directed` holds."""
 
+LONG = long_runs.name
+"""The key that selects the schedules for which `is_long` holds."""
+
+_FIRST_LONG = 32
+"""The number of the first long run.  Shallow bugs show before it, in runs that shrink faster.  It is even, so the director loses none."""
+
 _RARER_WITHOUT_PROTOCOL = 4
 """Divides the director's share.  Its runs are long, and gain most where several hosts run a protocol."""
 
@@ -54,6 +62,14 @@ _RARER_WITHOUT_PROTOCOL = 4
 def find_share(name: str) -> Share:
     """Return the first row of `SHARES` that has the nemesis with this name."""
     return next(share for share in SHARES if name in share.nemesis.named())
+
+
+def is_long(number: int) -> bool:
+    """Return True if schedule `number` is a long run.  They are evenly spaced, so that every search of some length has its share."""
+    period = find_share(LONG).one_in
+    if not period:
+        return False
+    return (number - _FIRST_LONG) % period == 0
 
 
 def is_directed(scenario: type[Scenario], number: int) -> bool:

@@ -17,7 +17,7 @@ from ....sim.schedule import Call
 from ..context import Context
 from .live_run import LiveRun
 
-__all__ = ["Attempt", "Callers"]
+__all__ = ["Attempt", "Callers", "divide_operations"]
 
 
 @dataclass
@@ -52,7 +52,7 @@ class Callers:
         self._ctx = ctx
         self._run = run
         self._operations = operations
-        self._writers, self._readers = _divide(operations)
+        self._writers, self._readers = divide_operations(operations)
         self._open: dict[str, Attempt] = {}
         self.has_reads = bool(self._readers)
         self.writes: list[Attempt] = []
@@ -123,7 +123,7 @@ class Callers:
         return key
 
 
-def _divide(operations: Mapping[str, OperationSpec]) -> tuple[list[OperationSpec], list[OperationSpec]]:
+def divide_operations(operations: Mapping[str, OperationSpec]) -> tuple[list[OperationSpec], list[OperationSpec]]:
     """Return the writes and the reads among the operations that may be drawn.  There is at least one write."""
     drawn = [spec for spec in operations.values() if spec.weight > 0]
     keyed_readers = list_readers(operations)

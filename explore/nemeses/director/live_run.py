@@ -76,12 +76,12 @@ class LiveRun:
         if action is not None and action.boundary == boundary and not self.is_over:
             self.session.apply_at_hit(action)
 
-    def begin(self, fault: Fault) -> int | None:
+    def begin(self, fault: Fault, longest: float = _UNDECIDED) -> int | None:
         """Inject a fault that lasts until `end` is called with the result.  Return None if it ends after its own duration instead."""
         if type(fault) not in _OPEN_ENDED:
             self.inject(fault)
             return None
-        number = self.apply(Inject(self.world.now, replace(fault, duration=_UNDECIDED)))
+        number = self.apply(Inject(self.world.now, replace(fault, duration=longest)))
         if number is not None:
             self._open.append(number)
         return number

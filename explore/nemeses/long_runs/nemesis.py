@@ -1,0 +1,111 @@
+"""The entry points of long runs: the nemesis, and the rule of `ClusterMachine`."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from math import inf
+
+from msgspec.structs import replace
+
+from ....properties import Linearizable, NoCrash
+from ....properties.history import Incident
+from ....properties.verdict import Status
+from ....sim.record import Record
+from ....sim.scenario import OperationSpec, Scenario
+from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
+from ....sim.session import Session, run, run_with
+from ...inspection.cost import is_expensive, is_protocol
+from ..base import built_in
+from ..context import MAX_ACTIONS, Context
+from ..director.allowed_faults import list_examples
+from ..director.live_run import LiveRun
+from .rounds import LongRun
+from .traffic import Traffic
+
+__all__ = ["long_runs", "play_long_run"]
+
+_SIZES = (8, 14, 24)
+"""The budgets, in ordinary runs.  With one long run in 40, their mean is about a quarter of a search."""
+_DIRECTED_WORK = 700
+"""What the director adds to the mean work of a protocol's runs, for each host: it makes nearly 200 calls in every second run."""
+_EXPENSIVE_SHARE = 0.7
+"""The share of the budget that a scenario with apps or servers gets."""
+_LEAST_WORK = 16_000
+"""The least budget without apps and servers: a single host serves over 1,000 calls with it."""
+_MOST_WORK = 700_000
+"""The largest budget.  It leaves room below the event limit for catching up and for probes."""
+
+_UNLIMITED = 0.15
+"""The share of runs without a fault budget.  It is small because most need the liveness properties."""
+_NOISES = (Noise(), Noise(), Noise(latency=0.5), Noise(latency=0.5, loss=0.002, duplicate=0.002))
+"""Thousands of calls meet even rare losses, and more noise would spend the budget on timeouts."""
+
+
+@built_in("operations, or faults and `run_for`")
+def long_runs(ctx: Context) -> Sequence[Action] | None:
+    """Age the system with thousands of calls, and inject outages of up to ten minutes."""
+    scenario = ctx.scenario.mutant(ctx.header.mutant)
+    until = scenario._duration() or inf
+    has_work = ctx.has_calls or (bool(ctx.kinds) and until < inf)
+    if ctx.calibrating or not has_work:
+        return None
+    if ctx.budget_is_free:
+        needs_room = bool(ctx.kinds) and not scenario.survives()
+        ctx.header = ctx.header.replace(budget=UNLIMITED if needs_room or ctx.random.random() < _UNLIMITED else QUORUM_SAFE)
+    ctx.header = ctx.header.replace(noise=ctx.random.choice(_NOISES), overrides=())
+    background = ctx.draw_backgrounds()
+    work = _draw_budget(ctx)
+    _ = ctx.election_seconds  # measuring it takes runs of its own
+    ctx.calls.collect_examples()
+
+    def play(session: Session) -> None:
+        live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
+        LongRun(ctx, live, Traffic(ctx, live, session.operations), work, until).play()
+        live.apply_remaining()
+        session.end_faults_at(round(session.now + 0.001, 4))
+
+    examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
+    ctx.record = _confirm(run_with(play, ctx.header, ctx.scenario, examples), ctx.scenario)
+    ctx.header = ctx.record.schedule.replace(actions=())
+    return ctx.record.schedule.actions
+
+
+def play_long_run(ctx: Context, session: Session, operations: Mapping[str, OperationSpec]) -> None:
+    """Play long rounds in a run that has begun already, with calls of these `operations`."""
+    session.allow_catch_up()
+    until = session.scenario._duration() or inf
+    live = LiveRun(session, ctx.contract, MAX_ACTIONS, until)
+    if not live.is_over:
+        LongRun(ctx, live, Traffic(ctx, live, operations), _draw_budget(ctx), until).play()
+
+
+def _draw_budget(ctx: Context) -> float:
+    size = ctx.random.choice(_SIZES)
+    work: float = size * ctx.calibration.usual_work
+    if is_protocol(ctx.scenario) and ctx.kinds:
+        work += size * _DIRECTED_WORK * len(ctx.hosts)
+    if not is_expensive(ctx.scenario):
+        work = max(work, _LEAST_WORK)
+    else:
+        work *= _EXPENSIVE_SHARE
+    return min(work, _MOST_WORK)
+
+
+def _confirm(record: Record, scenario: type[Scenario]) -> Record:
+    """Repeat a run that did not pass with time to catch up.  Waiting in every run would triple the cost of an outage."""
+    if record.status is Status.VALID and not record.doubts and not record.statistics.unreadable:
+        return record
+    schedule = record.schedule.replace(catch_up=True)
+    if not any(isinstance(event, Incident) and event.kind == "calm" for event in record.history):
+        return replace(record, schedule=schedule)  # the run is the same, but will need the time once its bug is fixed
+    again = run(schedule, scenario)
+    if again.failure is None and _is_inexcusable(record, scenario):
+        return record
+    return again
+
+
+def _is_inexcusable(record: Record, scenario: type[Scenario]) -> bool:
+    """Return True if a run has violated a property that must hold even while hosts catch up."""
+    properties = [NoCrash(), *scenario.mutant(record.schedule.mutant).properties]
+    names = [each.name for each in properties if isinstance(each, NoCrash | Linearizable)]
+    return record.failure is not None and record.failure.name in names

@@ -1,0 +1,163 @@
+"""Draw and watch the loads of a long run.
+
+Short loads write and read a few **old keys**.  Bulk loads use other keys, so that they do not overwrite a lost write or a revived one.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Collection, Mapping, Sequence
+from statistics import median
+
+from msgspec.structs import replace
+
+from ....properties.history import INFO, OK, Complete, Invoke
+from ....sim.execution import is_pool, list_chosen_keys
+from ....sim.scenario import OperationSpec
+from ....sim.schedule import MAX_COUNT, Call, Load
+from ..context import Context
+from ..director.calls import divide_operations
+from ..director.live_run import LiveRun
+
+__all__ = ["Traffic"]
+
+_OLD_KEYS = range(1, 7)
+_FIRST_BULK_KEY = 1001
+"""It is above the keys that other nemeses and rules draw."""
+
+_PATTERN_LENGTHS = (2, 7, 19, 19)
+"""A short pattern leaves most of a fixed pool of keys alone.  A long one has every operation."""
+_READ_SHARES = (0.0, 0.0, 0.1, 0.4)
+"""Reads seldom age a system and may return all its data, so most bulk loads have few."""
+_FRESH_KEYS = 0.6
+"""The share of bulk loads that keep taking new keys."""
+_READ_BACK_COST = 0.6
+"""The work of reading a key back, as a share of the work of writing it."""
+
+_LEAST_GAP, _FIRST_GAP = 0.002, 0.05
+"""The seconds between turns: at least, and before any call has been timed."""
+_TIMED_CALLS = 50
+_TURNS_PER_CALL = 30
+"""Turns are lost while all clients wait for a timeout, so a load begins with this many for each call that it should make."""
+_TURNS_PER_LOOK = 4
+"""The turns between two looks at a load.  Together they cost about one unit of work, even if they are lost."""
+_MOST_UNANSWERED = 24
+"""A load ends after this many unanswered calls in a row.  More would age nothing, and each can double a checker's search."""
+
+
+class Traffic:
+    """The clients of a long run, which call these `operations`."""
+
+    def __init__(self, ctx: Context, run: LiveRun, operations: Mapping[str, OperationSpec]) -> None:
+        self._ctx = ctx
+        self._run = run
+        self._writers, self._readers = divide_operations(operations)
+        self._next_key = _FIRST_BULK_KEY
+        self._extra_work = 0.0
+        self._events_seen = 0
+        self._invoked_at: dict[int, float] = {}
+        self._latencies: deque[float] = deque(maxlen=_TIMED_CALLS)
+        self._succeeded = 0
+        self._unanswered = 0
+
+    @property
+    def work(self) -> float:
+        """The work of the run so far, with that of lost turns and of the coming read-back."""
+        return self._run.world.event_log.work + self._extra_work
+
+    def write_old_keys(self, avoided: Collection[str] = ()) -> None:
+        """Make a few writes, if possible not through the `avoided` hosts."""
+        if self._writers:
+            keys = self._ctx.random.choices(_OLD_KEYS, k=len(_OLD_KEYS))
+            self._call_each([self._draw_call(self._writers, key, avoided) for key in keys])
+
+    def read_old_keys(self) -> None:
+        """Read each old key twice.  A scenario without reads writes instead."""
+        if specs := self._readers or self._writers:
+            self._call_each([self._draw_call(specs, key) for key in (*_OLD_KEYS, *_OLD_KEYS)])
+
+    def call_in_bulk(self, calls: int, seconds: float, work: float, avoided: Collection[str] = (), *, is_spread: bool = False) -> None:
+        """Call until `calls` have succeeded, or the `seconds` or the `work` are spent.  With `is_spread`, the calls fill the time."""
+        if not self._writers:
+            return
+        random = self._ctx.random
+        read_share = random.choice(_READ_SHARES) if self._readers else 0.0
+        first = key = self._next_key
+        pattern = [self._draw_call(self._writers, key, avoided)]
+        for _ in range(random.choice(_PATTERN_LENGTHS) - 1):
+            if random.random() < read_share:
+                pattern.append(self._draw_call(self._readers, random.randint(first, key), avoided))
+            else:
+                key += 1
+                pattern.append(self._draw_call(self._writers, key, avoided))
+        is_fresh = any(map(list_chosen_keys, self._writers)) and random.random() < _FRESH_KEYS
+        read_back = _READ_BACK_COST if is_fresh else 0.0
+        gap = self._choose_gap(seconds / calls if is_spread else 0.0)
+        work_before, calls_before = self.work, len(self._invoked_at)
+        load = Load.repeat(0.0, pattern, min(calls * _TURNS_PER_CALL, MAX_COUNT), gap, fresh_keys=is_fresh)
+        self._apply(load, calls, seconds, work / (1 + read_back))
+        self._extra_work += read_back * (self.work - work_before)
+        self._next_key = key + 1 + len(self._invoked_at) - calls_before
+
+    def _call_each(self, pattern: Sequence[Call]) -> None:
+        """Make each call once, however long the clients stay busy, but for no more than the scenario's `calm`."""
+        gap = self._choose_gap(_FIRST_GAP)
+        last = len(self._invoked_at) + len(pattern)
+        number = self._run.apply(Load.repeat(0.0, pattern, MAX_COUNT, gap))
+        if number is None:
+            return
+        deadline = self._run.world.now + self._ctx.scenario.calm
+        while len(self._invoked_at) < last and self._run.world.now < deadline and not self._run.is_over:
+            self._run.wait(gap)
+            self._count_calls()
+        self._run.session.end_load(number)
+
+    def _apply(self, load: Load, calls: int, seconds: float, work: float) -> None:
+        run = self._run
+        last_call, last_work = self._succeeded + calls, self.work + work
+        deadline = run.world.now + min(seconds, load.count * load.gap)
+        self._unanswered = 0
+        number = self._run.apply(load)
+        if number is None:
+            return
+        while run.world.now + load.gap < deadline and not run.is_over:
+            run.wait(min(_TURNS_PER_LOOK * load.gap, deadline - run.world.now))
+            self._extra_work += 1
+            self._count_calls()
+            if self._succeeded >= last_call or self.work >= last_work or self._unanswered >= _MOST_UNANSWERED:
+                break
+        run.session.end_load(number)
+
+    def _choose_gap(self, least: float) -> float:
+        """Return the seconds between turns that keep all clients busy, or `least` if that is more."""
+        self._count_calls()
+        gap = median(self._latencies) / len(self._ctx.clients) if self._latencies else _FIRST_GAP
+        return round(max(gap, least, _LEAST_GAP), 3)
+
+    def _count_calls(self) -> None:
+        history = self._run.world.event_log.history
+        for event in history[self._events_seen :]:
+            if isinstance(event, Invoke):
+                self._invoked_at[event.operation] = event.time
+            elif isinstance(event, Complete):
+                self._count_outcome(event)
+        self._events_seen = len(history)
+
+    def _count_outcome(self, end: Complete) -> None:
+        if end.outcome is OK:
+            self._succeeded += 1
+            self._latencies.append(end.time - self._invoked_at[end.operation])
+        self._unanswered = self._unanswered + 1 if end.outcome is INFO else 0
+
+    def _draw_call(self, specs: Sequence[OperationSpec], key: int, avoided: Collection[str] = ()) -> Call:
+        random = self._ctx.random
+        (spec,) = random.choices(specs, [spec.weight for spec in specs])
+        call = self._ctx.calls.call(0.0, spec, random)
+        arguments = dict(call.arguments)
+        keys = list_chosen_keys(spec)
+        for place, name in enumerate(reversed(keys)):  # an operation such as `copy` reads the key before its own
+            arguments[name] = f"k{max(key - place, 1)}"
+        for name, pool in spec.arguments.items():
+            if is_pool(pool) and arguments[name] in avoided:
+                arguments[name] = random.choice([host for host in pool if host not in avoided] or pool)
+        return replace(call, arguments=arguments)
