@@ -17,9 +17,10 @@ __all__ = [
     "is_immutable",
     "keep_forever",
 ]
-__all__ += ["locate_buffer", "locate_fields"]
+__all__ += ["locate_buffer", "locate_fields", "read_item_addresses"]
 
 _WORD = ctypes.sizeof(ctypes.c_void_p)
+_BytePointer: Any = ctypes.POINTER(ctypes.c_char)
 _IMMUTABLE_TYPE, _HEAP_TYPE = 1 << 8, 1 << 9
 FINALIZED = 1
 """The flag of an object whose finalizer has run."""
@@ -63,6 +64,12 @@ def is_immutable(kind: type) -> bool:
 def is_heap_type(kind: type) -> bool:
     """Return True for a type that was created at run time and can be freed."""
     return bool(kind.__flags__ & _HEAP_TYPE)
+
+
+def read_item_addresses(items: tuple[object, ...]) -> bytes:
+    """Return the addresses of a tuple's items, one word each.  Comparing two results compares all items by identity at once."""
+    start = _BytePointer.from_buffer(ctypes.c_void_p(id(items) + tuple.__basicsize__))
+    return bytes(start[: len(items) * _WORD])
 
 
 def keep_forever(thing: object) -> None:

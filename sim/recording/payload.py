@@ -1,28 +1,21 @@
 """Check that message bodies are immutable, and encode them canonically.
 
 Hosts share one interpreter.  A list that changed after it was sent would also change at the receiver, so bodies must be deeply immutable.
-Annotations are inspected once per type, so a frozen struct of numbers costs one dictionary lookup per message.
 """
 
 from __future__ import annotations
 
-import dataclasses
 from collections.abc import Mapping
-from enum import Enum
-from typing import get_type_hints
 
 import msgspec
 
 from ...properties.history import Value
+from .immutability import SCALARS, is_deeply_immutable
 
 __all__ = ["PLAIN", "REPLY", "REQUEST", "copy_values", "encode", "encode_observed", "encode_recorded"]
 
 _FIT = "None, numbers, strings, bytes, tuples, enums, frozen dataclasses or frozen msgspec structs"
-_SCALARS = frozenset({str, int, float, bool, bytes, type(None)})
 _encode = msgspec.msgpack.Encoder(order="deterministic").encode
-
-_open_fields: dict[type, tuple[str, ...] | None] = {}
-"""For each type, the fields whose values must be checked every time.  None marks a mutable type."""
 
 PLAIN, REQUEST, REPLY, SEGMENT = 0, 1, 2, 3
 """The forms of a message."""
@@ -34,7 +27,7 @@ def encode(body: Value, sender: str, to: str) -> bytes:
     Raises:
         TypeError: The body contains a mutable value or a value that cannot be encoded.
     """
-    if type(body) not in _SCALARS and not _is_immutable(body):
+    if type(body) not in SCALARS and not is_deeply_immutable(body):
         raise TypeError(f"the message from {sender} to {to} holds something that could change after it was sent: {body!r}; send {_FIT}")
     try:
         return _encode(body)
@@ -49,7 +42,7 @@ def encode_observed(values: Mapping[str, Value], host: str) -> bytes:
         TypeError: A value is mutable or cannot be encoded.
     """
     for name, value in values.items():
-        if type(value) not in _SCALARS and not _is_immutable(value):
+        if type(value) not in SCALARS and not is_deeply_immutable(value):
             raise TypeError(f"{host} observes {name}, which could change afterwards: {value!r}; use {_FIT}")
     try:
         return _encode(values)
@@ -66,7 +59,7 @@ def encode_recorded(value: Value, of: str, instead: str, name: str = "") -> byte
     Raises:
         TypeError: The value is mutable or cannot be encoded.
     """
-    if type(value) not in _SCALARS and not _is_immutable(value):
+    if type(value) not in SCALARS and not is_deeply_immutable(value):
         said, type_name = of % name if name else of, type(value).__name__
         article = "an" if type_name[0] in "aeiouAEIOU" else "a"
         kind = "a tuple that holds something mutable" if isinstance(value, tuple) else f"{article} {type_name}"
@@ -94,46 +87,3 @@ def _copy(value: Value) -> Value:
     if type(value) is tuple:
         return tuple(map(_copy, value))
     return value
-
-
-def _is_immutable(value: Value) -> bool:
-    kind = type(value)
-    if kind in _SCALARS:
-        return True
-    if kind is tuple or kind is frozenset:
-        for item in value:  # type: ignore[attr-defined]  # noqa: SIM110  # most items are scalars, which need no call
-            if type(item) not in _SCALARS and not _is_immutable(item):
-                return False
-        return True
-    try:
-        fields = _open_fields[kind]
-    except KeyError:
-        fields = _open_fields[kind] = _fields_to_check(kind)
-    if fields is None:
-        return False
-    return not fields or all(_is_immutable(getattr(value, name)) for name in fields)
-
-
-def _fields_to_check(kind: type) -> tuple[str, ...] | None:
-    """Return the fields whose values must be checked for immutability, or None if the type is not a supported immutable one.
-
-    An enum has no such fields, and a named tuple has all its fields.  A frozen struct or dataclass has those not annotated as scalars.
-    """
-    if issubclass(kind, Enum):
-        return ()
-    if issubclass(kind, tuple) and hasattr(kind, "_fields"):
-        return tuple(kind._fields)
-    if issubclass(kind, msgspec.Struct):
-        frozen, names = kind.__struct_config__.frozen, kind.__struct_fields__
-    elif dataclasses.is_dataclass(kind):
-        frozen = kind.__dataclass_params__.frozen  # type: ignore[attr-defined]  # set by @dataclass
-        names = tuple(field.name for field in dataclasses.fields(kind))
-    else:
-        return None
-    if not frozen:
-        return None
-    try:
-        hints = get_type_hints(kind)
-    except Exception:  # noqa: BLE001  # annotations may raise, and they are only an optimization
-        hints = {}
-    return tuple(name for name in names if hints.get(name) not in _SCALARS)

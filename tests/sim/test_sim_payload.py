@@ -5,6 +5,7 @@ import enum
 import inspect
 import subprocess
 import sys
+import weakref
 from typing import ClassVar, NamedTuple
 
 import msgspec
@@ -14,6 +15,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from sim_worlds import STEADY, idle, open_world
 
+from killpoint.sim.recording.immutability import is_deeply_immutable
 from killpoint.sim.recording.payload import encode, encode_recorded
 from killpoint.sim.scenario import Scenario, ScenarioError, operation
 from killpoint.sim.schedule import Call, Schedule
@@ -113,6 +115,50 @@ def test_mutable_values_are_rejected_with_a_message(body):
 def test_unencodable_values_are_rejected_with_a_message(body):
     with pytest.raises(TypeError, match=r"^the message from n1 to n2 (has no canonical form|holds something)"):
         encode(body, "n1", "n2")
+
+
+WRAPPERS = [lambda item: item, lambda item: (1, ("put", item)), lambda item: Frozen(1, (item,)), lambda item: Point(1, item)]
+
+
+@pytest.mark.parametrize("wrap", WRAPPERS, ids=["flat", "nested", "dataclass", "named"])
+@pytest.mark.parametrize("size", [30, 600])
+def test_one_mutable_item_is_found_anywhere_in_a_large_message_that_was_sent_before(wrap, size):
+    log = tuple(map(wrap, range(size)))
+    encode(log, "n1", "n2")
+    encode((*log, *map(wrap, GOOD)), "n1", "n2")
+    for bad in (*BAD, memoryview(b"x")):
+        for place in (0, size // 2, size - 1, size):
+            assert not is_deeply_immutable((*log[:place], wrap(bad), *log[place + 1 :]))
+
+
+def test_a_mutable_item_does_not_pass_for_an_equal_one_that_was_sent_before():
+    log = (b"x",) * 200
+    encode(log, "n1", "n2")
+    with pytest.raises(TypeError, match="could change"):
+        encode((*log[:-1], bytearray(b"x")), "n1", "n2")
+
+
+def test_a_frozen_object_in_a_resent_message_is_checked_again():
+    log = tuple(map(Frozen, range(200)))
+    assert is_deeply_immutable(log)
+    object.__setattr__(log[100], "anything", [])
+    assert not is_deeply_immutable(log)
+
+
+@pytest.mark.parametrize("create", [Frozen, lambda number: frozenset({number})], ids=["dataclass", "frozenset"])
+def test_the_check_keeps_no_object_alive_that_a_program_can_watch(create):
+    log = tuple(map(create, range(200)))
+    reference = weakref.ref(log[0])
+    assert is_deeply_immutable(log)
+    del log
+    assert reference() is None
+
+
+def test_a_large_message_that_contains_itself_does_not_exhaust_memory():
+    parent = Frozen(0)
+    object.__setattr__(parent, "anything", (parent,) * 100)
+    with pytest.raises(RecursionError):
+        is_deeply_immutable(parent)
 
 
 def test_sending_an_invalid_body_raises_in_the_sender():
