@@ -10,11 +10,12 @@ from __future__ import annotations
 
 import ctypes
 from collections.abc import Callable
+from inspect import isbuiltin
 from typing import Any
 
 from .objects import keep_forever, locate_fields
 
-__all__ = ["Redirection", "can_redirect"]
+__all__ = ["Redirection", "can_redirect", "takes_arguments"]
 
 _VARARGS, _KEYWORDS, _NOARGS, _ONE, _FAST = 0x01, 0x02, 0x04, 0x08, 0x80
 _CLASS = 0x10
@@ -46,8 +47,17 @@ _new_function = ctypes.PYFUNCTYPE(ctypes.py_object, ctypes.c_void_p, ctypes.py_o
 
 def can_redirect(function: Any) -> bool:
     """Return True if the built-in function has a calling convention that `Redirection` supports."""
+    return _read_convention(function) in _CALLS
+
+
+def takes_arguments(function: Any) -> bool:
+    """Return False if CPython itself refuses all arguments of the built-in function."""
+    return not isbuiltin(function) or _read_convention(function) != _NOARGS
+
+
+def _read_convention(function: Any) -> int:
     definition = _MethodDef.from_address(_Target.from_address(locate_fields(function)).definition)
-    return definition.flags & ~_CLASS in _CALLS
+    return int(definition.flags) & ~_CLASS
 
 
 class Redirection:

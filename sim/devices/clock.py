@@ -141,9 +141,16 @@ class MachineClock:
 
         The tick advances the wall clocks of all hosts for good.  Otherwise hosts would drift apart, or the next sleep would seem too short.
         """
-        reading = self.wall()
-        if 0 <= reading - self._last_reading < TICK and self._frozen is None and not self._machine.disk.legacy:
-            self._machine.world.wall_lead += TICK
+        self.wall_readings += 1
+        if self._frozen is None:
+            # This repeats `timestamp`, because the calls would cost more than the arithmetic.
+            world = self._machine.world
+            base = EPOCH + (world.now + self._stray)
+            reading = base + world.wall_lead + self.offset
+            if 0.0 <= reading - self._last_reading < TICK and not self._machine.disk.legacy:
+                world.wall_lead = lead = world.wall_lead + TICK
+                reading = base + lead + self.offset
+        else:
             reading = self.timestamp()
         self._last_reading = reading
         return reading

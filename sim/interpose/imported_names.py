@@ -13,6 +13,7 @@ import asyncio
 import atexit
 import selectors
 import sys
+import time
 from builtins import id  # noqa: A004  # its replacement during runs is several times slower
 from collections.abc import Iterable, Mapping
 from types import ModuleType
@@ -26,8 +27,8 @@ __all__ = ["Replacements", "restore_originals", "search_modules"]
 _EARLY = ("tarfile", "bz2", "tokenize")
 """Modules of the standard library that keep their own reference to `open`."""
 
-_KEPT = (asyncio.Task, asyncio.TimerHandle, selectors.DefaultSelector)
-"""Classes that work in a host as they are, and whose replacements would fail `isinstance`."""
+_KEPT = (asyncio.Task, asyncio.TimerHandle, selectors.DefaultSelector, time)
+"""Classes and modules that work in a host as they are, and whose replacements would fail `isinstance`."""
 
 _originals: dict[int, Any] = {}
 """The original of each replacement, by the replacement's address.  Both live as long as the process."""

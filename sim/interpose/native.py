@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from ..cpython.builtin_functions import Redirection
+from ..cpython.builtin_functions import Redirection, takes_arguments
 from ..runtime.patches import Toggle
 from . import current as running
 
@@ -32,7 +32,12 @@ class Native(Redirection):
             machine = caller()
             return real(*args, **kwargs) if machine is None else simulated(machine, real, *args, **kwargs)
 
-        super().__init__(function, dispatch)
+        def dispatch_without_arguments() -> Any:
+            # Forwarding `*args` would double the cost of reading a clock.
+            machine = caller()
+            return real() if machine is None else simulated(machine, real)
+
+        super().__init__(function, dispatch if takes_arguments(function) else dispatch_without_arguments)
         real = self.real
 
 

@@ -297,6 +297,7 @@ ALLOWED = {
     ("sim/interpose/threaded/asyncio_turns.py", "time"): "the clock of event loops outside hosts",
     ("sim/interpose/process/interpreter.py", "threading"): "replaces its stack size for hosts",
     ("sim/interpose/process/unsupported.py", "time"): "refuses to set a clock",
+    ("sim/interpose/imported_names.py", "time"): "leaves references to the module alone",
     ("sim/sqlite/connections.py", "threading"): "a lock, which is simulated because a host creates it",
     ("sim/sqlite/native_vfs.py", "threading"): "keeps the state of each simulated thread's call into SQLite",
     ("model/civictrust/health.py", "time"): "a node's own clock, which is simulated where its host is",

@@ -42,21 +42,41 @@ _WALL = (time.CLOCK_REALTIME, *((5, 8, 11) if sys.platform == "linux" else ()))
 """The ids of wall clocks.  Linux adds CLOCK_REALTIME_COARSE, CLOCK_REALTIME_ALARM and CLOCK_TAI, which has no leap seconds here."""
 _PROCESSOR = (time.CLOCK_PROCESS_CPUTIME_ID, time.CLOCK_THREAD_CPUTIME_ID)
 
+_log_readings: list[None] = []
+"""Has an item for each reading that `logging` is making.  Unlike a counter, a list is safe among real threads."""
 
-def _read_wall(machine: Machine) -> float:
+
+class _TimeForLogging:
+    """The module `time` as `logging` sees it.  It announces its readings, so that other readings need not inspect the stack."""
+
+    def __getattr__(self, name: str) -> Any:
+        value = getattr(time, name)
+        return partial(_read_for_logging, value) if name in ("time", "time_ns") else value
+
+
+def _read_for_logging(read: Callable[[], float]) -> float:
+    _log_readings.append(None)
+    try:
+        return read()
+    finally:
+        _log_readings.pop()
+
+
+def _read_wall(machine: Machine, _real: Real | None = None) -> float:
     """Read the wall clock.  Log records and imports do not advance it, because they depend on the log level and on earlier runs."""
-    caller = sys._getframe(1)
-    while caller.f_back is not None and is_simulator(caller.f_code.co_filename):
-        caller = caller.f_back
-    if caller.f_globals is vars(logging):
-        return machine.clock.wall()
-    if _IMPORTER._module_locks and escapes.is_importing_shared_module(caller):  # the locks save a walk of the stack
+    if (_log_readings or _IMPORTER._module_locks) and _is_logging_or_importing():
         return machine.clock.wall()
     return machine.clock.read_distinct()
 
 
-def _wall(machine: Machine, _real: Real) -> float:
-    return _read_wall(machine)
+def _is_logging_or_importing() -> bool:
+    """Return True if `logging` or the import of a shared module is calling.  This is slow, because frames raise audit events."""
+    caller = sys._getframe(2)
+    while caller.f_back is not None and is_simulator(caller.f_code.co_filename):
+        caller = caller.f_back
+    if caller.f_globals is vars(logging):
+        return True
+    return bool(_IMPORTER._module_locks) and escapes.is_importing_shared_module(caller)
 
 
 def _wall_ns(machine: Machine, _real: Real) -> int:
@@ -170,7 +190,7 @@ _kept: list[Native] = []
 
 
 _WALL_FUNCTIONS: dict[str, Callable[..., Any]] = {
-    "time": _wall,
+    "time": _read_wall,
     "time_ns": _wall_ns,
     "clock_gettime": _clock_gettime,
     "clock_gettime_ns": _clock_gettime_ns,
@@ -203,6 +223,7 @@ NATIVES = (
 )
 PATCHES: tuple[Patch | Toggle, ...] = (
     *(Toggle(native.replace, native.restore) for native in NATIVES),
+    Patch(logging, "time", _TimeForLogging()),
     Patch(os, "times", _times, for_hosts),
 )
 

@@ -1,6 +1,7 @@
 """Two readings of a wall clock differ, and the clocks stay consistent with sleeps and with each other."""
 
 import logging
+import sys
 import time
 from datetime import UTC, datetime
 from functools import partial
@@ -44,6 +45,13 @@ def test_many_readings_shorten_no_sleep_and_leave_no_host_behind():
     run(a=busy, b=idle)
     assert seen["after"] - seen["before"] >= 1
     assert seen["other"] > seen["before"]
+
+
+def test_only_logging_gets_a_stand_in_for_the_time_module():
+    seen = []
+    run(a=lambda host: seen.append(time))
+    assert seen == [sys.modules["time"]]
+    assert logging.time is time
 
 
 def test_log_records_do_not_advance_the_clock():
