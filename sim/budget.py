@@ -26,11 +26,15 @@ def impaired(world: World) -> frozenset[str]:
     if it lacks a two-way link to a majority of the system, or if a partition cuts it off from outsiders or clients.
     """
     majority = len(world.system) // 2 + 1
-    cut = world.network.is_cut
+    unreachable: dict[str, set[str]] = {name: set() for name in world.system}
+    for sender, to in world.network.cuts:
+        if sender != to and sender in unreachable and to in unreachable:
+            unreachable[sender].add(to)
+            unreachable[to].add(sender)
     found = set()
     for name in world.system:
         machine = world.machines[name]
-        reach = sum(peer == name or not (cut(name, peer) or cut(peer, name)) for peer in world.system)
+        reach = len(world.system) - len(unreachable[name])
         short = machine.slow or machine.memory_limits
         cut_off = reach < majority or machine.external_cuts
         down = not machine.alive or machine.stopping is not None

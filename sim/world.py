@@ -100,7 +100,7 @@ class World:
         ValueError: Two hosts have the same name.
     """
 
-    __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped")
+    __slots__ = ("__dict__", "__weakref__", "event_log", "note", "now", "running", "stopped", "wall_lead")
     """Attributes that every event reads are slots, for speed."""
 
     def __init__(
@@ -171,6 +171,9 @@ class World:
                 machine.trio_variables = hooks(machine)
                 if role == "client":
                     machine.handle_type = client_type
+        self.machines_by_index = tuple(self.machines.values())
+        self.dns_indexes = {machine.name.lower(): machine.index for machine in reversed(self.machines_by_index)}
+        """The index of the first machine with each name, in lower case."""
         open_worlds.add(self)
 
     def boot(self) -> None:

@@ -84,7 +84,7 @@ def machine_at(world: KernelWorld, asking: KernelHost, address: str) -> KernelHo
     if is_loopback(address) or address in ANYWHERE:
         return asking
     index = _index(address)
-    machines = list(world.machines.values())
+    machines = world.machines_by_index
     return machines[index] if 0 <= index < len(machines) else None
 
 
@@ -107,10 +107,8 @@ def resolve(world: KernelWorld, name: str) -> tuple[str, ...]:
     name = name.rstrip(".").lower()
     if name == "localhost":
         return LOOPBACK
-    for machine in world.machines.values():
-        if machine.name.lower() == name:
-            return addresses_of(machine.index)
-    return ()
+    index = world.dns_indexes.get(name)
+    return () if index is None else addresses_of(index)
 
 
 def parse(world: KernelWorld, family: int, address: object) -> Endpoint:

@@ -4,7 +4,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Protocol
 
 from ..runtime.engine import EngineHost, EngineWorld
@@ -34,9 +34,12 @@ class KernelWorld(EngineWorld, Protocol):
     """The members of `World` that a network stack uses."""
 
     targeting: Targeting[Any]
+    dns_indexes: dict[str, int]
 
     @property
     def machines(self) -> Mapping[str, KernelHost]: ...
+    @property
+    def machines_by_index(self) -> Sequence[KernelHost]: ...
     @property
     def network(self) -> Links: ...
     def run(self, machine: Any) -> None: ...
