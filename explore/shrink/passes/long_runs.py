@@ -1,0 +1,232 @@
+"""Passes for schedules with loads or long outages, whose runs can take seconds each.
+
+Such a failure usually needs a count or a duration to pass a threshold, and depends little on timing.  So these passes delete whole
+classes of actions at once, and bisect the numbers.  Each success also makes all later runs cheaper.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from functools import partial
+from itertools import pairwise
+from math import ceil, floor
+
+from msgspec.structs import replace
+
+from ....sim.execution import name_arguments
+from ....sim.schedule import MAX_COUNT, Action, Call, Inject, Load, Schedule, find_last_time
+from ....sim.session import LINGER
+from ..ordering import LONG
+from ..runner import CandidateRunner
+from ..simplify import move_action, replace_action, time_of, without_action
+from .deletion import delete_actions
+from .idle_time import cut_wait, list_moments
+
+LONG_RUN = 20.0
+"""The virtual seconds above which a schedule is long.  Ordinary schedules, whose faults last up to six seconds, end earlier."""
+
+_FIRST_CUT = 8
+"""A bisection first divides by this factor.  That run is cheap, and it saves three if the number hardly matters."""
+
+_ROUGH = 0.3
+"""The relative precision of a rough bisection.  The slack lets the failure survive the deletions that follow."""
+
+_SHORTEST_WAIT = 3.0
+"""The virtual seconds below which a wait or a fault is left to the ordinary passes."""
+
+_ROUND_GAPS = (0.01, 0.1, 1.0)
+"""The gaps that make the times of a load's calls easy to read."""
+
+
+def is_long_run(schedule: Schedule) -> bool:
+    """Return True if a schedule has a load, or its actions and faults take more than `LONG_RUN` seconds."""
+    return bool(_list_loads(schedule)) or (bool(schedule.actions) and _find_recovery_time(schedule) > LONG_RUN)
+
+
+def _find_recovery_time(schedule: Schedule) -> float:
+    return max(round(find_last_time(schedule.actions) + LINGER, 6), schedule.calm_at)
+
+
+def _list_loads(schedule: Schedule) -> list[tuple[int, Load]]:
+    """Return the loads with their positions, the largest first."""
+    loads = [(place, action) for place, action in enumerate(schedule.actions) if isinstance(action, Load)]
+    return sorted(loads, key=lambda each: -each[1].count)
+
+
+# -- deleting ---------------------------------------------------------------------------------------
+
+
+def _keep_only(schedule: Schedule, actions: Iterable[Action]) -> Schedule:
+    """Return the schedule with fewer actions.  If it has faults, the recovery phase does not end them earlier than before."""
+    kept = tuple(actions)
+    has_faults = any(isinstance(action, Inject) for action in kept)
+    return schedule.replace(actions=kept, calm_at=_find_recovery_time(schedule) if has_faults else 0.0)
+
+
+def _is_brief_fault(action: Action) -> bool:
+    return isinstance(action, Inject) and 0 < action.fault.duration < _SHORTEST_WAIT
+
+
+def delete_classes(runner: CandidateRunner) -> None:
+    """Try to delete all loads, all faults, all single calls and all brief faults.  Cost: at most four runs."""
+    for kind in (Load, Inject, Call):
+        _delete_class(runner, [action for action in runner.schedule.actions if type(action) is not kind])
+    _delete_class(runner, [action for action in runner.schedule.actions if not _is_brief_fault(action)])
+
+
+def _delete_class(runner: CandidateRunner, kept: list[Action]) -> None:
+    if len(kept) < len(runner.schedule.actions):
+        runner.attempt(_keep_only(runner.schedule, kept))
+
+
+def delete_keeping_outages(runner: CandidateRunner) -> None:
+    """Delete as many actions as possible, including the last ones, without which an outage would end early."""
+    runner.delete(runner.schedule.actions, partial(_keep_only, runner.schedule))
+
+
+def absorb_calls(runner: CandidateRunner) -> None:
+    """Try to replace each other load or call by more turns of the largest load.  A threshold counts the calls of all of them."""
+    for place in reversed(range(len(runner.schedule.actions))):
+        schedule = runner.schedule
+        loads = _list_loads(schedule)
+        if not loads or place >= len(schedule.actions):
+            return
+        largest, load = loads[0]
+        action = schedule.actions[place]
+        if place != largest and isinstance(action, Call):
+            turns = (action.count if isinstance(action, Load) else 0) + len(load.pattern)
+            longer = replace(load, count=min(load.count + turns, MAX_COUNT))
+            runner.attempt(without_action(_resize(schedule, largest, longer), place))
+
+
+def _resize(schedule: Schedule, place: int, load: Load) -> Schedule:
+    """Return the schedule with another load at `place`.  Whatever followed the end of the old load follows that of the new one."""
+    end = find_last_time([schedule.actions[place]])
+    moved = cut_wait(schedule, end, round(end - load.end, 6))
+    return _sort(replace_action(moved, place, load))
+
+
+def _sort(schedule: Schedule) -> Schedule:
+    return schedule.replace(actions=tuple(sorted(schedule.actions, key=time_of)))
+
+
+# -- bisecting --------------------------------------------------------------------------------------
+
+
+def _bisect(runner: CandidateRunner, high: int, build: Callable[[int], Schedule], precision: float) -> None:
+    """Lower a number from `high` towards 1, while the schedule that `build` returns for it fails.
+
+    Cost: logarithmic, but at most three runs if the number is already within `precision` of its minimum.
+    """
+    low = 0
+
+    def attempt(number: int) -> bool:
+        nonlocal low, high
+        if not low < number < high:
+            return False
+        if runner.attempt(build(number)):
+            high = number
+            return True
+        low = number
+        return False
+
+    if attempt(max(high // _FIRST_CUT, 1)):
+        attempt(1)
+    elif not attempt(high // 2):
+        attempt(high - max(floor(high * precision), 1))
+    while high - low > max(high * precision, 1):
+        attempt((low + high) // 2)
+
+
+def bisect_counts(runner: CandidateRunner, precision: float = 0.0) -> None:
+    """Find the lowest count of each load.  Nothing else moves, so the run stays the same up to the load's new end."""
+    for place, load in _list_loads(runner.schedule):
+        if precision and load.count <= LONG:
+            continue  # too small to make runs slow
+        _bisect(runner, load.count, partial(_with_count, runner.schedule, place, load), precision)
+
+
+def _with_count(schedule: Schedule, place: int, load: Load, count: int) -> Schedule:
+    return replace_action(schedule, place, replace(load, count=count))
+
+
+def bisect_waits(runner: CandidateRunner, precision: float = 0.0) -> None:
+    """Cut whole seconds out of each wait, and so out of the faults and loads that last through it."""
+    moments = list_moments(runner.schedule, until=_find_recovery_time(runner.schedule))
+    for start, end in reversed(list(pairwise(moments))):
+        if end - start >= (LONG_RUN if precision else _SHORTEST_WAIT):
+            seconds = ceil(round(end - start, 6))
+            _bisect(runner, seconds, partial(_with_wait, runner.schedule, end, seconds), precision)
+
+
+def _with_wait(schedule: Schedule, end: float, before: int, seconds: int) -> Schedule:
+    return cut_wait(schedule, end, before - seconds)
+
+
+def bisect_roughly(runner: CandidateRunner) -> None:
+    """Make runs cheaper by bringing large counts and long waits near their thresholds."""
+    bisect_counts(runner, _ROUGH)
+    bisect_waits(runner, _ROUGH)
+
+
+def bisect_durations(runner: CandidateRunner) -> None:
+    """Find the lowest duration of each long fault, in whole seconds."""
+    for place, action in enumerate(runner.schedule.actions):
+        if isinstance(action, Inject) and action.fault.duration >= _SHORTEST_WAIT:
+            _bisect(runner, ceil(action.fault.duration), partial(_with_duration, runner.schedule, place, action), 0.0)
+
+
+def _with_duration(schedule: Schedule, place: int, action: Inject, seconds: int) -> Schedule:
+    return replace_action(schedule, place, replace(action, fault=replace(action.fault, duration=float(seconds))))
+
+
+# -- simplifying loads ------------------------------------------------------------------------------
+
+
+def simplify_patterns(runner: CandidateRunner) -> None:
+    """Reduce the pattern of each load to one call, or else to as few as possible, and try it without fresh keys."""
+    for place, load in _list_loads(runner.schedule):
+        build = partial(_with_pattern, runner.schedule, place, load)
+        examples = tuple({call.operation: call for call in load.pattern}.values())
+        if runner.attempt_each(build((call,)) for call in examples):
+            continue
+        runner.delete(examples if runner.attempt(build(examples)) else load.pattern, build)
+    for place, load in _list_loads(runner.schedule):
+        runner.attempt(replace_action(runner.schedule, place, replace(load, fresh_keys=False)))
+
+
+def _with_pattern(schedule: Schedule, place: int, load: Load, pattern: tuple[Call, ...]) -> Schedule:
+    if not pattern:
+        return schedule
+    return replace_action(schedule, place, Load.repeat(load.at, pattern, load.count, load.gap, fresh_keys=load.fresh_keys))
+
+
+def round_gaps(runner: CandidateRunner) -> None:
+    """Try a round gap for each load."""
+    for rank in range(len(_list_loads(runner.schedule))):
+        place, load = _list_loads(runner.schedule)[rank]
+        gaps = (*_ROUND_GAPS, float(f"{load.gap:.1g}"))
+        runner.attempt_each(_resize(runner.schedule, place, replace(load, gap=gap)) for gap in gaps)
+
+
+def unroll_loads(runner: CandidateRunner) -> None:
+    """Replace each small load by its calls, if few of them are needed."""
+    for _, load in reversed(_list_loads(runner.schedule)):
+        schedule = runner.schedule
+        if load not in schedule.actions:
+            continue
+        place = schedule.actions.index(load)
+        if len(runner.record.loads.get(place, ())) <= LONG:
+            calls = _list_started(runner, place)
+            actions = (*schedule.actions[:place], *calls, *schedule.actions[place + 1 :])
+            runner.speculate(_sort(schedule.replace(actions=actions)), delete_actions)
+
+
+def _list_started(runner: CandidateRunner, place: int) -> list[Call]:
+    """Return the calls that the load at `place` has started in the failing run."""
+    specs = runner.scenario.mutant(runner.schedule.mutant).operations()
+    calls = []
+    for operation in map(runner.record.history.operation, runner.record.loads.get(place, ())):
+        arguments = name_arguments(specs[operation.function], operation.argument)
+        calls.append(Call(operation.invoked_at, operation.process.partition(".")[0], operation.function, arguments))
+    return calls
