@@ -32,7 +32,7 @@ if TYPE_CHECKING:
     from .sim.host import Disk, Host, Message
     from .sim.interpose.escapes import EscapeError
     from .sim.scenario import Client, Failed, Scenario, ScenarioError, Unknown, any_key, operation, planted, set_up, unique
-    from .sim.schedule import Boundary, Call, Inject, Noise, Schedule, Trigger
+    from .sim.schedule import Boundary, Call, Inject, Load, Noise, Schedule, Trigger
     from .sim.session import Session
     from .testing.cluster import Cluster
     from .testing.cluster_machine import ClusterMachine
@@ -57,6 +57,7 @@ __all__ = [
     "Host",
     "Inject",
     "KillpointWarning",
+    "Load",
     "Message",
     "Noise",
     "Picture",
@@ -109,7 +110,7 @@ _HOMES = {
     "sim.host": ("Disk", "Host", "Message"),
     "sim.interpose.escapes": ("EscapeError",),
     "sim.scenario": ("Client", "Failed", "Scenario", "ScenarioError", "Unknown", "any_key", "operation", "planted", "set_up", "unique"),
-    "sim.schedule": ("Boundary", "Call", "Inject", "Noise", "Schedule", "Trigger"),
+    "sim.schedule": ("Boundary", "Call", "Inject", "Load", "Noise", "Schedule", "Trigger"),
     "sim.session": ("Session",),
     "testing.cluster": ("Cluster",),
     "testing.cluster_machine": ("ClusterMachine",),

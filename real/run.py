@@ -12,7 +12,7 @@ import secrets
 import socket
 import sys
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import ExitStack
 from functools import partial
 from itertools import count
@@ -32,6 +32,7 @@ from ..sim.execution.app_hosts import list_programs
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
 from ..sim.execution.injection import has_active_faults
+from ..sim.execution.loads import LoadCalls, choose_client, list_turns
 from ..sim.execution.read_back import PAUSE, ReadBack
 from ..sim.execution.set_ups import STARTUP
 from ..sim.execution.written_keys import list_written_keys
@@ -42,7 +43,7 @@ from ..sim.processes import find_process_hosts
 from ..sim.record import ENDED, Record, Statistics, Strike
 from ..sim.recording import check_events
 from ..sim.scenario import CLIENTS, HOSTS, Scenario, ScenarioError
-from ..sim.schedule import QUORUM_SAFE, Call, Inject, Schedule, Trigger, follows_read_back
+from ..sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Schedule, Trigger, follows_read_back
 from ..sim.session import LINGER
 from ..sim.session import run as simulate
 from .bridge import ThreadedClient, TrioBridge
@@ -322,10 +323,15 @@ class _RealRun:
     # -- actions ----------------------------------------------------------------------------------
 
     async def _perform_actions(self, desks: Mapping[str, ClientRunner]) -> None:
-        for number, action in enumerate(self.schedule.actions):
-            await self._sleep_until(action.at)
-            del self.missed[number]
-            if isinstance(action, Call):
+        calls = LoadCalls(self.operations, ())
+        repeated: dict[int, Iterator[Call]] = {}
+        for at, number in list_turns(self.schedule.actions):
+            await self._sleep_until(at)
+            self.missed.pop(number, None)
+            action = self._admit(calls, number)
+            if isinstance(action, Load):
+                self._take_turn(desks, repeated.setdefault(number, calls.repeat(action)))
+            elif isinstance(action, Call):
                 if not self._start_call(desks, action):
                     self.missed[number] = f"{action.client} was {'down' if desks[action.client].dead else 'busy'}"
             elif action.boundary is None:
@@ -333,6 +339,23 @@ class _RealRun:
             else:
                 self._arm_fault(number, action)
         await self._sleep_until(max(self.world.now + LINGER, self.schedule.calm_at, self.kind._duration() or 0.0))
+
+    def _admit(self, calls: LoadCalls, number: int) -> Action:
+        """Return an action without the `unique` values that loads have taken, and keep it in the schedule."""
+        actions = self.schedule.actions
+        action = calls.admit(actions[number])
+        if action != actions[number]:
+            self.schedule = self.schedule.replace(actions=(*actions[:number], action, *actions[number + 1 :]))
+        return action
+
+    def _take_turn(self, desks: Mapping[str, ClientRunner], calls: Iterator[Call]) -> None:
+        """Start the next call of a load, unless all clients are busy."""
+        idle = [name for name, desk in desks.items() if desk.idle.is_set() and not desk.dead]
+        if not idle:
+            self.busy += 1
+            return
+        call = next(calls)
+        self._start_call(desks, msgspec.structs.replace(call, at=self.world.now, client=choose_client(call, idle)))
 
     async def _sleep_until(self, time: float) -> None:
         while True:

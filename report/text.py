@@ -25,6 +25,7 @@ from ..sim.schedule import (
     DelayNoise,
     DiskNoise,
     Inject,
+    Load,
     MessageNoise,
     Noise,
     Override,
@@ -212,6 +213,8 @@ def settings_text(record: Record) -> str:
 
 
 _FEW_LATER = 3
+_PATTERN = 2
+"""The calls of a load's pattern that fit into its row."""
 
 
 def run_lines(record: Record) -> list[str]:
@@ -294,6 +297,8 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     `at_length` spells out a fault's parameters, for which diagrams have no room.  A fault that was `cut_short` is shown as lasting until
     all faults end.
     """
+    if isinstance(action, Load):
+        return _describe_load(action)
     if isinstance(action, Call):
         arguments = "".join(f" {value_text(value, 40)}" for value in action.arguments.values())
         return clean(f"{action.client} {action.operation}{arguments}", 100), ""
@@ -306,6 +311,13 @@ def action_text(action: Action, *, at_length: bool = False, cut_short: bool = Fa
     if follows_read_back(action):
         return what, ", ".join(filter(None, ("after a read-back", length)))
     return what, clean(", ".join(filter(None, (_describe_boundary(action.boundary), length))), 120)
+
+
+def _describe_load(load: Load) -> tuple[str, str]:
+    """Describe a load by the first calls of its pattern: `("500 calls like c1 add 1", "one every 10 ms")`."""
+    examples = join_first([action_text(call)[0] for call in load.pattern], _PATTERN, ", ")
+    pace = f"one every {duration(load.gap)}"
+    return clean(f"{format_count(load.count, 'call')} like {examples}", 100), f"{pace}, with new keys" if load.fresh_keys else pace
 
 
 def _describe_boundary(boundary: Boundary) -> str:
@@ -373,6 +385,7 @@ def sites_text(lines: Sequence[str]) -> str:
 def describe_action_effects(record: Record) -> dict[int, str]:
     """Return the effects that are not in `record.strikes`, by action position: `asked n1 n2`, `did not begin: c1 was busy`."""
     texts = {place: clean(f"asked {join_first(hosts, _ASKED, ' ')}", 100) for place, hosts in record.asked.items()}
+    texts |= {place: f"{len(started):,} began" for place, started in record.loads.items()}
     for place, why in record.missed.items():
         texts[place] = clean(f"{'did not begin' if isinstance(record.schedule.actions[place], Call) else 'not injected'}: {why}", 100)
     return texts

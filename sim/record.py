@@ -146,6 +146,8 @@ class Record(msgspec.Struct, frozen=True):
     """The failover time, if the run was part of a campaign that had measured it."""
     doubts: tuple[Doubt, ...] = ()
     """The doubts that this run alone gives, at most one for each code."""
+    loads: Mapping[int, tuple[int, ...]] = {}
+    """The ids of the operations that each `Load` of a simulated run has started, by the position of its action."""
 
     @property
     def failure(self) -> Verdict | None:

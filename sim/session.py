@@ -737,6 +737,7 @@ class Session:
         servers = {name: each.instance for name, each in world.machines.items() if each.instance is not None and each.instance.version}
         network = world.network
         missed = self._missed | dict.fromkeys(self._waiting, ENDED)
+        loads = {} if self._loads is None else {number: tuple(ids) for number, ids in self._loads.started.items()}
         history = History.simulated(world.event_log.history)
         return Record(
             schedule=self.schedule,
@@ -770,10 +771,11 @@ class Session:
             calmed=self._calmed,
             changed=self._changed,
             missed=missed,
-            asked=find_call_targets(self._actions, missed, world.event_log.trace, world.system)
+            asked=find_call_targets(self._actions, missed, world.event_log.trace, world.system, loads)
             if world.event_log.trace is not None
             else {},
             judged=judged,
+            loads=loads,
             errors=world.errors.summarize(),
             pinned=self.pin(self.schedule),
             read_back=tuple(self._read_back_ids),

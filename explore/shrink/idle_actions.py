@@ -7,7 +7,7 @@ has no effect if its client was busy or dead, so that no operation began.
 from __future__ import annotations
 
 from ...sim.record import Record
-from ...sim.schedule import Action, Call
+from ...sim.schedule import Action, Call, Load
 
 __all__ = ["without_idle"]
 
@@ -17,8 +17,12 @@ def without_idle(record: Record) -> tuple[Action, ...]:
     struck = {strike.action for strike in record.strikes if strike.struck}
     # After an operation with an unknown outcome, client "c1" continues as process "c1.2".
     begun = {(operation.process.partition(".")[0], operation.function, operation.invoked_at) for operation in record.history.operations}
-    return tuple(
-        action
-        for place, action in enumerate(record.schedule.actions)
-        if ((action.client, action.operation, action.at) in begun if isinstance(action, Call) else place in struck)
-    )
+
+    def has_effect(place: int, action: Action) -> bool:
+        if isinstance(action, Load):
+            return bool(record.loads.get(place))
+        if isinstance(action, Call):
+            return (action.client, action.operation, action.at) in begun
+        return place in struck
+
+    return tuple(action for place, action in enumerate(record.schedule.actions) if has_effect(place, action))

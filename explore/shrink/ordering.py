@@ -18,7 +18,7 @@ from ...sim.execution import count_unused
 from ...sim.fault import Fault
 from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
 from ...sim.scenario import Scenario
-from ...sim.schedule import Call, Inject, MessageNoise, Override, Schedule, StepNoise, TcpNoise
+from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, find_last_time
 from .simplify import list_keys
 
 __all__ = ["DIGITS", "DRAWN", "LONG", "READABLE", "SHORT", "Size", "has_noise", "load", "size"]
@@ -37,6 +37,9 @@ DRAWN = 8
 MESSAGE, OTHER = 2, 4
 """The cost in actions of one noise decision about a message, and of one about a disk or task order."""
 
+REPEATED = 3
+"""The extra cost of a `Load`, in actions.  Up to four single calls are easier to read."""
+
 DIGITS = 6
 """The number of decimal places to which times are compared."""
 
@@ -50,25 +53,31 @@ def has_noise(schedule: Schedule) -> bool:
 
 
 def load(schedule: Schedule) -> int:
-    """Return the main measure of size: the number of actions plus the cost of the noise."""
+    """Return the main measure of size: the number of actions plus the cost of loads and of the noise."""
     sorts = sum(bool(getattr(schedule.noise, sort)) for sort in schedule.noise.__struct_fields__)
-    return len(schedule.actions) + sum(map(_override_cost, schedule.overrides)) + (DRAWN + sorts if sorts else 0)
+    actions = len(schedule.actions) + REPEATED * sum(isinstance(action, Load) for action in schedule.actions)
+    return actions + sum(map(_override_cost, schedule.overrides)) + (DRAWN + sorts if sorts else 0)
 
 
 def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     """Return the sort key of a schedule.  A smaller tuple means a simpler schedule."""
     calls = [action for action in schedule.actions if isinstance(action, Call)]
     faults = [action for action in schedule.actions if isinstance(action, Inject)]
+    loads = [call for call in calls if isinstance(call, Load)]
     clients = list(scenario.client_names())
     numbers = [value for call in calls for value in call.arguments.values() if isinstance(value, int)]
     keys = list_keys(schedule, scenario)
     return (
         load(schedule),
+        sum(each.count for each in loads),
+        sum(len(each.others) + each.fresh_keys for each in loads),
         sum(schedule.settings.get(name, values[0]) != values[0] for name, values in scenario.settings.items()),
         sum(_count_details(action) for action in faults) + bool(schedule.calm_at),
         len({call.client for call in calls}),
         sum(clients.index(call.client) for call in calls if call.client in clients),
-        ceil(max([1.0, *(action.at for action in schedule.actions)])),  # a second less is worth more than a round number
+        ceil(max(1.0, find_last_time(schedule.actions))),  # a second less is worth more than a round number
+        ceil(schedule.calm_at),
+        sum(_count_digits(each.gap) for each in loads),
         sum(_count_digits(action.at) for action in schedule.actions) + sum(map(_count_fault_digits, faults)),
         round(sum(action.at for action in schedule.actions) + sum(action.fault.duration for action in faults), DIGITS),
         sum(map(abs, numbers)),

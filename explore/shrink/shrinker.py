@@ -22,7 +22,8 @@ from ...sim.schedule import Schedule
 from ..campaign.abandon import RunAbandoned
 from .ordering import load
 from .passes.deletion import delete_after_failure, delete_idle, delete_large_chunks
-from .passes.table import ROUND, Shape, Step, choose_round, shape_of
+from .passes.long_runs import is_long_run
+from .passes.table import LONG_OPENING, ROUND, Shape, Step, add_long_steps, choose_round, shape_of
 from .runner import BudgetSpent, CandidateRunner, Pass
 
 __all__ = ["BUDGET", "Shrinker", "Shrunk", "shrink"]
@@ -127,10 +128,14 @@ class Shrinker(CandidateRunner):
     def _steps(self) -> list[Step]:
         """Return the steps of one round for the current schedule."""
         shape = shape_of(self.schedule)
-        return [step for step in self._round if shape in step.shapes]
+        steps = add_long_steps(self._round, self.schedule) if is_long_run(self.schedule) else self._round
+        return [step for step in steps if shape in step.shapes]
 
     def _cut_roughly(self) -> None:
-        """Delete the actions after the failure.  If long runs are affordable, also delete idle actions and large chunks."""
+        """Delete the actions after the failure.  If many runs are affordable, also delete idle actions and large chunks."""
+        if self._first == 0 and is_long_run(self.schedule):
+            for function in (delete_after_failure, *LONG_OPENING):
+                self.run_pass(function)
         if self._round is not ROUND:
             self.run_pass(delete_after_failure)
             return

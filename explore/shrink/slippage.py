@@ -15,6 +15,7 @@ from ...sim.record import Record
 from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.session import run
+from .passes.long_runs import is_long_run
 
 __all__ = ["describe_slippage"]
 
@@ -39,7 +40,8 @@ def describe_slippage(first: Record, last: Record, deleted_to: int, scenario: ty
     if not _is_sequential(last):
         return ""
     actions = len(last.schedule.actions)
-    if deleted_to > actions + 1 and deleted_to >= _FAR_FEWER * actions:
+    was_bisected = is_long_run(first.schedule)  # that changes actions before it deletes others
+    if not was_bisected and deleted_to > actions + 1 and deleted_to >= _FAR_FEWER * actions:
         return f"deleting actions left {deleted_to:,}, and the others went only after changes of times or values"
     if _has_faults(first):
         calls = tuple(action for action in first.schedule.actions if isinstance(action, Call))

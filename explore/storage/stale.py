@@ -25,6 +25,9 @@ STRUCK = "actions that struck"
 SERVER = "server of {}"
 """The note in `made_by` that has the version of a host's real server."""
 
+BEGUN = "calls of action {}"
+"""The note in `made_by` that has the number of calls that a load has started."""
+
 _LISTED = 3
 """The number of missed faults that a warning names."""
 
@@ -32,7 +35,8 @@ _LISTED = 3
 def strike_notes(record: Record) -> dict[str, str]:
     """Return the notes to save with the schedule of `record`, so that `stale_warning` knows which faults and servers it had."""
     versions = {SERVER.format(host): version for host, version in record.statistics.servers.items()}
-    return {STRUCK: " ".join(map(str, sorted(_find_injected(record)))), **versions}
+    begun = {BEGUN.format(place): str(len(started)) for place, started in record.loads.items()}
+    return {STRUCK: " ".join(map(str, sorted(_find_injected(record)))), **versions, **begun}
 
 
 def list_server_changes(filed: Filed, record: Record) -> list[str]:
@@ -75,7 +79,7 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
         else:
             missed.append("the messages that it drops, delays or duplicates are not sent at those times")
     if not missed:
-        return _describe_other_server(filed, record)
+        return _describe_smaller_load(filed, record) or _describe_other_server(filed, record)
     listed = _list_misses(missed)
     if not still_strikes:
         finding = f"This schedule no longer tests anything: it passes, but none of its faults is injected ({listed})."
@@ -87,6 +91,16 @@ def stale_warning(filed: Filed, record: Record, scenario: type[Scenario]) -> str
     else:
         finding = f"This schedule no longer tests what it was saved for: it passes, but some faults are no longer injected ({listed})."
     return f"{finding} {_describe_cause(filed, scenario)} Edit the schedule, or delete it and explore again."
+
+
+def _describe_smaller_load(filed: Filed, record: Record) -> str | None:
+    """Return a warning if a load starts fewer calls than it did.  A shrunk load only just reaches the threshold of its bug."""
+    for place, started in record.loads.items():
+        then = filed.made_by.get(BEGUN.format(place), "")
+        if then.isdecimal() and len(started) < float(then):
+            finding = f"This schedule passes, but the load of action {place} starts only {len(started)} of its {clean(then, 20)} calls."
+            return f"{finding} Raise its count or its gap, or explore again."
+    return None
 
 
 def _describe_other_server(filed: Filed, record: Record) -> str | None:

@@ -25,7 +25,7 @@ from ..sim.base.doubts import list_waived
 from ..sim.execution import ClientSendTrace
 from ..sim.record import Record
 from ..sim.scenario import Scenario
-from ..sim.schedule import Schedule
+from ..sim.schedule import Schedule, find_last_time
 from ..sim.session import run as run_simulated
 from .arguments import INTERRUPTED, UsageError
 from .console import ProgressLog, exit_code_for, print_json, progress_bar, refuse_unwritable, show, verdict_to_dict
@@ -80,7 +80,7 @@ def _select_schedule(options: Namespace) -> tuple[type[Scenario], Schedule]:
 
 def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Schedule) -> tuple[Record, bool]:
     folder: Path = options.real
-    last = schedule.actions[-1].at if schedule.actions else 0.0
+    last = find_last_time(schedule.actions)
     length = max(last + 1.0, schedule.calm_at, scenario._duration() or 0.0) + scenario.calm
     pulse = ProgressLog(quiet=options.json)
     interrupt = Interruptible()

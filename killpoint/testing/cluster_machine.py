@@ -25,7 +25,7 @@ from ..sim import faults
 from ..sim.execution import restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
-from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Noise
+from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from .cluster import Cluster
 from .cluster_strategies import SEEDS, FaultDrawer, Step, draw_noisy_header, keys, measure
 from .machine import BaseMachine
@@ -297,6 +297,8 @@ class ClusterMachine(BaseMachine):
             cluster.advance(max(start + action.at - cluster.now, 0.0))
             if isinstance(action, Inject):
                 self._inject_within_limits(action.fault, action.boundary)
+            elif isinstance(action, Load):
+                cluster._apply(Load.repeat(cluster.now, action.pattern, action.count, action.gap, fresh_keys=action.fresh_keys))
             elif cluster._session.is_idle(action.client):
                 cluster._start(action.operation, action.client, dict(action.arguments))
 

@@ -210,7 +210,9 @@ def _schedule_html(record: Record) -> str:
         strike = strikes.get(place)
         became = strike_text(strike, at_length=True) if strike is not None else others.get(place, "")
         target = strike.index if strike is not None and strike.struck else None
-        if isinstance(action, Call) and place not in record.missed:
+        if started := record.loads.get(place):
+            target = record.history.operation(started[0]).invoked
+        elif isinstance(action, Call) and place not in record.missed:
             target = invocations.get((action.at, action.client))
         style = "became struck" if strike is not None and strike.struck else "became"
         words = " — ".join(filter(None, (more, became)))

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from ..recording.trace import TracedSegment, TraceEvent
-from ..schedule import Action, Call
+from ..schedule import Action, Call, Load
 
 __all__ = ["ClientSendTrace", "find_call_targets"]
 
@@ -30,18 +30,26 @@ class ClientSendTrace(list[TraceEvent]):
 
 
 def find_call_targets(
-    actions: Sequence[Action], missed: Mapping[int, str], trace: Iterable[TraceEvent], system: Collection[str]
+    actions: Sequence[Action],
+    missed: Mapping[int, str],
+    trace: Iterable[TraceEvent],
+    system: Collection[str],
+    loads: Mapping[int, Sequence[int]] | None = None,
 ) -> dict[int, tuple[str, ...]]:
     """Map the position of each call to the `system` hosts that it contacted, in order of first contact.
 
-    `missed` holds the positions of calls that never started.  The result is empty for a system with one host.
+    `missed` holds the positions of calls that never started.  `loads` is as in `Record`.  The result is empty for a system with one
+    host, and if the calls of loads cannot be told from the others.
     """
     if len(system) < 2:
         return {}
+    if loads is None and any(isinstance(action, Load) for action in actions):
+        return {}
+    repeated = {operation for started in (loads or {}).values() for operation in started}
     begun: dict[str, list[int]] = {}
     for place in reversed(range(len(actions))):
         action = actions[place]
-        if isinstance(action, Call) and place not in missed:
+        if isinstance(action, Call) and not isinstance(action, Load) and place not in missed:
             begun.setdefault(action.client, []).append(place)
     found: dict[int, dict[str, None]] = {}
     now: dict[str | None, dict[int | None, dict[str, None]]] = {}  # by host, and then by the index of the invocation
@@ -49,6 +57,8 @@ def find_call_targets(
     for event in trace:
         if event.kind == "invoke":
             left = begun.get(str(event.detail["process"]).partition(".")[0])
+            if repeated and event.detail["operation"] in repeated:
+                left = None
             calls = now.setdefault(event.host, {})
             calls[event.index] = found.setdefault(left.pop(), {}) if left else {}  # final operations are not in the schedule
         elif event.kind == "complete":

@@ -9,8 +9,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from heapq import heapify, heappush
-from itertools import count
+from heapq import heapify, heappush, merge
+from itertools import count, repeat
 from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
@@ -25,7 +25,7 @@ if TYPE_CHECKING:
     from ..world import World
     from .clients import Clients
 
-__all__ = ["LoadCalls", "Loads", "choose_client"]
+__all__ = ["LoadCalls", "Loads", "choose_client", "list_turns"]
 
 _ACTION = 0
 """The kind of a load's events in the world's heap.  Like actions, they precede all other events of their instant."""
@@ -120,6 +120,14 @@ def _parse_key(key: Value) -> int:
 def choose_client(call: Call, idle: Sequence[str]) -> str:
     """Return the call's own client if it is idle, and otherwise the first idle one."""
     return call.client if call.client in idle else idle[0]
+
+
+def list_turns(actions: Sequence[Action]) -> Iterator[tuple[float, int]]:
+    """Iterate over the times and positions of the actions, with one entry for each turn of a load."""
+    starts = [(action.at, place) for place, action in enumerate(actions)]
+    loads = [(place, action) for place, action in enumerate(actions) if isinstance(action, Load)]
+    later = [zip(map(load.time_of, range(1, load.count)), repeat(place)) for place, load in loads]
+    return merge(starts, *later, key=lambda turn: turn[0])
 
 
 @dataclass

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 from ..fault import ANY
 from ..faults.partition import Partition
 from ..faults.scripted import Split
-from ..schedule import READ_BACK, STEP, Action, Call, CollectionNoise, MessageNoise, Override, Schedule, TcpNoise, Trigger
+from ..schedule import READ_BACK, STEP, Action, Call, CollectionNoise, Load, MessageNoise, Override, Schedule, TcpNoise, Trigger
 
 if TYPE_CHECKING:
     from ..scenario import OperationSpec, Scenario
@@ -60,6 +60,9 @@ def operations_of(scenario: type[Scenario], mutant: str | None) -> Operations:
 
 
 def _check_action(action: Action, scenario: type[Scenario], hosts: Mapping[str, None], operations: Operations) -> Iterator[str]:
+    if isinstance(action, Load):
+        for call in action.others:
+            yield from _check_action(call, scenario, hosts, operations)
     if isinstance(action, Call):
         if action.client not in scenario.client_names():
             yield f"there is no client {action.client!r}{_list_choices(dict.fromkeys(scenario.client_names()))}"

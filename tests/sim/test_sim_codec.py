@@ -124,7 +124,12 @@ GOOD = """{
 
 WRONG = [
     # old text, new text, the expected line, and part of the message
-    ('"format": "killpoint.schedule/1"', '"format": "killpoint.schedule/2"', 2, "made by a newer Killpoint (format 2, this one reads 1)"),
+    (
+        '"format": "killpoint.schedule/1"',
+        '"format": "killpoint.schedule/3"',
+        2,
+        "made by a newer Killpoint (format 3, this one reads 1 and 2)",
+    ),
     ('"format": "killpoint.schedule/1"', '"format": "sqlite"', 2, "format 'sqlite' is not killpoint.schedule/1"),
     ('"format": "killpoint.schedule/1"', '"format": 1', None, 'it has no "format"'),
     (' "scenario": "Register",\n', "", None, 'the schedule has no "scenario"'),

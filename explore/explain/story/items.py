@@ -148,7 +148,7 @@ def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedu
 def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
     """Record a run after `enlarge_values`.  Return None if the run takes another course."""
     schedule, changed = enlarge_values(record.schedule, scenario)
-    if changed.isdisjoint(small):
+    if record.loads or changed.isdisjoint(small):  # a load numbers its own values
         return None
     marked = recorder.run(schedule, scenario)
     if marked is None or _outline(marked.record) != _outline(record):

@@ -7,7 +7,7 @@ from contextlib import closing
 from msgspec.structs import replace
 
 from ....sim.faults.disk import Scar
-from ....sim.schedule import Call, Inject, Schedule
+from ....sim.schedule import Call, Inject, Schedule, find_last_time
 from ....sim.session import LINGER, Session
 from ..arming import arm_late
 from ..idle_actions import without_idle
@@ -56,7 +56,7 @@ def delete_delays(runner: CandidateRunner) -> None:
     schedule = runner.schedule
     effective = without_idle(runner.record)
     if len(effective) < len(schedule.actions):
-        calm_at = max(round(schedule.actions[-1].at + LINGER, 6), schedule.calm_at)
+        calm_at = max(round(find_last_time(schedule.actions) + LINGER, 6), schedule.calm_at)
         runner.attempt(schedule.replace(actions=effective, calm_at=calm_at))
 
 

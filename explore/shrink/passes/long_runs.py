@@ -18,7 +18,7 @@ from ....sim.schedule import MAX_COUNT, Action, Call, Inject, Load, Schedule, fi
 from ....sim.session import LINGER
 from ..ordering import LONG
 from ..runner import CandidateRunner
-from ..simplify import move_action, replace_action, time_of, without_action
+from ..simplify import replace_action, time_of, without_action
 from .deletion import delete_actions
 from .idle_time import cut_wait, list_moments
 

@@ -3,6 +3,7 @@
 To add a pass, write a function and give it a row in `ROUND`.  `benchmarks/shrinker.py` then measures what it gains.
 
 Most runs of `ROUND` go into random searches.  `SHORT_ROUND` limits those, for scenarios that cannot afford them or gain nothing from them.
+While a schedule has loads or long outages, the passes of `long_runs.py` come first.
 """
 
 from __future__ import annotations
@@ -16,7 +17,7 @@ from ....sim.schedule import Schedule
 from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import deletion, details, gil, idle_time, injection, noise, search, single_fault, steps
+from . import deletion, details, gil, idle_time, injection, long_runs, noise, search, single_fault, steps
 
 
 class Shape(Flag):
@@ -145,6 +146,25 @@ SHORT_ROUND = (
     Step(Shape.ANY, _limit_search(10, deletion.swap_actions)),
 )
 """The steps of a round that takes a few dozen runs."""
+
+
+LONG_OPENING = (noise.remove_all_noise, long_runs.delete_classes, long_runs.bisect_roughly)
+"""The passes that make the runs of a long schedule cheaper.  They run once, before its rounds."""
+
+_LONG_STEPS = (
+    Step(Shape.OVER_40, deletion.delete_chunks),
+    Step(Shape.ANY, deletion.delete_idle, long_runs.delete_keeping_outages, noise.remove_all_noise),
+    Step(Shape.ANY, long_runs.simplify_patterns, long_runs.absorb_calls, details.replace_harmless_power_losses),
+    Step(Shape.ANY, long_runs.bisect_counts, long_runs.unroll_loads, long_runs.bisect_waits, long_runs.bisect_durations),
+    Step(Shape.ANY, long_runs.round_gaps),
+)
+
+
+def add_long_steps(steps: tuple[Step, ...], schedule: Schedule) -> tuple[Step, ...]:
+    """Return the round for a long schedule.  Once that is readable, the random searches of `ROUND` are not worth their runs."""
+    if shape_of(schedule) is Shape.READABLE:
+        return (*_LONG_STEPS, *SHORT_ROUND)
+    return (*_LONG_STEPS, *steps)
 
 
 def choose_round(scenario: type[Scenario]) -> tuple[Step, ...]:
