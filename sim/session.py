@@ -305,6 +305,12 @@ class Session:
         return len(self._actions)
 
     @property
+    def last_call(self) -> Call | None:
+        """The latest action as it was executed, if it is a call and the run goes on."""
+        action = self._actions[-1] if self._actions and not self.stopped else None
+        return action if isinstance(action, Call) else None
+
+    @property
     def strikes(self) -> Sequence[Strike]:
         """The effects of the faults so far, in order."""
         return self._strikes
@@ -353,8 +359,6 @@ class Session:
         if not world.stopped:
             world.run_to(action.at)
         if self._loads is not None:
-            if isinstance(action, Call):
-                self._clients.resolve(action)
             action = self._actions[number] = self._loads.calls.admit(action)
         if world.stopped:
             self._missed[number] = ENDED

@@ -7,7 +7,7 @@ from .catch_up import measure_longest_outage
 from .duration import await_programs, find_returned, is_server
 from .hangs import find_silence
 from .hash_seed import require_hash_seed
-from .keys import is_known_write, is_pool, is_read, list_chosen_keys, list_pooled_keys, list_readers, list_writers
+from .keys import is_known_write, is_pool, is_read, list_chosen_keys, list_pooled_keys, list_readers, list_writers, name_arguments
 from .learning import prepare_hosts
 from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
@@ -24,5 +24,14 @@ __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "
 __all__ += ["find_apps", "find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "is_pool", "is_read", "is_server"]
 __all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
 __all__ += ["classify_message", "may_start_apps", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
-__all__ += ["MARKER_SETTINGS", "can_share", "describe_place", "is_known_write", "list_misplaced", "measure_longest_outage", "share_arguments"]
+__all__ += [
+    "MARKER_SETTINGS",
+    "can_share",
+    "describe_place",
+    "is_known_write",
+    "list_misplaced",
+    "measure_longest_outage",
+    "share_arguments",
+]
 __all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "find_unique", "number_in_order", "prepare_hosts", "restrict_noise"]
+__all__ += ["name_arguments"]

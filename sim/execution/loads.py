@@ -85,6 +85,9 @@ class LoadCalls:
         return value
 
     def _map_unique(self, call: Call, change: Callable[[Unique, Value], Value]) -> Call:
+        spec = self._operations.get(call.operation)
+        if spec is None or call.arguments.keys() != spec.arguments.keys():
+            return call  # starting it reports the mistake
         sources = find_unique(self._operations[call.operation])
         values = {name: change(source, call.arguments[name]) for name, source in sources.items()}
         return replace(call, arguments={**call.arguments, **values})
