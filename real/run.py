@@ -27,7 +27,7 @@ from ..properties.invariants.safety import add_no_crash
 from ..sim import codec
 from ..sim.apps.entry import App
 from ..sim.base.http_client import HttpCalls, Login
-from ..sim.execution import find_returned, first_scenario_problem, list_chosen_keys, list_readers
+from ..sim.execution import find_returned, first_scenario_problem, list_read_back, takes_keys
 from ..sim.execution.app_hosts import list_programs
 from ..sim.execution.call_targets import find_call_targets
 from ..sim.execution.duration import describe_unfinished, is_standalone, list_clients
@@ -423,7 +423,7 @@ class _RealRun:
         if self.schedule.calm_at or (any(strike.struck for strike in self.strikes) and has_active_faults(world.as_world())):
             self.calmed = world.now
         for number, action in list(self.waiting.items()):
-            if follows_read_back(action) and list_readers(self.operations):
+            if follows_read_back(action) and list_read_back(self.operations):
                 await self._recover()
                 await self._read_back(desks)
                 self._inject_fault(number, self.waiting.pop(number))
@@ -440,7 +440,7 @@ class _RealRun:
         if first is not None:
             await self._wait_idle(first)
             for spec in self.operations.values():
-                if spec.final and not list_chosen_keys(spec) and self._start_call(desks, Call(world.now, first.client.name, spec.name)):
+                if spec.final and not takes_keys(spec) and self._start_call(desks, Call(world.now, first.client.name, spec.name)):
                     await self._wait_idle(first)
 
     async def _recover(self) -> None:
@@ -463,7 +463,7 @@ class _RealRun:
 
     async def _read_back(self, desks: Mapping[str, ClientRunner]) -> None:
         """Read every key that was written with `any_key`."""
-        readers = list_readers(self.operations)
+        readers = list_read_back(self.operations)
         if not readers:
             return
         for desk in desks.values():

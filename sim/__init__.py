@@ -11,7 +11,8 @@ The package has these parts, lowest first.  A part imports only from earlier one
 5. One host: `kernel`, `machine`.
 6. What a program calls: `net`, `interpose`, `sqlite`.
 7. All hosts together: `control`, `world`.
-8. The input and output of a run: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `processes`, `apps`, `servers`.
+8. The input and output of a run: `fault`, `budget`, `schedule`, `record`, `faults`, `scenario`, `transactions`, `processes`, `apps`,
+   `servers`.
 9. Executing and storing schedules: `execution`, `codec`, `session`, `rerun`.
 
 A part below `world` declares what it needs from a world as a protocol, such as `EngineWorld`, `KernelWorld` or `MachineWorld`.
@@ -19,7 +20,7 @@ A part below `world` declares what it needs from a world as a protocol, such as 
 Other packages import only the following modules, and from each only the names that it exports.  The name of a package means its
 `__init__.py` alone.
 
-- To declare a system: `host`, `scenario`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
+- To declare a system: `host`, `scenario`, `transactions`, `fault`, `faults`, `faults.contract`, `faults.disk`, `budget`, `apps.entry`,
   `sqlite.connecting`, `servers`, `servers.pgbouncer`, `servers.postgres`, `servers.redis`.
 - To describe a run: `schedule`, `base.budgets`, `noise`, `record`, `recording`, `recording.trace`, `codec`.
 - To execute it: `session`, `rerun`, `execution`, `world`, `machine`, `processes`, `control.patching`, `runtime.watchdog`.

@@ -67,6 +67,7 @@ __all__ = [
     "Client",
     "Effect",
     "Failed",
+    "KeyChoice",
     "OperationSpec",
     "Scenario",
     "ScenarioError",
@@ -139,7 +140,13 @@ unique = Unique()
 """
 
 
-class _AnyKey(tuple[str, ...]):
+class KeyChoice(tuple[Any, ...]):
+    """A placeholder inside a drawn value, which stands for one of these keys."""
+
+    __slots__ = ()
+
+
+class _AnyKey(KeyChoice):
     """The type of `any_key`.  It is also a pool of the first few keys, for all code that draws calls one at a time."""
 
     __slots__ = ()
@@ -148,7 +155,7 @@ class _AnyKey(tuple[str, ...]):
         return "any_key"
 
 
-any_key = _AnyKey(("k1", "k2", "k3"))
+any_key: tuple[str, ...] = _AnyKey(("k1", "k2", "k3"))
 """An argument generator for `operation` that lets Killpoint choose among the keys "k1", "k2", ...
 
 Some schedules contend for a few keys, and others write each key once.  The recovery phase reads all written keys back.
@@ -232,6 +239,7 @@ def operation(
         final: Call the operation once after all faults have ended, for example to read the final state.  An operation that takes
             `any_key` is called for each written key.
         **arguments: How to draw each argument: a Hypothesis strategy, `unique`, `unique.text()`, `any_key`, or a sequence of values.
+            `unique` and `any_key` may also stand inside the values of a strategy or a sequence, at any depth.
 
     Returns:
         A decorator that marks the method and returns it.

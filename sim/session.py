@@ -35,7 +35,7 @@ from .execution.following_calls import FollowingCalls
 from .execution.hash_seed import require_hash_seed
 from .execution.injection import has_active_faults, inject_fault, outcome_detail
 from .execution.key_use import count_key_use
-from .execution.keys import list_readers
+from .execution.keys import list_read_back
 from .execution.learning import prepare_hosts
 from .execution.loads import LoadCalls, Loads
 from .execution.probes import Prober
@@ -570,7 +570,7 @@ class Session:
             return
         for machine in world.machines.values():
             machine.armed.clear()
-        failovers = [number for number, action in self._waiting.items() if follows_read_back(action) and list_readers(self.operations)]
+        failovers = [number for number, action in self._waiting.items() if follows_read_back(action) and list_read_back(self.operations)]
         for number in [number for number in self._waiting if number not in failovers]:
             self._strikes.append(Strike(number, self._waiting.pop(number).fault.kind(), "never-reached", world.now, world.event_log.index))
         self._clients.canceller.disarm()

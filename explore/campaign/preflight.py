@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from ...properties.invariants.recovery import Progress
 from ...report.doubts import format_doubt
 from ...sim.base.doubts import Doubt, Severity, list_waived
-from ...sim.execution import list_readers, list_spelling_warnings
+from ...sim.execution import list_read_back, list_spelling_warnings
 from ...sim.processes import find_process_hosts, list_missing_guards, list_refused_kinds
 from ...sim.scenario import Scenario
 
@@ -68,6 +68,6 @@ def _check_progress(scenario: type[Scenario]) -> Iterator[Doubt]:
     """Predict the unmet need of a `Progress` without a final operation.  The search itself reports it from its counts."""
     checks_progress = any(isinstance(each, Progress) for each in (*scenario.properties, *scenario.liveness))
     operations = scenario.operations()
-    if checks_progress and not any(operation.final for operation in operations.values()) and not list_readers(operations):
+    if checks_progress and not any(operation.final for operation in operations.values()) and not list_read_back(operations):
         message = "Progress cannot fail: it checks the calls made after all faults have ended, and there are none."
         yield Doubt("need-unmet", Severity.WARNING, message, f"Give {scenario.label()} an @operation(final=True).")

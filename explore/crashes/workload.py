@@ -8,16 +8,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 from contextlib import closing
+from itertools import count
 from random import Random
 from typing import TYPE_CHECKING
 
 from ...properties.history import Complete, Event, Invoke, Value
 from ...sim.execution import list_chosen_keys, restrict_noise
 from ...sim.noise import keyed_integer
-from ...sim.scenario import CLIENTS, OperationSpec, Scenario, Unique, any_key
+from ...sim.scenario import CLIENTS, OperationSpec, Scenario, any_key
 from ...sim.schedule import QUORUM_SAFE, UNLIMITED, UPTIME, Call, Noise, Schedule
 from ...sim.session import Session
 from ..generate import add_return_wait, draw_argument
+from ..inspection.arguments import draw_value
 from ..inspection.reloading import find_reloaded
 from .baseline import BaselineRun
 from .fork import within_sqlite
@@ -136,7 +138,8 @@ def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[Operat
     calls: list[Call] = []
     weights = [spec.weight for spec in specs]
     busy: set[str] = set()
-    seen = drawn = 0
+    seen = 0
+    numbers = count(1)
     time = 0.0
     history: list[Event] = session.world.event_log.history
     while len(calls) < operations and not session.stopped:
@@ -156,13 +159,10 @@ def _draw_calls(session: Session, clients: Sequence[str], specs: Sequence[Operat
         (spec,) = random.choices(specs, weights)
         arguments: dict[str, Value] = {}
         for name, description in spec.arguments.items():
-            if isinstance(description, Unique):
-                drawn += 1
-                arguments[name] = description.make_value(drawn)
-            elif description is any_key and len(list_chosen_keys(spec)) == 1:
+            if description is any_key and len(list_chosen_keys(spec)) == 1:
                 arguments[name] = draw_argument(random, KEYS)
             else:
-                arguments[name] = draw_argument(random, description)
+                arguments[name] = draw_value(random, description, numbers)
         call = Call(time, random.choice(idle), spec.name, arguments)
         session.apply(call)
         calls.append(call)

@@ -13,6 +13,7 @@ from __future__ import annotations
 from collections.abc import Container, Iterable, Sequence
 from contextlib import closing
 from heapq import heappop, heappush
+from itertools import count
 from random import Random
 
 import msgspec
@@ -20,10 +21,10 @@ import msgspec
 from ...properties.history import Complete, Event, Invoke, Outcome, Value
 from ...sim.execution import restrict_noise
 from ...sim.noise import keyed_integer
-from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario, Unique
+from ...sim.scenario import CLIENTS, HOSTS, OperationSpec, Scenario
 from ...sim.schedule import UPTIME, Action, Boundary, Call, Inject, Noise, Schedule
 from ...sim.session import Session
-from ..generate import draw_argument
+from ..inspection.arguments import draw_value
 from ..inspection.reloading import find_reloaded
 from .drill import Drill, DrillError, resolve_drill_scenario
 
@@ -151,7 +152,8 @@ def _assign_clients(times: Sequence[tuple[float, OperationSpec]], random: Random
     """Draw the arguments of each call and assign it to an idle client.  Return the calls and the number of clients."""
     idle: list[int] = []
     busy: list[tuple[float, int]] = []
-    number = clients = 0
+    clients = 0
+    numbers = count(1)
     calls = []
     for at, spec in times:
         while busy and busy[0][0] <= at:
@@ -161,13 +163,7 @@ def _assign_clients(times: Sequence[tuple[float, OperationSpec]], random: Random
             heappush(idle, clients)
         client = heappop(idle)
         heappush(busy, (at + spec.timeout + PAUSE, client))
-        values: dict[str, Value] = {}
-        for name, description in spec.arguments.items():
-            if isinstance(description, Unique):
-                number += 1
-                values[name] = description.make_value(number)
-            else:
-                values[name] = draw_argument(random, description)
+        values = {name: draw_value(random, source, numbers) for name, source in spec.arguments.items()}
         calls.append(Call(at, f"c{client}", spec.name, values))
     return calls, clients
 

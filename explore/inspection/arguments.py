@@ -2,25 +2,32 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from random import Random
 
 from ...properties.history import Value
-from ...sim.execution import POOL, argument_pool
+from ...sim.execution import POOL, argument_pool, fill
 from ...sim.noise import keyed_integer
+from ...sim.scenario import Unique
 
-__all__ = ["POOL", "ArgumentDrawer", "argument_drawer", "argument_pool", "draw_argument"]
+__all__ = ["POOL", "ArgumentDrawer", "argument_drawer", "argument_pool", "draw_argument", "draw_value"]
 
 SCHEDULES_PER_POOL = 250
 """A campaign collects new pools after this many schedules, so that a long one is not limited to `POOL` values."""
 
 
 def draw_argument(random: Random, description: object, pool_seed: int = 0) -> Value:
-    """Draw one value from a sequence, or from the cached examples of a Hypothesis strategy (see `argument_pool`)."""
+    """Draw one value from a sequence, or from the cached examples of a Hypothesis strategy.  It may hold placeholders."""
     if isinstance(description, Sequence) and not isinstance(description, str):
         return random.choice(description)
     return random.choice(argument_pool(description, pool_seed))
+
+
+def draw_value(random: Random, source: object, numbers: Iterator[int]) -> Value:
+    """Draw an argument from any source, and fill in its placeholders with the next numbers and the first few keys."""
+    template = source if isinstance(source, Unique) else draw_argument(random, source)
+    return fill(template, numbers, random.choice)
 
 
 @dataclass(frozen=True)

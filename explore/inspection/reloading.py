@@ -3,14 +3,15 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from itertools import count
 from random import Random
 from weakref import WeakKeyDictionary
 
 from ...sim.execution import find_apps, find_stateful_packages, first_scenario_problem
-from ...sim.scenario import Scenario, Unique
+from ...sim.scenario import Scenario
 from ...sim.schedule import Call
 from ...sim.session import Session
-from .arguments import draw_argument
+from .arguments import draw_value
 
 __all__ = ["find_reloaded"]
 
@@ -31,14 +32,11 @@ def find_reloaded(scenario: type[Scenario], mutant: str | None = None) -> tuple[
 
 def _list_calls(scenario: type[Scenario]) -> Iterator[Call]:
     """Yield two calls of each operation, so that the hosts run the code that serves them."""
-    random = Random(0)
+    random, numbers = Random(0), count(1)
     clients = scenario.client_names()
     if not clients:
         return
     specs = [spec for spec in scenario.operations().values() if spec.weight > 0]
     for number, spec in enumerate(specs * 2, 1):
-        arguments = {
-            name: values.make_value(number) if isinstance(values, Unique) else draw_argument(random, values)
-            for name, values in spec.arguments.items()
-        }
+        arguments = {name: draw_value(random, values, numbers) for name, values in spec.arguments.items()}
         yield Call(number * _INTERVAL, clients[number % len(clients)], spec.name, arguments)

@@ -4,13 +4,15 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
+from functools import partial
+from itertools import count
 from random import Random
 from typing import Protocol
 
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import can_share, find_unique
+from ...sim.execution import can_share, fill, has_unique
 from ...sim.scenario import Effect, OperationSpec, Scenario, Unique, any_key
 from ...sim.schedule import Action, Call
 from ..inspection.arguments import ArgumentDrawer
@@ -51,7 +53,7 @@ class _Subject:
 
 def _is_write(spec: OperationSpec) -> bool:
     if spec.effect is None:
-        return bool(find_unique(spec))
+        return has_unique(spec)
     return spec.effect is not Effect.READ
 
 
@@ -68,12 +70,12 @@ class CallDrawer:
         self._operations = operations
         self._weights = weights
         self._is_write = [_is_write(spec) for spec in operations]
-        self._unique = 0
+        self._numbers = count(1)
         self._subjects: dict[int, _Subject] = {}
 
     def continue_after(self, unique: int, keys: KeyDrawer) -> None:
         """Draw the later calls of a run that has used the `unique` numbers up to this one, and these keys."""
-        self._unique, self._keys = unique, keys
+        self._numbers, self._keys = count(unique + 1), keys
 
     def collect_examples(self) -> None:
         """Draw once from each Hypothesis strategy.  The first draw runs Hypothesis, which must not happen in the middle of a run."""
@@ -96,13 +98,17 @@ class CallDrawer:
         values: dict[str, Value] = {}
         for name, description in spec.arguments.items():
             if isinstance(description, Unique):
-                self._unique += 1
-                values[name] = description.make_value(self._unique)
+                values[name] = description.make_value(next(self._numbers))
             elif description is any_key:
                 values[name] = self._keys.draw(spec, name, random, shared.keys)
             else:
-                values[name] = self._reuse_or_draw(description, random, shared.others.setdefault(name, []))
+                template = self._reuse_or_draw(description, random, shared.others.setdefault(name, []))
+                values[name] = self.fill(template, random)
         return Call(at, random.choice(self._clients), spec.name, values)
+
+    def fill(self, template: Value, random: Random) -> Value:
+        """Return a value with new numbers for the `unique` in it, and with this schedule's keys for `any_key`."""
+        return fill(template, self._numbers, partial(self._keys.draw_nested, random))
 
     def can_share(self, value: Value, origin: object, source: object) -> bool:
         """Return True if an argument with this `source` may take a value that the schedule has drawn from `origin`."""

@@ -218,7 +218,8 @@ class Context:
             call = self.calls.call(round(at, 4), operations[operation], self.random)
         else:
             raise ScenarioError(f"{self.scenario.label()} has no operation {operation!r}; it has {', '.join(operations) or 'none'}")
-        return Call(call.at, client or call.client, call.operation, {**call.arguments, **arguments})
+        given = {name: self.calls.fill(value, self.random) for name, value in arguments.items()}
+        return Call(call.at, client or call.client, call.operation, {**call.arguments, **given})
 
     def operations(self, at: float, gap: float = 0.01) -> list[Call]:
         """Draw one or two writes and then reads of the same keys, `gap` seconds apart from `at` on."""

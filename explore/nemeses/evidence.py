@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from ...properties.history import Value
-from ...sim.execution import is_pool, is_read, list_pooled_keys, list_readers
+from ...sim.execution import find_layout, is_pool, is_read, list_pooled_keys, list_read_back
 from ...sim.fault import ANY, draw_from_mix
 from ...sim.scenario import OperationSpec
 from ...sim.schedule import READ_BACK, Action, Boundary, Call, Inject
@@ -30,7 +30,7 @@ MOST_KEYS = 4
 def read_again(ctx: Context, actions: Sequence[Action]) -> list[Action] | None:
     """Replace the leader after the keys have been read back, so that they are read again from another host."""
     kinds = ctx.with_tag("crash", "halt")
-    if not actions or not kinds or not list_readers(_operations_of(ctx)):
+    if not actions or not kinds or not list_read_back(_operations_of(ctx)):
         return None
     random = ctx.stream("read again")
     count = random.choice([1, 1, 2])
@@ -54,7 +54,7 @@ def stop_writing(ctx: Context, actions: Sequence[Action]) -> list[Action] | None
     random = ctx.stream("stop writing")
     name = random.choice(names)
     reader = random.choice(
-        [spec for spec in operations.values() if is_read(spec) and spec.weight > 0 and is_pool(spec.arguments.get(name))]
+        [spec for spec in operations.values() if is_read(spec) and spec.weight > 0 and _is_plain_pool(spec.arguments.get(name))]
     )
     pool = reader.arguments[name]
     assert is_pool(pool)
@@ -79,6 +79,10 @@ def stop_writing(ctx: Context, actions: Sequence[Action]) -> list[Action] | None
         turn, client = divmod(number, len(ctx.clients))
         kept.append(read(round(at + turn * OUTAGE, 4), ctx.clients[client], key))
     return kept
+
+
+def _is_plain_pool(source: object) -> bool:
+    return is_pool(source) and not find_layout(source).templates
 
 
 def _operations_of(ctx: Context) -> dict[str, OperationSpec]:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from random import Random
 
 from ...properties.history import Value
-from ...sim.execution import list_chosen_keys, list_writers
-from ...sim.scenario import Effect, OperationSpec, Unique, any_key
+from ...sim.execution import has_unique, list_chosen_keys, list_writers
+from ...sim.scenario import Effect, OperationSpec, any_key
 
 __all__ = ["KeyDrawer"]
 
@@ -15,6 +15,10 @@ FRESH = 0.7
 """The share of schedules in which each write has a key of its own, so that no later write hides its loss."""
 RECENT = 0.8
 """With fresh keys, the share of reads that take one of the last few keys."""
+WINDOW = 3
+"""With fresh keys, the number of the latest keys that are drawn inside values.  Transactions show anomalies only on shared keys."""
+ADVANCE = 0.1
+"""The share of those draws that retire the oldest key.  As in Elle, lists then stay short, and a key's last write is never hidden."""
 
 
 class KeyDrawer:
@@ -22,7 +26,9 @@ class KeyDrawer:
 
     def __init__(self, operations: Mapping[str, OperationSpec], mode: Random) -> None:
         self._creators = _list_creators(operations)
-        self._is_fresh = mode.random() < FRESH and bool(self._creators)
+        writes_nested = any(spec.weight > 0 and not list_chosen_keys(spec) for spec in list_writers(operations))
+        self._advance = ADVANCE if writes_nested else 0.0
+        self._is_fresh = mode.random() < FRESH and (bool(self._creators) or writes_nested)
         self._contended = any_key[: mode.choice([1, 2, 2, 3])]
         self._written = 0
 
@@ -35,6 +41,17 @@ class KeyDrawer:
         elif name not in shared:
             shared[name] = self._draw_written(random) if self._is_fresh else self._draw_contended(spec, random)
         return shared[name]
+
+    def draw_nested(self, random: Random, keys: Sequence[Value]) -> Value:
+        """Draw the key for a placeholder inside a value."""
+        if keys is not any_key:
+            return random.choice(keys)
+        if not self._is_fresh:
+            return random.choice(any_key[: max(len(self._contended), 2)])  # write skew needs two keys
+        self._written = max(self._written, 2)
+        if random.random() < self._advance:
+            self._written += 1
+        return f"k{random.randint(max(self._written - WINDOW + 1, 1), self._written)}"
 
     def _draw_contended(self, spec: OperationSpec, random: Random) -> str:
         has_several_keys = len(list_chosen_keys(spec)) > 1
@@ -53,7 +70,8 @@ def _list_creators(operations: Mapping[str, OperationSpec]) -> dict[str, str]:
     If some writes carry a value, only they and the declared writes get fresh keys.  `delete(key)` would do nothing with one.
     """
     writers = [spec for spec in list_writers(operations) if spec.weight > 0 and spec.effect is not Effect.REMOVE]
-    with_unique = [spec for spec in writers if any(isinstance(description, Unique) for description in spec.arguments.values())]
+    writers = [spec for spec in writers if list_chosen_keys(spec)]
+    with_unique = [spec for spec in writers if has_unique(spec)]
     with_value = [spec for spec in writers if len(spec.arguments) > len(list_chosen_keys(spec))]
     declared = [spec for spec in writers if spec.effect is Effect.WRITE]
     creators = declared + (with_unique or with_value)

@@ -18,10 +18,11 @@ from ...properties.history import Value
 from ...sim.execution import count_unused, share_arguments
 from ...sim.fault import ANY, AT_ONCE, draw_from_mix
 from ...sim.record import Record
-from ...sim.scenario import Scenario, Unique
+from ...sim.scenario import Scenario
 from ...sim.schedule import Action, Boundary, Call, Inject, Noise, Schedule
 from ..calibration import InjectionPoint, choose, log_uniform
-from ..generate import draw_argument, fault_mix
+from ..generate import fault_mix
+from ..inspection.arguments import draw_value
 from .denoise import slow_faults, without_noise
 from .idle_actions import without_idle
 from .ordering import READABLE, has_noise
@@ -189,10 +190,8 @@ class _Editor:
         unused = count_unused(operations, self._actions)
 
         def argument(name: str, description: object) -> Value:
-            if isinstance(description, Unique):
-                return description.make_value(next(unused))
             used = [one[name] for one in earlier if name in one]
-            return random.choice(used) if used and random.random() < 0.8 else draw_argument(random, description)
+            return random.choice(used) if used and random.random() < 0.8 else draw_value(random, description, unused)
 
         arguments = {name: argument(name, description) for name, description in spec.arguments.items()}
         at = round(self._actions[place - 1].at + log_uniform(random, 0.005, 0.1), 3)

@@ -9,15 +9,16 @@ ties.
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Mapping
 from math import ceil
 from typing import TypeAlias
 
 import msgspec
 
-from ...sim.execution import count_unused
+from ...sim.execution import count_unused, find_layout, list_leaves
 from ...sim.fault import Fault
 from ...sim.faults import Flap, Kill, Partition, PowerLoss, Preemption, Swizzle
-from ...sim.scenario import Scenario
+from ...sim.scenario import OperationSpec, Scenario
 from ...sim.schedule import Call, Inject, Load, MessageNoise, Override, Schedule, StepNoise, TcpNoise, find_last_time
 from .simplify import list_keys
 
@@ -66,11 +67,13 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
     loads = [call for call in calls if isinstance(call, Load)]
     clients = list(scenario.client_names())
     numbers = [value for call in calls for value in call.arguments.values() if isinstance(value, int)]
+    operations = scenario.mutant(schedule.mutant).operations()
     keys = list_keys(schedule, scenario)
     return (
         load(schedule),
         sum(each.count for each in loads),
         sum(len(each.others) + each.fresh_keys for each in loads),
+        _count_items(calls, operations),
         sum(schedule.settings.get(name, values[0]) != values[0] for name, values in scenario.settings.items()),
         sum(_count_details(action) for action in faults) + bool(schedule.calm_at),
         len({call.client for call in calls}),
@@ -83,8 +86,19 @@ def size(schedule: Schedule, scenario: type[Scenario]) -> Size:
         sum(map(abs, numbers)),
         len(keys),
         sum(key != f"k{number}" for number, key in enumerate(keys, 1)),
-        next(count_unused(scenario.mutant(schedule.mutant).operations(), calls)),  # for the numbers inside unique texts
+        next(count_unused(operations, calls)),  # for the numbers inside unique texts
     )
+
+
+def _count_items(calls: Iterable[Call], operations: Mapping[str, OperationSpec]) -> int:
+    """Count the leaves of the arguments that can be shortened, such as transactions."""
+    items = 0
+    for action in calls:
+        for call in action.pattern if isinstance(action, Load) else [action]:
+            for name, source in operations[call.operation].arguments.items():
+                if find_layout(source).templates:
+                    items += len(list(list_leaves(call.arguments[name])))
+    return items
 
 
 def _override_cost(override: Override) -> int:

@@ -8,11 +8,11 @@ from random import Random
 import msgspec
 
 from ...properties.history import Value
-from ...sim.execution import count_unused, find_unique, number_in_order
+from ...sim.execution import count_unused, find_keys, map_unique, number_in_order, replace_keys
 from ...sim.fault import ANY, Fault
 from ...sim.faults import Cancellation, Delay, Duplicate, Flap, Kill, Loss, PartialBroadcast, Partition, PowerLoss, Reorder, Swizzle
 from ...sim.record import Strike
-from ...sim.scenario import OperationSpec, Scenario, any_key
+from ...sim.scenario import OperationSpec, Scenario, Unique
 from ...sim.schedule import Action, Call, CollectionNoise, DiskNoise, Inject, MessageNoise, Override, Schedule, TcpNoise
 
 __all__ = [
@@ -88,7 +88,8 @@ def list_keys(schedule: Schedule, scenario: type[Scenario]) -> list[str]:
     for action in schedule.actions:
         if isinstance(action, Call):
             described = specs[action.operation].arguments
-            keys.update({key: None for name, key in action.arguments.items() if described.get(name) is any_key and isinstance(key, str)})
+            for name, value in action.arguments.items():
+                keys.update({key: None for key in find_keys(described.get(name), value) if isinstance(key, str)})
     return list(keys)
 
 
@@ -99,7 +100,7 @@ def rename_keys(schedule: Schedule, scenario: type[Scenario], names: Mapping[str
         return names.get(key, key) if isinstance(key, str) else key
 
     specs = scenario.mutant(schedule.mutant).operations()
-    return schedule.replace(actions=tuple(_change_arguments(action, specs, any_key, rename) for action in schedule.actions))
+    return schedule.replace(actions=tuple(_change_keys(action, specs, rename) for action in schedule.actions))
 
 
 def without_crash(schedule: Schedule, place: int, strikes: Sequence[Strike]) -> Schedule:
@@ -137,23 +138,24 @@ def without_repeats(actions: Sequence[Action], scenario: type[Scenario]) -> tupl
     unused = count_unused(specs, actions)
     seen: set[Value] = set()
 
+    def keep_or_renew(placeholder: Unique, value: Value) -> Value:
+        if value in seen:
+            value = placeholder.make_value(next(unused))
+        seen.add(value)
+        return value
+
     def replace_repeats(call: Call) -> Call:
-        arguments = dict(call.arguments)
-        for name, description in find_unique(specs[call.operation]).items():
-            if arguments[name] in seen:
-                arguments[name] = description.make_value(next(unused))
-            seen.add(arguments[name])
-        return msgspec.structs.replace(call, arguments=arguments)
+        return msgspec.structs.replace(call, arguments=map_unique(specs[call.operation], call.arguments, keep_or_renew))
 
     return tuple(replace_repeats(action) if isinstance(action, Call) else action for action in actions)
 
 
-def _change_arguments(action: Action, specs: Mapping[str, OperationSpec], marker: object, change: Callable[[Value], Value]) -> Action:
-    """Return the action with `change` applied to each argument that is declared as `marker`."""
+def _change_keys(action: Action, specs: Mapping[str, OperationSpec], change: Callable[[Value], Value]) -> Action:
+    """Return the action with `change` applied to each key of `any_key`."""
     if not isinstance(action, Call):
         return action
     described = specs[action.operation].arguments
-    changed = {name: change(value) if described.get(name) is marker else value for name, value in action.arguments.items()}
+    changed = {name: replace_keys(described.get(name), value, change) for name, value in action.arguments.items()}
     return msgspec.structs.replace(action, arguments=changed)
 
 

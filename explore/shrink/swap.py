@@ -12,6 +12,7 @@ from random import Random
 import msgspec
 
 from ...properties.history import Value
+from ...sim.execution import count_unused, fill
 from ...sim.fault import draw_from_mix
 from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario, Unique
@@ -60,11 +61,14 @@ def redraw_action(action: Action, schedule: Schedule, scenario: type[Scenario], 
     With `largest`, each argument of a call takes the last of its listed values instead of a random one.
     """
     if isinstance(action, Call):
-        described = scenario.mutant(schedule.mutant).operations()[action.operation].arguments
+        operations = scenario.mutant(schedule.mutant).operations()
+        described = operations[action.operation].arguments
         free = {name: description for name, description in described.items() if not isinstance(description, Unique)}
         arguments = {name: _pick_last_value(description, action.arguments[name]) for name, description in free.items()}
         if not largest:
             arguments = {name: draw_argument(random, description) for name, description in free.items()}
+        unused = count_unused(operations, schedule.actions)
+        arguments = {name: fill(template, unused, random.choice) for name, template in arguments.items()}
         return msgspec.structs.replace(action, arguments={**action.arguments, **arguments})
     fault = action.fault
     kind = next((kind for kind in scenario.mutant(schedule.mutant).faults if kind[0] == fault.kind()), None)

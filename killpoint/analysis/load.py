@@ -12,9 +12,9 @@ from itertools import count
 from math import ceil
 from random import Random
 
-from ..explore.inspection.arguments import draw_argument
+from ..explore.inspection.arguments import draw_value
 from ..sim.noise import keyed_integer
-from ..sim.scenario import CLIENTS, Scenario, ScenarioError, Unique
+from ..sim.scenario import CLIENTS, Scenario, ScenarioError
 from ..sim.schedule import Call, Inject, Schedule
 
 __all__ = ["Load"]
@@ -55,8 +55,5 @@ class Load:
         random, fresh = Random(keyed_integer(seed, "load")), count(1)
         for number in range(ceil(until * self.rate)):
             (spec,) = random.choices(specs, [spec.weight for spec in specs])
-            arguments = {
-                name: source.make_value(next(fresh)) if isinstance(source, Unique) else draw_argument(random, source)
-                for name, source in spec.arguments.items()
-            }
+            arguments = {name: draw_value(random, source, fresh) for name, source in spec.arguments.items()}
             yield Call(round(number / self.rate, 6), f"c{number % clients + 1}", spec.name, arguments)

@@ -10,8 +10,10 @@ import shlex
 import weakref
 from collections.abc import Callable, Mapping
 from functools import lru_cache
+from itertools import count
 from math import isfinite
 from pathlib import Path
+from random import Random
 from types import TracebackType
 from typing import Any, Self
 
@@ -26,7 +28,7 @@ from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
 from ..sim.base.doubts import list_waived
-from ..sim.execution import count_unused, find_unknown_names, find_unknown_names_in, may_start_apps
+from ..sim.execution import count_unused, fill, find_unknown_names, find_unknown_names_in, may_start_apps
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
@@ -218,7 +220,10 @@ class Cluster:
         self._unique = max(self._unique, next(count_unused(self._session.operations, actions)) - 1)
 
     def _fill_unique(self, operation: str, given: Mapping[str, Value]) -> dict[str, Value]:
-        """Return the arguments in the order of `@operation`, with unused values for the missing `unique` ones."""
+        """Return the arguments in the order of `@operation`, with their placeholders and the missing `unique` ones filled in."""
+        numbers, random = count(self._unique + 1), Random(f"{self._unique} {self.now}")
+        given = {name: fill(value, numbers, random.choice) for name, value in given.items()}
+        self._unique = next(numbers) - 1
         operations = self._session.operations
         declared = operations[operation].arguments if operation in operations else {}
         missing = [(name, description) for name, description in declared.items() if isinstance(description, Unique) and name not in given]
@@ -287,6 +292,7 @@ class Cluster:
         self._reserve_unique(action)
         position = len(session.world.event_log.history)
         self._apply(action)
+        action = session.last_call or action  # a load may have taken its `unique` value
         return PendingCall(self, action, position, session.operations[operation].timeout)
 
     # -- faults -----------------------------------------------------------------------------------

@@ -22,12 +22,12 @@ from ..explore.support.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults
-from ..sim.execution import restrict_noise
+from ..sim.execution import find_layout, is_pool, restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
 from .cluster import Cluster
-from .cluster_strategies import SEEDS, FaultDrawer, Step, draw_noisy_header, keys, measure
+from .cluster_strategies import SEEDS, FaultDrawer, Step, draw_noisy_header, keys, measure, nested_keys
 from .machine import BaseMachine
 from .schedule_strategy import uniform_integers
 
@@ -482,6 +482,13 @@ def _as_strategy(spec: OperationSpec, name: str) -> st.SearchStrategy[Any]:
     description = spec.arguments[name]
     if description is any_key:
         return st.runner().flatmap(lambda state: keys(state._key_drawer, spec, name))
+    templates = _draw_from(description)
+    if is_pool(description) and not find_layout(description).templates:
+        return templates
+    return nested_keys(templates, lambda state: state._key_drawer)
+
+
+def _draw_from(description: object) -> st.SearchStrategy[Any]:
     if isinstance(description, st.SearchStrategy):
         return description
     if isinstance(description, Sequence) and not isinstance(description, str):

@@ -19,12 +19,13 @@ from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.kinds import Kind
 from ..explore.nemeses.poisson import poisson
 from ..properties.history import Value
+from ..sim.execution import fill_keys
 from ..sim.fault import Fault
 from ..sim.scenario import OperationSpec, Scenario
 from ..sim.schedule import Boundary, Inject, Schedule
 from .hypothesis_adapter import WeightedStrategy
 
-__all__ = ["FaultDrawer", "Step", "draw_noisy_header", "keys", "measure"]
+__all__ = ["FaultDrawer", "Step", "draw_noisy_header", "keys", "measure", "nested_keys"]
 
 Step: TypeAlias = tuple[Fault, Boundary | None]
 """A fault and the event that it waits for."""
@@ -51,6 +52,18 @@ def draw_noisy_header(scenario: type[Scenario], mutant: str | None, seed: int) -
 def keys(drawer: KeyDrawer, spec: OperationSpec, name: str) -> st.SearchStrategy[Value]:
     """Return a strategy for the `any_key` argument `name` of the next call."""
     return _Built(lambda draw, _: drawer.draw(spec, name, Random(draw(st.integers(0, 255))), None))
+
+
+def nested_keys(templates: st.SearchStrategy[Value], find_drawer: Callable[[Any], KeyDrawer]) -> st.SearchStrategy[Value]:
+    """Return a strategy that fills in the keys of templates.  The cluster fills in `unique`, so a printed step can be repeated."""
+
+    def build(draw: Callable[..., Any], _draw_boolean: Callable[[float], bool]) -> Value:
+        def choose(choices: Sequence[Value]) -> Value:
+            return find_drawer(draw(st.runner())).draw_nested(Random(draw(st.integers(0, 255))), choices)
+
+        return fill_keys(draw(templates), choose)
+
+    return _Built(build)
 
 
 class _Built(WeightedStrategy[Any]):

@@ -7,17 +7,30 @@ from .catch_up import measure_longest_outage
 from .duration import await_programs, find_returned, is_server
 from .hangs import find_silence
 from .hash_seed import require_hash_seed
-from .keys import is_known_write, is_pool, is_read, list_chosen_keys, list_pooled_keys, list_readers, list_writers, name_arguments
+from .keys import (
+    is_known_write,
+    is_pool,
+    is_read,
+    list_chosen_keys,
+    list_pooled_keys,
+    list_read_back,
+    list_readers,
+    list_writers,
+    name_arguments,
+    takes_keys,
+)
 from .learning import prepare_hosts
 from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
+from .nested_values import list_leaves, list_parts, replace_parts
+from .placeholders import fill, fill_keys, find_keys, find_layout, list_placeholders, matches, replace_keys
 from .reloading import find_stateful_packages, may_start_apps
 from .schedule_validation import find_unknown_names, find_unknown_names_in
 from .settings import MARKER_SETTINGS, describe_place, list_misplaced
 from .shared_arguments import can_share, share_arguments
 from .shared_state import shared_state_of
 from .stuck import CycleWatch, describe_call, report_busy, report_stuck
-from .unique_values import count_unused, find_unique, number_in_order
+from .unique_values import count_unused, find_unique, has_unique, map_unique, number_in_order, renew_unique
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
 __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "find_returned", "find_silence", "find_stateful_packages"]
@@ -33,5 +46,7 @@ __all__ += [
     "measure_longest_outage",
     "share_arguments",
 ]
+__all__ += ["fill", "fill_keys", "find_keys", "find_layout", "has_unique", "list_leaves", "list_parts", "list_placeholders"]
+__all__ += ["list_read_back", "map_unique", "matches", "renew_unique", "replace_keys", "replace_parts", "takes_keys"]
 __all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "find_unique", "number_in_order", "prepare_hosts", "restrict_noise"]
 __all__ += ["name_arguments"]

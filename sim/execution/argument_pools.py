@@ -27,14 +27,19 @@ def argument_pool(strategy: object, seed: int = 0) -> list[Value]:
     """Return examples of a strategy, simple ones among them.  The first call for a strategy and seed takes about 50 ms.
 
     Raises:
-        ScenarioError: it is not a Hypothesis strategy.
+        ScenarioError: it is not a valid Hypothesis strategy.
     """
+    from hypothesis.errors import InvalidArgument  # noqa: PLC0415
     from hypothesis.strategies import SearchStrategy  # noqa: PLC0415  # half a second that only scenarios with strategies pay
 
     if not isinstance(strategy, SearchStrategy):
         use = "use a Hypothesis strategy, a list of values, or `unique`"
         raise ScenarioError(f"cannot draw an argument from {strategy!r}: {use}")
-    return _cached_pool(strategy, seed)
+    try:
+        return _cached_pool(strategy, seed)
+    except InvalidArgument as error:
+        use = "a strategy takes `unique` and `any_key` as st.just(unique) and st.just(any_key)"
+        raise ScenarioError(f"cannot draw an argument from a strategy: {error} ({use})") from error
 
 
 @lru_cache(maxsize=256)

@@ -17,7 +17,7 @@ from ..scenario import Client, OperationSpec, Scenario, ScenarioError
 from ..schedule import Call
 from ..world import World
 from .cancelling import Canceller
-from .keys import list_chosen_keys
+from .keys import takes_keys
 from .operations import execute_in_thread, execute_operation, revise_outcome
 from .shared_clients import serve_together
 
@@ -138,7 +138,7 @@ class Clients:
         """Run a final operation to its end on the first client, unless the read-back has called it."""
         world = self._world
         client = self.states[world.clients[0]]
-        if not list_chosen_keys(spec) and self.call(Call(world.now, client.name, spec.name)):
+        if not takes_keys(spec) and self.call(Call(world.now, client.name, spec.name)):
             world.run_until(lambda: client.open is None, within=spec.timeout + 1.0)
 
     def explain_skip(self, name: str) -> str:

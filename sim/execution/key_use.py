@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 from ...properties.history import History, Operation
 from ..record import KeyUse
 from ..scenario import Effect, OperationSpec, Unique
-from .keys import is_read, list_chosen_keys, list_pooled_keys, list_readers, name_arguments
+from .keys import is_read, list_pooled_keys, list_read_back, name_arguments, takes_keys
+from .placeholders import find_keys
 from .written_keys import list_written_keys
 
 __all__ = ["count_key_use"]
@@ -34,7 +35,7 @@ class _Key:
 
 def count_key_use(operations: Mapping[str, OperationSpec], hosts: Collection[str], history: History, read_back: Collection[int]) -> KeyUse:
     """Return the counts of one run.  `read_back` has the ids of the operations of its read-backs."""
-    if any(map(list_chosen_keys, operations.values())):
+    if any(map(takes_keys, operations.values())):
         return _count_unread(operations, history, read_back)
     if any(is_read(spec) and spec.weight > 0 for spec in operations.values()):
         return _count_overwritten(operations, hosts, history)
@@ -43,13 +44,14 @@ def count_key_use(operations: Mapping[str, OperationSpec], hosts: Collection[str
 
 def _count_unread(operations: Mapping[str, OperationSpec], history: History, read_back: Collection[int]) -> KeyUse:
     keys = {repr(written.key) for written in list_written_keys(operations, history)}
-    if not list_readers(operations):
+    if not list_read_back(operations):
         return KeyUse(without_reader=len(keys))
     read: set[str] = set()
     for operation in history.operations:
         if operation.ok and operation.id in read_back:
             spec = operations[operation.function]
-            read.add(repr(name_arguments(spec, operation.argument)[list_chosen_keys(spec)[0]]))
+            for name, value in name_arguments(spec, operation.argument).items():
+                read.update(map(repr, find_keys(spec.arguments[name], value)))
     return KeyUse(keys=len(keys), unread=len(keys - read))
 
 

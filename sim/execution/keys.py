@@ -11,8 +11,13 @@ from collections.abc import Collection, Mapping, Sequence
 from functools import cache
 from typing import TypeGuard
 
+from msgspec.structs import replace
+
 from ...properties.history import Value
-from ..scenario import Effect, OperationSpec, Unique, any_key
+from ..scenario import Effect, OperationSpec, any_key
+from ..transactions import TransactionPool
+from .placeholders import find_layout, list_placeholders
+from .unique_values import has_unique
 
 __all__ = [
     "is_known_write",
@@ -20,10 +25,12 @@ __all__ = [
     "is_read",
     "list_chosen_keys",
     "list_pooled_keys",
+    "list_read_back",
     "list_readers",
     "list_writers",
     "may_remove",
     "name_arguments",
+    "takes_keys",
 ]
 
 _READ_WORDS = frozenset("get read fetch lookup look load find select query show view peek head stat exists contains balance".split())  # noqa: SIM905
@@ -51,14 +58,19 @@ def list_chosen_keys(spec: OperationSpec) -> list[str]:
     return [name for name, description in spec.arguments.items() if description is any_key]
 
 
+def takes_keys(spec: OperationSpec) -> bool:
+    """Return True if an argument of the operation is `any_key` or may hold it."""
+    return any(source is any_key or find_layout(source).has_keys for source in spec.arguments.values())
+
+
 def is_read(spec: OperationSpec) -> bool:
-    """Return True if the operation is declared as a read, is `final`, or is named like a read and has no `unique` argument."""
+    """Return True if the operation is declared as a read, or has no `unique` value and is `final` or named like a read."""
     if spec.effect is not None:
         return spec.effect is Effect.READ
+    if has_unique(spec):
+        return False
     if spec.final:
         return True
-    if _has_unique(spec):
-        return False
     words = _split_words(spec.name)
     return bool(words & _READ_WORDS) and not words & _WRITE_WORDS
 
@@ -86,17 +98,46 @@ def list_readers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]
     if finals:
         return finals
     drawn = [spec for spec in keyed if spec.weight > 0]
-    reads = [spec for spec in drawn if is_read(spec) and all(map(is_pool, spec.arguments.values()))]
-    if reads or not any(map(_has_unique, keyed)):
+    reads = [spec for spec in drawn if is_read(spec) and all(map(is_pool, spec.arguments.values())) and not has_unique(spec)]
+    if reads or not any(takes_keys(spec) and has_unique(spec) for spec in operations.values()):
         return reads
     undeclared = [spec for spec in drawn if spec.effect is None]
     return [spec for spec in undeclared if len(spec.arguments) == 1 and not _split_words(spec.name) & _WRITE_WORDS]
 
 
+def list_read_back(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]:
+    """Return the operations of the read-back, each with only the argument values that serve it.
+
+    Those are the readers.  Transactions, and reads with `any_key` inside an argument, serve if they are `final` or there is no reader.
+    """
+    readers = list_readers(operations)
+    nested = [spec for spec in operations.values() if takes_keys(spec) and not list_chosen_keys(spec)]
+    serving = [spec for spec in nested if spec.final]
+    if not serving and not readers:
+        serving = [spec for spec in nested if spec.weight > 0]
+    return [*readers, *filter(None, map(_narrow_to_read, serving))]
+
+
+def _narrow_to_read(spec: OperationSpec) -> OperationSpec | None:
+    """Return the operation with one template that reads a key in place of each source of keys, or None if it may write."""
+    sources = dict(spec.arguments)
+    for name, source in spec.arguments.items():
+        layout = find_layout(source)
+        if isinstance(source, TransactionPool):
+            sources[name] = source[:1]
+        elif layout.has_unique:
+            return None
+        elif layout.has_keys and is_read(spec):
+            sources[name] = [min(layout.templates, key=lambda template: len(list_placeholders(template)))]
+        elif layout.has_keys or not is_pool(source):
+            return None
+    return replace(spec, arguments=sources)
+
+
 def list_writers(operations: Mapping[str, OperationSpec]) -> list[OperationSpec]:
     """Return the operations that take an `any_key` and do not only read it."""
     readers = {spec.name for spec in list_readers(operations)}
-    return [spec for spec in operations.values() if list_chosen_keys(spec) and not is_read(spec) and spec.name not in readers]
+    return [spec for spec in operations.values() if takes_keys(spec) and not is_read(spec) and spec.name not in readers]
 
 
 def may_remove(spec: OperationSpec) -> bool:
@@ -116,7 +157,7 @@ def list_pooled_keys(operations: Mapping[str, OperationSpec], hosts: Collection[
     written: set[str] = set()
     for spec in operations.values():
         for name, pool in spec.arguments.items():
-            if spec.weight <= 0 or pool is any_key or not is_pool(pool):
+            if spec.weight <= 0 or pool is any_key or not is_pool(pool) or find_layout(pool).templates:
                 continue
             if isinstance(pool[0], str) and pool[0] in hosts:
                 continue
@@ -132,10 +173,6 @@ def name_arguments(spec: OperationSpec, argument: Value) -> dict[str, Value]:
     if len(spec.arguments) > 1 and isinstance(argument, tuple):
         return dict(zip(spec.arguments, argument, strict=True))
     return dict.fromkeys(spec.arguments, argument)
-
-
-def _has_unique(spec: OperationSpec) -> bool:
-    return any(isinstance(description, Unique) for description in spec.arguments.values())
 
 
 @cache

@@ -33,6 +33,7 @@ from ..state.packages import is_user_module
 from ..state.watch import find_module
 from .app_hosts import TrialSession, list_programs, open_trial
 from .argument_pools import argument_pool
+from .placeholders import fill
 
 __all__ = ["prepare_hosts"]
 
@@ -179,7 +180,7 @@ def _draw_rounds(kind: type[Scenario]) -> list[list[Call]]:
 
     def choose(description: object, turn: int) -> Value:
         if isinstance(description, Unique):
-            return description.make_value(next(numbers))
+            return description
         if isinstance(description, Sequence):
             return description[turn % len(description)]
         return argument_pool(description)[0]  # later examples depend on the constants of the loaded modules
@@ -190,7 +191,7 @@ def _draw_rounds(kind: type[Scenario]) -> list[list[Call]]:
             continue
         first = _ROUNDS - 1 if spec.weight == 0 else 0
         for turn in range(first, _ROUNDS):
-            arguments = {name: choose(description, turn) for name, description in spec.arguments.items()}
+            arguments = {name: fill(choose(description, turn), numbers) for name, description in spec.arguments.items()}
             rounds[turn].append(Call(0.0, kind.client_names()[0], spec.name, arguments))
     return rounds
 

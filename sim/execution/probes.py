@@ -22,9 +22,10 @@ from ..scenario import OperationSpec, Unique, any_key
 from ..schedule import Action, Call
 from .argument_pools import argument_pool
 from .clients import Clients
-from .keys import is_pool, is_read, list_chosen_keys, list_readers, may_remove, name_arguments
+from .keys import is_pool, is_read, list_read_back, may_remove, name_arguments, takes_keys
+from .placeholders import fill, replace_keys
 from .read_back import Read
-from .unique_values import count_unused, find_unique
+from .unique_values import count_unused, renew_unique
 
 if TYPE_CHECKING:
     from ..world import World
@@ -219,7 +220,7 @@ class Prober:
         """Return the operations that cannot remove a missing key."""
         if not self.missing:
             return self._specs
-        return [spec for spec in self._specs if list_chosen_keys(spec) or is_read(spec) or not may_remove(spec)]
+        return [spec for spec in self._specs if takes_keys(spec) or is_read(spec) or not may_remove(spec)]
 
     def _read_missing(self) -> None:
         """Read the missing keys in turn, up to the first that is still unreadable."""
@@ -230,7 +231,7 @@ class Prober:
     def _read(self, key: Value) -> bool:
         clients = self._world.clients
         for choice in range(_READS):
-            for spec in list_readers(self._operations):
+            for spec in list_read_back(self._operations):
                 call = Read(spec, key, choice).call(self._world.now, clients[choice % len(clients)])
                 for end in self._call([call]):
                     if end.outcome is OK:
@@ -254,12 +255,17 @@ class Prober:
         return arguments
 
     def _make_call(self, client: str, spec: OperationSpec, arguments: dict[str, Value]) -> Call:
-        for name, description in find_unique(spec).items():
-            arguments[name] = description.make_value(next(self._unused))
-        for name in list_chosen_keys(spec):
-            if arguments[name] in self.missing:  # a write would hide the loss
-                arguments[name] = next(key for key in map("k{}".format, count(1)) if key not in self.missing)
+        """Return a call with new `unique` values.  Each argument is a template, or a value of an earlier call."""
+        filled = {name: fill(value, self._unused, self._random.choice) for name, value in arguments.items()}
+        renewed = renew_unique(spec, filled, self._unused)
+        arguments = {name: replace_keys(spec.arguments[name], value, self._avoid_missing) for name, value in renewed.items()}
         return Call(self._world.now, client, spec.name, arguments)
+
+    def _avoid_missing(self, key: Value) -> Value:
+        """Return another key in place of a missing one, because a write would hide its loss."""
+        if key not in self.missing:
+            return key
+        return next(other for other in map("k{}".format, count(1)) if other not in self.missing)
 
     def _call(self, calls: Iterable[Call]) -> list[Complete]:
         """Start the calls together, and return their outcomes."""

@@ -19,7 +19,8 @@ from ...properties.history import OK, Complete, Event, Invoke, Observe, Value
 from ..noise import keyed_integer
 from ..scenario import OperationSpec, any_key
 from ..schedule import Call
-from .keys import is_pool, list_readers
+from .keys import is_pool, list_read_back
+from .placeholders import fill_keys
 from .written_keys import WrittenKey, list_written_keys
 
 if TYPE_CHECKING:
@@ -54,7 +55,8 @@ class Read(NamedTuple):
         arguments: dict[str, Value] = {}
         for name, pool in self.spec.arguments.items():
             assert is_pool(pool)
-            arguments[name] = self.key if pool is any_key else pool[self.choice % len(pool)]
+            template = any_key if pool is any_key else pool[self.choice % len(pool)]
+            arguments[name] = fill_keys(template, lambda keys: self.key if keys is any_key else keys[0])
         return Call(at, client, self.spec.name, arguments)
 
 
@@ -170,7 +172,7 @@ def read_keys_back(
         world.run_until(lambda: client in list_idle(), within=longest)
         return next((event for event in history[first:] if isinstance(event, Complete)), None)
 
-    readers = list_readers(operations)
+    readers = list_read_back(operations)
     if not readers:
         return Unread()
     history = world.event_log.history

@@ -12,6 +12,7 @@ from ..scenario import OperationSpec, Unique, any_key
 from ..schedule import Call
 from .argument_pools import argument_pool
 from .keys import is_pool
+from .placeholders import find_layout
 
 __all__ = ["can_share", "share_arguments"]
 
@@ -22,7 +23,7 @@ def can_share(value: Value, origin: object, source: object, pool_seed: int = 0) 
     Hypothesis cannot compare strategies or test a value, so the value must be among the examples for `pool_seed`.  Equal strategies have
     the same examples.  Collecting them runs Hypothesis, which must not happen for the first time in the middle of a run.
     """
-    if isinstance(source, Unique):
+    if isinstance(source, Unique) or find_layout(source).has_unique:
         return False
     if source is origin:
         return True

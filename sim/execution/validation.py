@@ -18,8 +18,9 @@ from ...properties.verdict import Property
 from ..base.doubts import check_waiver
 from ..fault import FaultMix
 from ..fs.models import MODELS
-from ..scenario import Scenario, SetUp, unique
-from .keys import is_pool, list_chosen_keys
+from ..scenario import OperationSpec, Scenario, SetUp, unique
+from .keys import is_pool, list_chosen_keys, list_read_back, takes_keys
+from .placeholders import find_layout
 from .settings import list_misplaced
 
 __all__ = ["first_scenario_problem", "list_properties_in", "list_spelling_warnings", "scenario_problems"]
@@ -132,8 +133,20 @@ def scenario_problems(scenario: type[Scenario]) -> Iterator[str]:
         yield from _check_operation(name, spec.function, tuple(spec.arguments))
         if any(inspect.ismethod(description) and description == unique.text for description in spec.arguments.values()):
             yield f"operation {name} draws from `unique.text`: write `unique.text()`"
-        if spec.final and list_chosen_keys(spec) and not all(map(is_pool, spec.arguments.values())):
-            yield f"operation {name} reads keys back, so give each of its other arguments a list of values"
+        yield from _check_placeholders(spec)
+
+
+def _check_placeholders(spec: OperationSpec) -> Iterator[str]:
+    """Check that a `final` operation can read its keys back.  This also learns the layouts of all sources before a run needs them."""
+    layouts = [find_layout(source) for source in spec.arguments.values()]
+    if not spec.final or not takes_keys(spec):
+        return
+    if not list_chosen_keys(spec) and list_read_back({spec.name: spec}):
+        return
+    if any(layout.has_unique for layout in layouts):
+        yield f"operation {spec.name} reads keys back, so its arguments cannot hold `unique`: remove that, or `final=True`"
+    elif not list_chosen_keys(spec) or not all(map(is_pool, spec.arguments.values())):
+        yield f"operation {spec.name} reads keys back, so give each of its other arguments a list of values"
 
 
 def list_properties_in(value: object) -> list[object]:

@@ -10,8 +10,9 @@ from typing import NamedTuple
 
 from ...properties.history import OK, Complete, Event, Invoke, Outcome, Value
 from ..scenario import OperationSpec
-from .keys import is_known_write, is_read, list_chosen_keys, list_writers, may_remove, name_arguments
-from .unique_values import find_unique
+from .keys import is_known_write, is_read, list_writers, may_remove, name_arguments, takes_keys
+from .placeholders import find_keys, find_layout
+from .unique_values import has_unique
 
 __all__ = ["WrittenKey", "list_written_keys"]
 
@@ -61,17 +62,19 @@ def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Even
     writers = list_writers(operations)
     creators = _list_creators(writers)
     # An operation such as `archive` may hide its key.  One that stores a new value does not.
-    storing = {spec.name for spec in writers if spec.name in creators or find_unique(spec)}
+    storing = {spec.name for spec in writers if spec.name in creators or has_unique(spec)}
+    # Nothing shows what a call does to a key inside an argument.  One step of a batch may delete it.
+    storing -= {spec.name for spec in writers if _has_nested_keys(spec)}
     removes = {spec.name: may_remove(spec) or spec.name not in storing for spec in writers}
     for spec in operations.values():
-        if not list_chosen_keys(spec) and not is_read(spec) and may_remove(spec):
+        if not takes_keys(spec) and not is_read(spec) and may_remove(spec):
             removes[spec.name] = True
     writes: dict[int, _Write] = {}
     for event in history:
         if isinstance(event, Invoke) and event.function in removes:
             spec = operations[event.function]
             arguments = name_arguments(spec, event.argument)
-            keys = {repr(arguments[name]): arguments[name] for name in list_chosen_keys(spec)}
+            keys = {repr(key): key for name, source in spec.arguments.items() for key in find_keys(source, arguments[name])}
             writes_none = None in arguments.values()
             writes[event.operation] = _Write(keys, spec.name in creators, removes[spec.name] or writes_none, event.index)
         elif isinstance(event, Complete) and event.operation in writes:
@@ -81,6 +84,10 @@ def _list_writes(operations: Mapping[str, OperationSpec], history: Iterable[Even
                 writes[event.operation].completed = event.index
                 writes[event.operation].declined = event.result is False
     return list(writes.values())
+
+
+def _has_nested_keys(spec: OperationSpec) -> bool:
+    return any(find_layout(source).has_keys for source in spec.arguments.values())
 
 
 def _list_creators(writers: Iterable[OperationSpec]) -> list[str]:

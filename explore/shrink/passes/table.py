@@ -17,7 +17,7 @@ from ....sim.schedule import Schedule
 from ...inspection.cost import is_expensive
 from ..ordering import LONG, READABLE, SHORT, has_noise, load
 from ..runner import CandidateRunner, Pass
-from . import deletion, details, gil, idle_time, injection, long_runs, noise, search, single_fault, steps
+from . import arguments, deletion, details, gil, idle_time, injection, long_runs, noise, search, single_fault, steps
 
 
 class Shape(Flag):
@@ -78,6 +78,7 @@ _REFINE_ACTIONS = (
     deletion.delete_delays,
     injection.anchor_faults,
     injection.unanchor_faults,
+    arguments.shorten_arguments,
     details.simplify_actions,
 )
 _REFINE = (*_REFINE_ACTIONS, idle_time.remove_idle_time, details.simplify_times)

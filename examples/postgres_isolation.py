@@ -1,0 +1,51 @@
+"""Random transactions show write skew at PostgreSQL's REPEATABLE READ, and none at SERIALIZABLE. PostgreSQL must be installed.
+
+killpoint explore examples/postgres_isolation.py:RepeatableRead --examples 20    # fails
+killpoint explore examples/postgres_isolation.py:Serializable --examples 20      # passes
+"""
+
+import psycopg
+from psycopg.errors import DeadlockDetected, SerializationFailure
+
+from killpoint import Client, Failed, Scenario, Unknown, faults, operation, servers, transactions
+from killpoint.properties import Isolation
+
+SCHEMA = "CREATE TABLE lists (key text PRIMARY KEY, items int[])"
+READ = "SELECT items FROM lists WHERE key = %s"
+APPEND = "INSERT INTO lists VALUES (%s, ARRAY[%s]) ON CONFLICT (key) DO UPDATE SET items = lists.items || excluded.items"
+
+
+def execute_step(db: psycopg.Connection, kind: str, key: str, value: int | None) -> tuple:
+    """Execute one step, and return it with the list that it has read."""
+    if kind == "append":
+        db.execute(APPEND, [key, value])
+        return kind, key, value
+    row = db.execute(READ, [key]).fetchone()
+    return kind, key, tuple(row[0]) if row else ()
+
+
+class RepeatableRead(Scenario):
+    """The transactions are expected to be serializable, which this level does not promise."""
+
+    hosts = {"db": servers.postgres(SCHEMA)}
+    faults = faults.kills()
+    properties = [Isolation("serializable")]
+    preemption = False  # each client has one thread
+    level = psycopg.IsolationLevel.REPEATABLE_READ
+
+    @operation(steps=transactions())
+    def txn(self, _client: Client, steps: tuple) -> tuple:
+        try:
+            with psycopg.connect("host=db") as db:  # commits at the end
+                db.isolation_level = self.level
+                return tuple(execute_step(db, *step) for step in steps)
+        except (SerializationFailure, DeadlockDetected) as error:
+            raise Failed(type(error).__name__) from error
+        except psycopg.OperationalError as error:
+            raise Unknown(type(error).__name__) from error
+
+
+class Serializable(RepeatableRead):
+    """PostgreSQL now aborts one transaction of each write skew."""
+
+    level = psycopg.IsolationLevel.SERIALIZABLE

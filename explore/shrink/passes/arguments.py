@@ -1,0 +1,81 @@
+"""A pass that deletes the steps of transactions, and the items of other arguments that hold `unique` or `any_key`."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import combinations
+
+from msgspec.structs import replace
+
+from ....properties.history import Value
+from ....sim.execution import argument_pool, find_layout, is_pool, list_parts, matches, replace_parts
+from ....sim.scenario import OperationSpec
+from ....sim.schedule import Call, Load, Schedule
+from ..runner import CandidateRunner
+from ..simplify import replace_action
+
+POOLS = 10
+"""The pools of a strategy's examples in which a shorter value is looked up.  Collecting them takes about a second, once."""
+
+FEW_ITEMS = 5
+"""Up to this length, every subset of a tuple is tried.  A source may lack the values in between, as one of pairs of steps does."""
+
+
+def shorten_arguments(runner: CandidateRunner) -> None:
+    """Delete items from the arguments of each call, as far as their sources are known to yield the result."""
+    for index in reversed(range(len(runner.schedule.actions))):
+        while runner.attempt_each(_list_candidates(runner, index)):
+            pass
+
+
+def _list_candidates(runner: CandidateRunner, index: int) -> Iterator[Schedule]:
+    schedule = runner.schedule
+    action = schedule.actions[index]
+    if isinstance(action, Call):
+        for shorter in _shorten_call(action, runner.scenario.mutant(schedule.mutant).operations()):
+            yield replace_action(schedule, index, shorter)
+
+
+def _shorten_call(call: Call, operations: Mapping[str, OperationSpec]) -> Iterator[Call]:
+    for name, source in operations[call.operation].arguments.items():
+        layout = find_layout(source)
+        if not layout.templates:
+            continue
+        filled = layout.find(call.arguments[name])
+        for shorter in _list_shorter(call.arguments[name]):
+            # A constant that moves into the place of `unique` could repeat a value.
+            if _can_yield(source, shorter) and all(each in filled for each in layout.find(shorter)):
+                yield replace(call, arguments={**call.arguments, name: shorter})
+    if isinstance(call, Load):
+        for index, other in enumerate(call.others):
+            for shortened in _shorten_call(other, operations):
+                yield replace(call, others=(*call.others[:index], shortened, *call.others[index + 1 :]))
+
+
+def _can_yield(source: object, value: Value) -> bool:
+    if is_pool(source):
+        return any(matches(template, value) for template in source)
+    return any(matches(template, value) for seed in range(POOLS) for template in argument_pool(source, seed))
+
+
+def _list_shorter(value: Value) -> Iterator[Value]:
+    """Yield the value without some items of one tuple or set, outer containers first."""
+    parts = list_parts(value)
+    if not parts:
+        return
+    if type(value) in (tuple, frozenset):
+        for kept in _list_subsets(parts):
+            yield replace_parts(value, kept)
+    for index, part in enumerate(parts):
+        for shorter in _list_shorter(part):
+            yield replace_parts(value, [*parts[:index], shorter, *parts[index + 1 :]])
+
+
+def _list_subsets(items: Sequence[Value]) -> Iterator[Sequence[Value]]:
+    """Yield proper subsets, the longest first.  Of many items, keep any one or two, or delete adjacent ones."""
+    for length in reversed(range(len(items))):
+        if len(items) <= FEW_ITEMS or length <= 2:
+            yield from combinations(items, length)
+        else:
+            deleted = len(items) - length
+            yield from ([*items[:start], *items[start + deleted :]] for start in range(length + 1))
