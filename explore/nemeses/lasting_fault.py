@@ -1,0 +1,130 @@
+"""Runs for `Available`: let the system serve, and then inject one fault that does not end.
+
+The run itself makes the calls that decide (`sim/execution/availability.py`), so that no shrinker can delete them.
+"""
+
+from __future__ import annotations
+
+from math import inf
+from random import Random
+
+from msgspec.structs import replace
+
+from ...sim.execution import can_last, find_patience, list_promises
+from ...sim.fault import Fault, draw_from_mix
+from ...sim.faults import Partition
+from ...sim.schedule import QUORUM_SAFE, Action, Call, Inject, Load, Noise
+from ...sim.session import LINGER
+from ..calibration import log_uniform
+from ..inspection.cost import is_protocol, list_apps
+from .base import built_in
+from .context import Context
+from .kinds import aim
+
+__all__ = ["lasting_fault"]
+
+_TAGS = ("crash", "halt")
+
+_SAMPLES = 20
+"""The draws from each entry of the mix that show which shapes it has."""
+
+_ONE_WAY_WEIGHT = 3
+"""How much likelier a one-way or partial cut is than another fault.  Only those leave their target able to disturb the quorum."""
+
+_AT_LEADER = 0.5
+"""The share of faults that hit the first role.  Without roles they hit the first or the last host, which often leads by its name."""
+
+_WARM_UP_CALLS = 12
+"""The calls before the fault.  One must succeed, although clients may choose their hosts at random."""
+
+_WARM_UP_FACTORS = (1, 2, 2, 10)
+"""The lengths of the warm-up, in units of the time to recover.  The longest suits a slow start that calibration has not seen."""
+
+_WITH_HISTORY, _MOST_EARLIER = 0.4, 3
+"""The share of runs with ordinary faults first, and their most.  They move the leader, and leave logs of different lengths."""
+
+_HELD, _HOLD_SECONDS, _HOLD_CALLS = 0.35, (3.0, 150.0), (10, 300)
+"""The share of runs in which the fault ages under load before the check, and the ranges.  Some stalls follow a timeout or a full queue."""
+
+
+@built_in("`Available()` in `liveness`, and kills, pauses or partitions")
+def lasting_fault(ctx: Context) -> list[Action] | None:
+    """Keep one kill, pause or partition for good, and demand that the other hosts serve."""
+    scenario = ctx.scenario.mutant(ctx.header.mutant)
+    promises = list_promises(scenario)
+    if not promises or not (ctx.budget_is_free or ctx.header.budget == QUORUM_SAFE):
+        return None
+    random = ctx.stream("lasting fault")
+    patience = find_patience(promises[0], scenario.calm)
+    fault = _draw_lasting(ctx, random, patience)
+    if fault is None and getattr(ctx.scenario, "chosen_faults", False):
+        return None
+    ctx.header = ctx.header.replace(keeps_fault=True, budget=QUORUM_SAFE, noise=Noise(tasks=ctx.header.noise.tasks))
+    recovery = max(scenario.calm, 2 * (ctx.election_seconds or 0.0), LINGER)
+    at = recovery * random.choice(_WARM_UP_FACTORS)
+    actions: list[Action] = [*_draw_calls(ctx, random, at / 2, at, _WARM_UP_CALLS)]
+    if fault is None:  # the run then reports that the declaration leaves nothing to check
+        return actions
+    if random.random() < _WITH_HISTORY:
+        at = _add_history(ctx, random, actions, at, recovery)
+    if ctx.contract.fit(Inject(at, fault), actions) is None:  # limited faults must stay apart
+        at *= 2
+    actions.append(Inject(round(at, 4), fault))
+    if ctx.has_calls and random.random() < _HELD:
+        actions.append(_draw_load(ctx, random, at, ((fault.duration or inf) - patience - LINGER) / 2))
+    return actions
+
+
+def _draw_lasting(ctx: Context, random: Random, patience: float) -> Fault | None:
+    """Return a declared fault that may outlast the patience, or None."""
+    by_shape: dict[tuple[str, str], Fault] = {}
+    for kind in ctx.with_tag(*_TAGS) * _SAMPLES:
+        drawn = aim(draw_from_mix(kind, random, ctx.cast), _draw_target(ctx, random), 0.0, ctx.place.can_retarget)
+        if isinstance(drawn, Partition):
+            drawn = replace(drawn, system=True, outsiders=False, clients=False)
+        fitted = ctx.contract.fit(Inject(0.0, drawn))
+        if fitted is None or not can_last(fitted.fault, ctx.clients):
+            continue
+        shape = getattr(fitted.fault, "shape", "")
+        leaves_quorum = shape != "majorities-ring" and set(fitted.fault._list_targets()).isdisjoint(ctx.cast.outsiders)
+        if leaves_quorum and (fitted.fault.duration or inf) > patience + LINGER:
+            by_shape.setdefault((fitted.fault.kind(), shape), fitted.fault)
+    if not by_shape:
+        return None
+    weights = [_ONE_WAY_WEIGHT if shape in ("inbound", "outbound", "bridge") else 1 for _, shape in by_shape]
+    return random.choices(list(by_shape.values()), weights)[0]
+
+
+def _draw_target(ctx: Context, random: Random) -> str:
+    if random.random() >= _AT_LEADER:
+        return random.choice(ctx.hosts)
+    if ctx.cast.roles:
+        return ctx.leader
+    return random.choice((ctx.hosts[0], ctx.hosts[0], ctx.hosts[-1]))
+
+
+def _draw_calls(ctx: Context, random: Random, start: float, end: float, count: int) -> list[Call]:
+    times = sorted(random.uniform(start, end) for _ in range(count))
+    return [ctx.calls.any_call(round(time, 4), random) for time in times]
+
+
+def _add_history(ctx: Context, random: Random, actions: list[Action], at: float, recovery: float) -> float:
+    """Append ordinary faults with calls from `at` on.  Return the time for the lasting fault."""
+    for _ in range(random.randint(1, _MOST_EARLIER)):
+        drawn = draw_from_mix(random.choice(ctx.with_tag(*_TAGS)), random, ctx.cast)
+        duration = round(recovery * random.uniform(0.1, 2.0), 3)
+        actions.append(Inject(round(at, 4), aim(drawn, _draw_target(ctx, random), duration, ctx.place.can_retarget)))
+        actions += _draw_calls(ctx, random, at, at + duration, _WARM_UP_CALLS // 2)
+        at += duration + recovery * log_uniform(random, 0.01, 1.0)
+        if "crash" in drawn.tagged():  # a host that is still recovering does not count for the quorum
+            at += recovery
+    return at
+
+
+def _draw_load(ctx: Context, random: Random, at: float, most_seconds: float) -> Load:
+    seconds = min(log_uniform(random, *_HOLD_SECONDS), most_seconds)
+    count = round(log_uniform(random, *_HOLD_CALLS))
+    if not is_protocol(ctx.scenario) or list_apps(ctx.scenario):  # their calls are expensive
+        count = min(_HOLD_CALLS)
+    pattern = _draw_calls(ctx, random, at, at, min(_HOLD_CALLS))
+    return Load.repeat(round(at, 4), pattern, count, max(round(seconds / count, 3), 0.001))
