@@ -33,7 +33,7 @@ from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
 from .nemeses.default import DEFAULT, DIRECTED, LONG, is_directed, is_long
-from .nemeses.selection import THEFT, is_built_in, requested, select
+from .nemeses.selection import LASTING, THEFT, is_built_in, requested, select
 from .nemeses.starts import limit_starts
 from .nemeses.window import fit_to_duration, fit_to_programs
 from .support.errors import NemesisRefusedError
@@ -206,6 +206,8 @@ def _make_context(
     def selects(key: str, count: int) -> bool:
         if where is not None or not count:
             return False
+        if key == LASTING:
+            return (number - RUNS) % count == 0
         if key in (DIRECTED, LONG):
             return key == live
         return (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0

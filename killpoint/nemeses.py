@@ -22,6 +22,7 @@ from .explore.nemeses.fault_pairs import fault_pairs
 from .explore.nemeses.first_start import first_start
 from .explore.nemeses.held_messages import held_messages
 from .explore.nemeses.key_theft import key_theft
+from .explore.nemeses.lasting_fault import lasting_fault
 from .explore.nemeses.late_messages import late_messages
 from .explore.nemeses.leader_churn import leader_churn, single_failover
 from .explore.nemeses.leader_pause import leader_pause
@@ -50,6 +51,7 @@ __all__ = [
     "hand_overs",
     "held_messages",
     "key_theft",
+    "lasting_fault",
     "late_messages",
     "leader_churn",
     "leader_pause",

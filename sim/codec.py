@@ -79,13 +79,13 @@ __all__ = [
 
 FORMAT = "killpoint.schedule/1"
 FORMAT_WITH_LOADS = "killpoint.schedule/2"
-"""The format of a file that has a `Load` or `catch_up`.  Other files keep format 1, so that earlier releases can read them."""
+"""The format of a file with a `Load`, `catch_up` or `keeps_fault`.  Other files keep format 1, so that earlier releases can read them."""
 BEHAVIOUR = 6
 """The version of the simulator's behaviour.  Increase it with every change that gives an existing schedule another run digest."""
 
 _NOTES = ("failure", "made_by", "code")
 _FIELDS: tuple[str, ...] = ("format", "scenario", "mutant", "seed", "budget", "uptime", "calm_at", "settings", "noise", "persistence")
-_FIELDS += ("catch_up",)
+_FIELDS += ("catch_up", "keeps_fault")
 _FIELDS += ("repeatable", "until_return", "servers", "reload", "overrides", "actions", *_NOTES)
 _NOTHING: Mapping[str, str] = {}
 MAX_BYTES = 20_000_000
@@ -128,8 +128,9 @@ def versions() -> Mapping[str, str]:
 
 def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = "", notes: Mapping[str, str] = _NOTHING) -> str:
     """Return a schedule as JSON with one action per line.  `notes` go into `made_by`, which every release can read."""
+    has_load = any(isinstance(action, Load) for action in schedule.actions)
     head: dict[str, object] = {
-        "format": FORMAT_WITH_LOADS if schedule.catch_up or any(isinstance(action, Load) for action in schedule.actions) else FORMAT,
+        "format": FORMAT_WITH_LOADS if has_load or schedule.catch_up or schedule.keeps_fault else FORMAT,
         "scenario": schedule.scenario,
         "mutant": schedule.mutant,
         "seed": schedule.seed,
@@ -138,6 +139,7 @@ def encode(schedule: Schedule, *, failure: Failure | None = None, code: str = ""
         **({"catch_up": True} if schedule.catch_up else {}),
         **({"calm_at": schedule.calm_at} if schedule.calm_at else {}),
         **({"until_return": True} if schedule.until_return else {}),
+        **({"keeps_fault": True} if schedule.keeps_fault else {}),
         **({"servers": list(schedule.servers)} if schedule.servers else {}),
         **({"repeatable": True} if schedule.repeatable else {}),
         **({"reload": list(schedule.reload)} if schedule.reload else {}),
@@ -317,6 +319,7 @@ class _Decoder:
             persistence=self._field(document, "persistence", str, LEGACY),
             repeatable=self._field(document, "repeatable", bool, False),
             until_return=self._field(document, "until_return", bool, False),
+            keeps_fault=self._field(document, "keeps_fault", bool, False),
             servers=self._field(document, "servers", tuple[str, ...], ()),
             reload=self._field(document, "reload", tuple[str, ...], ()),
         )

@@ -219,6 +219,7 @@ class Schedule(msgspec.Struct, frozen=True):
         repeatable: Whether hosts have `/proc`, repeatable ids, default hashes and generators from import, and a digest that
             ignores log lines.  It is False for files without this field.
         reload: The installed packages that each start of an app executes again, because hosts change their state.
+        keeps_fault: Whether `Available` is checked under the faults that are still active, before the recovery phase ends them.
     """
 
     scenario: str
@@ -237,6 +238,7 @@ class Schedule(msgspec.Struct, frozen=True):
     repeatable: bool = True
     reload: tuple[str, ...] = ()
     catch_up: bool = False
+    keeps_fault: bool = False
 
     def replace(self, **changes: object) -> Schedule:
         """Return a copy with the given fields changed."""

@@ -27,6 +27,7 @@ from .base.thread_observer import observe_threads
 from .budget import impaired
 from .devices.clock import UPTIME
 from .execution import hangs
+from .execution.availability import check_availability, is_service_owed
 from .execution.call_targets import find_call_targets
 from .execution.catch_up import let_catch_up
 from .execution.clients import Clients
@@ -185,6 +186,7 @@ class Session:
         self._waiting: dict[int, Inject] = {}
         self._triggers: TriggerQueue | None = None
         self._loads: Loads | None = None
+        self._availability_calls: list[Call] = []
         self._read_back_ids: list[int] = []
         self._unread = Unread()
         self._declared = scenario
@@ -273,10 +275,12 @@ class Session:
         reference = reference or schedule.scenario
         if cls.__init__ is not Session.__init__:  # a subclass's constructor expects the keywords
             keywords = asdict(schedule)
-            del keywords["scenario"], keywords["actions"], keywords["catch_up"]
+            del keywords["scenario"], keywords["actions"], keywords["catch_up"], keywords["keeps_fault"]
             session = cls(scenario, **keywords, reference=reference, trace=trace, keep_noise=keep_noise, judge=judge)
             if schedule.catch_up:
                 session.allow_catch_up()
+            if schedule.keeps_fault:
+                session.keep_faults()
             return session
         session = cls.__new__(cls)
         session._open(schedule.replace(scenario=reference), scenario, schedule.reload, trace=trace, keep_noise=keep_noise, judge=judge)
@@ -336,6 +340,13 @@ class Session:
         """Set the schedule's `catch_up`."""
         self._header = self._header.replace(catch_up=True)
 
+    def keep_faults(self) -> None:
+        """Set the schedule's `keeps_fault`."""
+        self._header = self._header.replace(keeps_fault=True)
+
+    def _owes_service(self) -> bool:
+        return is_service_owed(self.world, self.scenario, self._strikes)
+
     def advance_to(self, time: float) -> None:
         """Process every event before `time`."""
         self.world.advance_before(time)
@@ -393,7 +404,8 @@ class Session:
 
     def _list_used(self) -> Sequence[Action]:
         """Return actions among which is the highest `unique` value of the run."""
-        return self._actions if self._loads is None else [*self._actions, *self._loads.calls.latest]
+        loaded = () if self._loads is None else self._loads.calls.latest
+        return [*self._actions, *loaded, *self._availability_calls]
 
     @contextmanager
     def report_events(
@@ -562,6 +574,8 @@ class Session:
             if self._actions or self.world.clients or earliest or self._header.until_return:
                 self.world.run_to(start + max(LINGER, earliest - start), last=True)
             self._hooks.prolong_phase(self.world)
+            if self._header.keeps_fault:
+                self._availability_calls = check_availability(self.world, self.scenario, self._clients, self._list_used(), self._strikes)
 
     def _calm_down(self) -> None:
         world = self.world

@@ -8,6 +8,7 @@ from .double_crash import crash_pairs
 from .evidence import read_again, stop_writing
 from .held_messages import held_messages
 from .key_theft import key_theft
+from .lasting_fault import lasting_fault
 from .leader_churn import single_failover
 from .leader_pause import leader_pause
 from .quorum_contention import quorum_contention
@@ -18,4 +19,4 @@ __all__ = ["BUILT_IN"]
 _ON_REQUEST = (chains, quorum_contention, stale_leader, leader_pause, single_failover, crash_pairs, held_messages, stop_writing, read_again)
 """These run only when they are named.  No search of `benchmarks/ablation.py` was slower without them."""
 
-BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, *_ON_REQUEST)}
+BUILT_IN = DEFAULT.named() | {nemesis.name: nemesis for nemesis in (key_theft, lasting_fault, *_ON_REQUEST)}

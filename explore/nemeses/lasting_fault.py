@@ -80,7 +80,7 @@ def _draw_lasting(ctx: Context, random: Random, patience: float) -> Fault | None
     by_shape: dict[tuple[str, str], Fault] = {}
     for kind in ctx.with_tag(*_TAGS) * _SAMPLES:
         drawn = aim(draw_from_mix(kind, random, ctx.cast), _draw_target(ctx, random), 0.0, ctx.place.can_retarget)
-        if isinstance(drawn, Partition):
+        if isinstance(drawn, Partition) and not can_last(drawn, ctx.clients):
             drawn = replace(drawn, system=True, outsiders=False, clients=False)
         fitted = ctx.contract.fit(Inject(0.0, drawn))
         if fitted is None or not can_last(fitted.fault, ctx.clients):

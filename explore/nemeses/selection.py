@@ -10,6 +10,7 @@ from .catalog import BUILT_IN
 from .default import DEFAULT, DEFAULT_MAIN
 from .installed import INSTALLED, installed_nemeses
 from .key_theft import key_theft
+from .lasting_fault import lasting_fault
 from .poisson import poisson
 
 __all__ = ["available", "is_built_in", "requested", "select"]
@@ -17,8 +18,13 @@ __all__ = ["available", "is_built_in", "requested", "select"]
 THEFT = "theft"
 """The key for which `generate` selects every third schedule exactly, instead of one in three at random."""
 
+LASTING = lasting_fault.name
+"""The key for which `generate` selects the first schedule after the opening, and every eighth from there.  So short searches have one."""
+
+# A scenario's own nemesis does not replace these runs, because nothing else checks `Available`.
+_LASTING = when(lambda ctx: ctx.selects(LASTING, 8), lasting_fault)
 _THEFTS = when(lambda ctx: ctx.selects(THEFT, 3) and ctx.record is None, key_theft)
-_STANDARD = with_rewrites(DEFAULT, _THEFTS)
+_STANDARD = first_of(_LASTING, with_rewrites(DEFAULT, _THEFTS))
 
 
 def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
@@ -44,7 +50,7 @@ def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -
         ScenarioError: a name is unknown.
     """
     if nemesis is None:
-        return _STANDARD if scenario.nemesis is None else with_rewrites(first_of(scenario.nemesis, poisson), _THEFTS)
+        return _STANDARD if scenario.nemesis is None else first_of(_LASTING, with_rewrites(first_of(scenario.nemesis, poisson), _THEFTS))
     if not isinstance(nemesis, str):
         return first_of(nemesis, poisson)
     named = _look_up(scenario, nemesis)

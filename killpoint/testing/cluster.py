@@ -28,7 +28,7 @@ from ..properties.verdict import Status
 from ..report.text import strike_text
 from ..run import Run
 from ..sim.base.doubts import list_waived
-from ..sim.execution import count_unused, fill, find_unknown_names, find_unknown_names_in, may_start_apps
+from ..sim.execution import count_unused, fill, find_unknown_names, find_unknown_names_in, list_promises, may_start_apps
 from ..sim.fault import Fault
 from ..sim.faults import CompromiseKey, Heal, Kill, NoticeTheft, Partition, Pause, PowerLoss, Restart, Resume, Split
 from ..sim.record import Record, Strike
@@ -384,6 +384,17 @@ class Cluster:
     def heal(self) -> None:
         """End all partitions, if there are any."""
         self.inject(Heal())
+
+    def keep_faults(self) -> None:
+        """Check `Available` when the run finishes, under the kills, pauses and partitions that are still active then.
+
+        Raises:
+            ScenarioError: The scenario does not declare `Available`.
+        """
+        self._ensure_open()
+        if not list_promises(self._kind):
+            raise ScenarioError(f"keep_faults() has nothing to check: add Available() to the `liveness` of {self._kind.label()}")
+        self._session.keep_faults()
 
     def compromise_key(self, key: str) -> None:
         """Simulate the theft of a key.  This calls `Scenario.compromise`.

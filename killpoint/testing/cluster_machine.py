@@ -11,18 +11,21 @@ from typing import Any
 from hypothesis import currently_in_test_context
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule
+from msgspec.structs import replace
 
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import BACKGROUND, Nemesis
+from ..explore.nemeses.calls import drop_placeholders
 from ..explore.nemeses.context import fault_mix, find_contract
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
+from ..explore.nemeses.lasting_fault import lasting_fault
 from ..explore.nemeses.selection import is_built_in, select
 from ..explore.support.options import current
 from ..properties.history import Value
 from ..report.campaigns.stats import Tally
 from ..sim import faults
-from ..sim.execution import find_layout, is_pool, restrict_noise
+from ..sim.execution import find_layout, is_pool, list_promises, restrict_noise
 from ..sim.fault import ANY, Fault, FaultMix, draw_from_mix
 from ..sim.scenario import Failed, OperationSpec, ScenarioError, Unique, Unknown, any_key
 from ..sim.schedule import BUDGETS, QUORUM_SAFE, Action, Boundary, Inject, Load, Noise
@@ -43,6 +46,9 @@ DURATIONS = (1.0, 0.1, 0.01, 0.001, 0.3, 3.0)
 
 PHASES = st.integers(1, 16)
 """The phases of one step of the rule `hand_over`."""
+
+_LASTING_PERIOD = 3
+"""One in this many variants of a quorum-safe run ends with a lasting fault.  The simplest variant, 0, does not."""
 
 _RESERVED = ("self", "wait", "target", "targets")
 """An operation's argument with one of these names gets a trailing underscore in its rule."""
@@ -271,12 +277,7 @@ class ClusterMachine(BaseMachine):
         drawer, operations = _create_drawer(type(self)), _list_standard_operations(type(self))
         if not drawer.kinds or not operations:
             raise ScenarioError(f"hand_over needs a fault and an operation whose rules {type(self).__name__} has not replaced or removed")
-        for undo, hosts in ((self.restart, self.cluster.down), (self.resume, self.cluster.paused)):
-            if _is_generated(undo):
-                for host in hosts:
-                    undo(host)
-        if self.cluster.cuts and _is_generated(self.heal):
-            self.heal()
+        self._undo_faults()
         ctx = drawer.make_context(variant)
         ctx.calls.continue_after(self.cluster._unique, self._key_drawer)
         ctx.calls.collect_examples()
@@ -312,6 +313,47 @@ class ClusterMachine(BaseMachine):
         for fault in background.values():
             self._background_end = max(self._background_end, self.cluster.now + fault.duration)
             self._inject_within_limits(fault)
+
+    def _undo_faults(self) -> None:
+        for undo, hosts in ((self.restart, self.cluster.down), (self.resume, self.cluster.paused)):
+            if _is_generated(undo):
+                for host in hosts:
+                    undo(host)
+        if self.cluster.cuts and _is_generated(self.heal):
+            self.heal()
+
+    def _complete_steps(self) -> None:
+        """End some runs with a lasting fault, if the scenario declares `Available`."""
+        cluster, scenario = self.cluster, self.scenario.mutant(self.mutant)
+        if cluster._closed or not list_promises(scenario):
+            return
+        header = cluster.schedule
+        if header.budget != QUORUM_SAFE or header.seed % _LASTING_PERIOD != 1:
+            return
+        drawer = _create_drawer(type(self))
+        drawn = [name for name, spec in scenario.operations().items() if spec.weight > 0]
+        if not drawer.kinds or drawn != list(_list_standard_operations(type(self))):  # the check would bypass the user's rules
+            return
+        ctx = drawer.make_context(header.seed)
+        ctx.calls.continue_after(cluster._unique, self._key_drawer)
+        actions = lasting_fault(ctx)
+        if actions is not None:
+            self._end_with(drop_placeholders(actions))
+
+    def _end_with(self, actions: Sequence[Action]) -> None:
+        cluster = self.cluster
+        self._undo_faults()
+        self._note_nemeses([lasting_fault.name])
+        start = cluster.now
+        for action in actions:
+            cluster.advance(max(start + action.at - cluster.now, 0.0))
+            if isinstance(action, Inject):
+                self._inject_within_limits(action.fault)
+            else:
+                cluster._apply(replace(action, at=cluster.now))
+        # Earlier steps may have used up the budget.  Only a mix without any fault that can last is an unmet need.
+        if cluster._session._owes_service() or not any(isinstance(action, Inject) for action in actions):
+            cluster.keep_faults()
 
     def _inject_within_limits(self, fault: Fault, boundary: Boundary | None = None) -> None:
         contract = find_contract(self.scenario, self.mutant)

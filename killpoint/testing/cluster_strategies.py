@@ -46,7 +46,7 @@ def measure(scenario: type[Scenario]) -> None:
 def draw_noisy_header(scenario: type[Scenario], mutant: str | None, seed: int) -> Schedule:
     """Return a schedule without actions that has the noise and the planned preemptions of a generated one."""
     drawn = draw_schedule(calibrate(scenario), seed, 0, mutant=mutant).schedule
-    return drawn.replace(actions=(), calm_at=0.0, until_return=False, servers=())
+    return drawn.replace(actions=(), calm_at=0.0, until_return=False, keeps_fault=False, servers=())
 
 
 def keys(drawer: KeyDrawer, spec: OperationSpec, name: str) -> st.SearchStrategy[Value]:

@@ -22,10 +22,7 @@ __all__ = ["INCIDENT", "Available", "Finding", "Service", "list_available"]
 INCIDENT = "availability"
 """The kind of the incident whose details are a `Finding`."""
 
-_NEED = (
-    "a run that serves a call and then keeps a kill, pause or partition (within `tolerates`, and not cut short by `longest`) "
-    "while clients ask the healthy hosts"
-)
+_NEED = "a lasting kill, pause or partition within `tolerates` and `longest`, and clients that try the other hosts"
 
 
 class Service(StrEnum):
@@ -46,6 +43,7 @@ class Finding(msgspec.Struct, frozen=True):
     message: str
     output: tuple[str, ...] = ()
     operations: tuple[int, ...] = ()
+    events: tuple[int, ...] = ()
     hosts: tuple[str, ...] = ()
 
 
@@ -105,13 +103,11 @@ class _AvailabilityMonitor:
     def __init__(self, name: str) -> None:
         self._name = name
         self._finding: Finding | None = None
-        self._index = 0
 
     def feed(self, event: Event) -> Verdict | None:
         if not isinstance(event, Incident) or event.kind != INCIDENT or event.detail.get("name") != self._name:
             return None
         self._finding = msgspec.convert(event.detail, Finding)
-        self._index = event.index
         return self.finish() if self._finding.service == Service.STALLED else None
 
     def finish(self) -> Verdict:
@@ -119,7 +115,7 @@ class _AvailabilityMonitor:
         if finding is None:
             return Verdict(self._name, Status.VALID, "this run kept no fault")
         if finding.service == Service.STALLED:
-            evidence = Evidence("unavailable", finding.output, finding.operations, (self._index,), finding.hosts)
+            evidence = Evidence("unavailable", finding.output, finding.operations, finding.events, finding.hosts)
             return Verdict(self._name, Status.INVALID, finding.message, evidence)
         status = Status.UNKNOWN if finding.service == Service.UNDECIDED else Status.VALID
         return Verdict(self._name, status, finding.message)

@@ -20,7 +20,7 @@ Band = tuple[float, float | None, str]
 """A start, an end and a label.  The end is None if the band lasts to the end of the diagram, and equals the start for an instant."""
 
 _OF_HOSTS = ("start", "restart", "exit", "kill", "power-loss", "crash", "pause", "resume", "cut", "heal", "calm")
-_SILENT = ("calm", "cut", "escape", "exit", "heal", "log", "stable", "strike")
+_SILENT = ("availability", "calm", "cut", "escape", "exit", "heal", "log", "stable", "strike")
 """Incident kinds that get no band, because they repeat other incidents or do not affect operations."""
 
 _RESTORED = {"kill": "start", "pause": "resume"}

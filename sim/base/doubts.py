@@ -22,7 +22,7 @@ CODES = (
     # Properties
     *("need-unmet", "never-written", "judged-nothing", "undecided", "never-decided", "condition-never-held"),
     # Recovery
-    *("recovery-unconfirmed", "no-recovery", "stuck-clients", "stuck-operation"),
+    *("recovery-unconfirmed", "no-recovery", "stuck-clients", "stuck-operation", "availability-unconfirmed"),
     # The search
     *("fault-never-injected", "fault-ineffective", "fault-over-budget", "nemesis-unused", "rule-never-ran", "few-schedules"),
     *("stale-schedule", "crash-not-reached", "no-crashes", "main-unfinished"),

@@ -2,6 +2,7 @@
 
 from .app_hosts import find_apps
 from .argument_pools import POOL, argument_pool
+from .availability import find_patience, list_promises
 from .call_targets import ClientSendTrace
 from .catch_up import measure_longest_outage
 from .duration import await_programs, find_returned, is_server
@@ -19,6 +20,7 @@ from .keys import (
     name_arguments,
     takes_keys,
 )
+from .lasting_faults import can_last
 from .learning import prepare_hosts
 from .message_kinds import classify_message
 from .message_noise import allows_fault, restrict_noise
@@ -48,5 +50,6 @@ __all__ += [
 ]
 __all__ += ["fill", "fill_keys", "find_keys", "find_layout", "has_unique", "list_leaves", "list_parts", "list_placeholders"]
 __all__ += ["list_read_back", "map_unique", "matches", "renew_unique", "replace_keys", "replace_parts", "takes_keys"]
+__all__ += ["can_last", "find_patience", "list_promises"]
 __all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "find_unique", "number_in_order", "prepare_hosts", "restrict_noise"]
 __all__ += ["name_arguments"]

@@ -29,18 +29,18 @@ from .keys import is_known_write, is_read
 from .lasting_faults import LastingFaults
 from .probes import Prober
 from .stall_cycle import StallCycle
-from .unique_values import find_unique
+from .unique_values import has_unique
 
 if TYPE_CHECKING:
     from ..machine import Machine
     from ..world import World
 
-__all__ = ["check_availability", "find_patience", "list_promises"]
+__all__ = ["check_availability", "find_patience", "is_service_owed", "list_promises"]
 
 _LEAST_SECONDS, _CALMS = 90.0, 4
 """The default patience outlasts a lease of a minute, and several times what the scenario allows for a recovery."""
 
-_MOST_SECONDS, _CHEAP_WORK = 600.0, 20_000
+_MOST_SECONDS, _CHEAP_WORK = 600.0, 10_000
 """The default patience grows to this time while it costs few events and slices.  Systems with long timeouts have few."""
 
 _MOST_WORK = 1_000_000
@@ -78,7 +78,15 @@ def find_patience(prop: Available, calm: float) -> float:
     return prop.within or max(_LEAST_SECONDS, _CALMS * calm)
 
 
-def check_availability(world: World, scenario: Scenario, clients: Clients, actions: Sequence[Action], strikes: Sequence[Strike]) -> list[Call]:
+def is_service_owed(world: World, scenario: Scenario, strikes: Sequence[Strike]) -> bool:
+    """Return True if a check that began now would demand service."""
+    patiences = [find_patience(prop, scenario.calm) for prop in list_promises(scenario)]
+    return any(LastingFaults(world, scenario, strikes, seconds).find_excuse() is None for seconds in patiences)
+
+
+def check_availability(
+    world: World, scenario: Scenario, clients: Clients, actions: Sequence[Action], strikes: Sequence[Strike]
+) -> list[Call]:
     """Record a finding for each `Available` of the scenario.  Return the calls that were made."""
     calls: list[Call] = []
     for prop in list_promises(scenario):
@@ -106,7 +114,7 @@ class _Caller(Prober):
     Attributes:
         demanded: The operations that must succeed.
         successes: The number of successful calls of each operation in this round.
-        failures: The ids of the other calls that have ended in this round.
+        failures: The ends of the other calls of this round.
     """
 
     def __init__(
@@ -118,7 +126,7 @@ class _Caller(Prober):
         self.demanded = [spec.name for spec in self._specs if spec.name in (prop.functions or self._drawn)]
         self.calls: list[Call] = []
         self.successes: Counter[str] = Counter()
-        self.failures: dict[str, list[int]] = {}
+        self.failures: dict[str, list[Complete]] = {}
         self._refused: set[str] = set()
         self._functions: dict[int, str] = {}
         self._position = len(world.event_log.history)
@@ -161,7 +169,7 @@ class _Caller(Prober):
         if end.outcome is OK:
             self.successes[name] += 1
             return
-        self.failures[name].append(end.operation)
+        self.failures[name].append(end)
         self.errors[name] = str(end.error)
         if end.outcome is FAIL and self._may_be_refused(self._operations[name]):
             self._refused.add(name)
@@ -177,7 +185,7 @@ class _Caller(Prober):
 
 
 def _is_write(spec: OperationSpec) -> bool:
-    return is_known_write(spec) or (bool(find_unique(spec)) and not is_read(spec))
+    return is_known_write(spec) or (has_unique(spec) and not is_read(spec))
 
 
 class _Requests:
@@ -311,7 +319,10 @@ class _Check:
             *cycle,
             f"{name} works again once the fault ends at {ended:.3f} s; if the system needs longer than that, raise `within`",
         )
-        return Finding(self._prop.name, Service.STALLED.value, reason, lines, tuple(failures[name][:1]), tuple(quorum))
+        # The story ends with the first failed call, because the others repeat it.
+        operations = tuple(end.operation for end in failures[name][:1])
+        events = tuple(end.index for end in failures[name][:1])
+        return Finding(self._prop.name, Service.STALLED.value, reason, lines, operations, events, tuple(quorum))
 
     def _find_cured(self, suspects: Sequence[str], failed_calls: int) -> str | None:
         """End the faults.  Return an operation that then succeeds repeatedly in about as many calls as have failed, or None."""

@@ -26,7 +26,9 @@ def can_last(fault: Fault, clients: Sequence[str]) -> bool:
     """Return True for a fault that its target's peers can notice and work around."""
     if isinstance(fault, Partition):
         # No protocol replaces a leader whose peers are content with it, and which only clients or outsiders cannot reach.
-        return fault.system and not fault.outsiders and not fault.separates(clients)
+        if not fault.system or not set(clients).isdisjoint(fault.companions):
+            return False
+        return fault.shape in ("isolate", "halves") or not (fault.outsiders or fault.clients)
     return isinstance(fault, Pause | Split) or "crash" in fault.tagged()
 
 
