@@ -9,6 +9,8 @@ their connections.  A loss or a partition does the same to TCP, which retransmit
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from functools import partial
 from inspect import iscoroutinefunction
 
 from msgspec.structs import replace
@@ -79,15 +81,21 @@ class _Round:
         rehearsal.record()
         began = world.now
         first = rehearsal.write()
+        self._run.wait(_INSTANT / 2)
+        at_once = sum(map(self._is_request, rehearsal.steps))
         rehearsal.finish(first)
-        requests = sum(map(self._is_request, rehearsal.record()))
+        requests = list(filter(self._is_request, rehearsal.record()))
         if first is None or not requests:
             return
         usual = round(world.now - began + _RECONNECTION, 4)
         patience = usual if self._cancel_after(usual) else rehearsal.timeout
-        ordinal = requests if random.random() < _LAST_REQUEST else random.randint(1, requests)
-        self._arm(ordinal, patience, usual * random.choice(_OVERTAKING))
-        abandoned = rehearsal.write(first, first.call.client)
+        hold = partial(self._draw_hold, world.now + patience, usual * random.choice(_OVERTAKING))
+        ordinal = len(requests) if random.random() < _LAST_REQUEST else random.randint(1, len(requests))
+        if ordinal > at_once:
+            self._arm(ordinal, hold)
+        elif (fault := hold(requests[ordinal - 1])) is not None:
+            self._run.inject(fault)
+        abandoned = rehearsal.write(first, first.call.client, [requests[0].peer])
         rehearsal.finish(abandoned)
         rehearsal.aim(None)
         client = first.call.client if random.random() < _SAME_CLIENT else None
@@ -112,27 +120,36 @@ class _Round:
         self._run.inject(replace(random.choice(faults), awaits=1, after=seconds))
         return True
 
-    def _arm(self, ordinal: int, patience: float, overtaking: float) -> None:
-        """Hold back request number `ordinal` from now, for the seconds of its caller's `patience` and of the `overtaking` write."""
+    def _arm(self, ordinal: int, hold: Callable[[Step], Fault | None]) -> None:
+        """Inject the result of `hold` at request number `ordinal` of the next call."""
         world = self._run.world
-        gives_up = world.now + patience
+        # In a replay, a fault that follows the call comes too late for the requests of the call's own instant.
+        earliest = world.now + _INSTANT / 2
         remaining = ordinal
 
         def on_step(step: Step, boundary: Boundary) -> bool:
             nonlocal remaining
-            remaining -= self._is_request(step)
-            if remaining:
+            if not self._is_request(step):
                 return False
-            waits = max(gives_up - world.now, _INSTANT)
-            if (delay := self._draw_delay(step, waits + overtaking)) is not None:
-                self._run.inject_here(delay, boundary)
-                self._arrival = world.now + delay.seconds
-            elif (loss := self._draw_loss(step, waits)) is not None:
-                self._run.inject_here(loss, boundary)
-                self._arrival = world.now + 2 * waits + _RETRANSMISSION  # the pauses between retransmissions double
+            remaining -= 1
+            if remaining > 0 or world.now < earliest:
+                return False
+            if (fault := hold(step)) is not None:
+                self._run.inject_here(fault, boundary)
             return True
 
         self._rehearsal.aim(on_step)
+
+    def _draw_hold(self, gives_up: float, overtaking: float, request: Step) -> Fault | None:
+        """Return a fault that holds a request until `overtaking` seconds after the time at which its caller `gives_up`."""
+        now = self._run.world.now
+        waits = max(gives_up - now, _INSTANT)
+        delay = self._draw_delay(request, waits + overtaking)
+        if delay is not None:
+            self._arrival = now + delay.seconds
+            return delay
+        self._arrival = now + 2 * waits + _RETRANSMISSION  # the pauses between retransmissions double
+        return self._draw_loss(request, waits)
 
     def _draw_delay(self, request: Step, seconds: float) -> Delay | Reorder | None:
         """Return a fault that delays a request by up to `seconds`, or None if the scenario allows none."""

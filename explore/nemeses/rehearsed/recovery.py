@@ -27,7 +27,7 @@ _REHEARSALS = 4
 """The most crashes that look for a step which depends on interrupted work.  Each costs a start."""
 _ATTEMPTS = 2
 """The most repetitions of a crash.  Other calls or other timing may lead to a recovery without the chosen step."""
-_PREFERENCE = 0.8
+_PREFERENCE = 0.9
 """The probability of taking the more promising of two choices.  The rest covers the programs for which that guess is wrong."""
 _SERVER_WEIGHT = 0.2
 """How often a database server crashes first, relative to a host with the user's code."""
@@ -41,7 +41,7 @@ _WINDOWS = 10
 """The waits for a recovery that must fit into a scenario's `run_for`."""
 _WRITES = 1, 1, 2, 3
 """The writes before a crash.  With several, a recovery can be interrupted between two of them."""
-_LATER_STEPS = 0, 0, 0, 0, 0, 1, 1, 2
+_LATER_STEPS = 0, 0, 0, 0, 0, 0, 1, 2
 """The steps from the chosen one to the fault.  An unusual statement is often followed by a usual one, such as its commit."""
 _ARRIVAL = 1.5 * LATENCY
 """The seconds after a send at which the request has arrived, and its reply has not."""

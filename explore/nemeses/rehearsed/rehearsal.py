@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Callable, Hashable, Iterator, Mapping
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import lru_cache
 from math import inf
@@ -165,10 +165,10 @@ class Rehearsal:
 
     # -- calls ------------------------------------------------------------------------------------
 
-    def write(self, about: Attempt | None = None, client: str | None = None) -> Attempt | None:
-        """Start a write of the same key as `about`, by `client` if that is idle.  Return None if no client is idle."""
+    def write(self, about: Attempt | None = None, client: str | None = None, hosts: Sequence[str] = ()) -> Attempt | None:
+        """Start a write of the same key as `about`, preferably by `client` and through `hosts`.  Return None if no client is idle."""
         client = self._choose_client(client)
-        return None if client is None else self._callers.write(client, self.ctx.hosts, about)
+        return None if client is None else self._callers.write(client, hosts or self.ctx.hosts, about)
 
     def read(self, about: Attempt | None, client: str | None = None) -> Attempt | None:
         """Start a read, with arguments as for `write`.  Return None if no client is idle or no operation reads."""

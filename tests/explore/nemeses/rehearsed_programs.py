@@ -1,11 +1,12 @@
 """Small programs with a bug in their recovery or a write that can arrive late, each with its correction."""
 
 import asyncio
+from contextlib import suppress
 from functools import partial
 
 import trio
 
-from killpoint import Scenario, Unknown, any_key, faults, operation, unique
+from killpoint import Scenario, any_key, faults, operation, unique
 from killpoint.properties import Durable
 
 # -- an outbox whose database is down while the mailer recovers ----------------------------------------
@@ -26,9 +27,10 @@ async def table(host):
 
 async def query(host, *statement, retries=True):
     while True:
-        rows = await host.request("table", statement, timeout=0.1)
-        if rows is not None or not retries:
-            return rows
+        with suppress(trio.TooSlowError):
+            return await host.request("table", statement, timeout=0.1)
+        if not retries:
+            return None
 
 
 async def mailer(host, *, retries):
@@ -94,10 +96,7 @@ async def journal(host, *, rewrites):
 
 
 async def ask(client, host, body):
-    answer = await client.request(host, body, timeout=0.5)
-    if answer is None:
-        raise Unknown("no answer")
-    return answer
+    return await client.request(host, body, timeout=0.5)
 
 
 class Journal(Scenario):
@@ -134,7 +133,8 @@ async def shelf(host, *, compares):
 async def gateway(host):
     while True:
         message = await host.receive()
-        message.reply(await host.request("shelf", message.body, timeout=0.3))
+        with suppress(trio.TooSlowError):
+            message.reply(await host.request("shelf", message.body, timeout=0.3))
 
 
 class Drafts(Scenario):
