@@ -1,7 +1,9 @@
-"""Random transactions show write skew at PostgreSQL's REPEATABLE READ, and none at SERIALIZABLE. PostgreSQL must be installed.
+"""Random transactions show write skew at PostgreSQL's REPEATABLE READ, and none at SERIALIZABLE.
 
-killpoint explore examples/postgres_isolation.py:RepeatableRead --examples 20    # fails
-killpoint explore examples/postgres_isolation.py:Serializable --examples 20      # passes
+PostgreSQL must be installed.
+
+    killpoint explore examples/postgres_isolation.py:RepeatableRead --examples 20    # fails
+    killpoint explore examples/postgres_isolation.py:Serializable --examples 20      # passes
 """
 
 import psycopg
@@ -29,8 +31,9 @@ class RepeatableRead(Scenario):
 
     hosts = {"db": servers.postgres(SCHEMA)}
     faults = faults.kills()
-    properties = [Isolation("serializable")]
+    tolerates = 1
     preemption = False  # each client has one thread
+    properties = [Isolation("serializable")]
     level = psycopg.IsolationLevel.REPEATABLE_READ
 
     @operation(steps=transactions())

@@ -13,10 +13,12 @@ from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
+from ....properties.history import Value
 from ....report.formatting import value_text
 from ....report.segments import segment_of
+from ....sim.execution import map_unique
 from ....sim.record import Record
-from ....sim.scenario import Scenario, Unique
+from ....sim.scenario import Scenario
 from ....sim.schedule import Call, Schedule
 from ..changes.places import Layouts
 from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
@@ -136,12 +138,19 @@ def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedu
     calls = {place: action for place, action in enumerate(actions) if isinstance(action, Call)}
     operations = scenario.mutant(schedule.mutant).fitted(schedule.settings).operations()
     changed: set[int] = set()
+
+    def enlarge(value: Value) -> Value:
+        if type(value) is not int:
+            return value
+        changed.add(value)
+        return value + OFFSET
+
     for place, call in calls.items():
+        arguments = map_unique(operations[call.operation], call.arguments, lambda _, value: enlarge(value))
         # Another argument may be a size or a count, which would make the run endless.
-        names = {"value", *(name for name, drawn in operations[call.operation].arguments.items() if isinstance(drawn, Unique))}
-        values = {name: value for name, value in call.arguments.items() if name in names and type(value) is int}
-        actions[place] = replace(call, arguments={**call.arguments, **{name: value + OFFSET for name, value in values.items()}})
-        changed.update(values.values())
+        if type(call.arguments.get("value")) is int:
+            arguments["value"] = enlarge(call.arguments["value"])
+        actions[place] = replace(call, arguments=arguments)
     return schedule.replace(actions=tuple(actions)), changed
 
 
