@@ -26,7 +26,8 @@ __all__ = ["LongRun"]
 _LONGEST = 600.0
 _SECONDS = (40.0, 75.0, 140.0, 340.0, 340.0, _LONGEST, _LONGEST)
 """The lengths of outages.  The shorter ones end between two thresholds, as when a host is suspected and not yet removed."""
-_CALLS = (600, 1300, 1300, 1300, 2600, 2600, 5500, 11_000)
+_CALLS = (300, *(1200,) * 6, 2400, 5500, 11_000)
+"""The writes of a load.  Most pass the commonest thresholds, 1,000 and 1,024, and leave work for further rounds."""
 _SPREAD_CALLS = 100
 """The calls of a thin load, which is there when a threshold of time is passed."""
 _RETURN_CALLS = 60

@@ -12,7 +12,7 @@ from statistics import median
 from msgspec.structs import replace
 
 from ....properties.history import INFO, OK, Complete, Invoke
-from ....sim.execution import is_pool, list_chosen_keys
+from ....sim.execution import is_pool, is_read, list_chosen_keys
 from ....sim.scenario import OperationSpec
 from ....sim.schedule import MAX_COUNT, Call, Load
 from ..context import Context
@@ -29,9 +29,11 @@ _PATTERN_LENGTHS = (2, 7, 19, 19)
 """A short pattern leaves most of a fixed pool of keys alone.  A long one has every operation."""
 _READ_SHARES = (0.0, 0.0, 0.1, 0.4)
 """Reads seldom age a system and may return all its data, so most bulk loads have few."""
+_READ_ONLY_SHARE = 0.25
+"""The share of its work that a load gets if the scenario has only reads."""
 _FRESH_KEYS = 0.6
 """The share of bulk loads that keep taking new keys."""
-_READ_BACK_COST = 0.6
+_READ_BACK_COST = 0.8
 """The work of reading a key back, as a share of the work of writing it."""
 
 _LEAST_GAP, _FIRST_GAP = 0.002, 0.05
@@ -77,7 +79,7 @@ class Traffic:
             self._call_each([self._draw_call(specs, key) for key in (*_OLD_KEYS, *_OLD_KEYS)])
 
     def call_in_bulk(self, calls: int, seconds: float, work: float, avoided: Collection[str] = (), *, is_spread: bool = False) -> None:
-        """Call until `calls` have succeeded, or the `seconds` or the `work` are spent.  With `is_spread`, the calls fill the time."""
+        """Call until `calls` writes have succeeded, or the `seconds` or the `work` are spent.  With `is_spread`, the calls fill the time."""
         if not self._writers:
             return
         random = self._ctx.random
@@ -90,6 +92,9 @@ class Traffic:
             else:
                 key += 1
                 pattern.append(self._draw_call(self._writers, key, avoided))
+        calls = calls * len(pattern) // (key - first + 1)
+        if all(map(is_read, self._writers)):
+            work *= _READ_ONLY_SHARE
         is_fresh = any(map(list_chosen_keys, self._writers)) and random.random() < _FRESH_KEYS
         read_back = _READ_BACK_COST if is_fresh else 0.0
         gap = self._choose_gap(seconds / calls if is_spread else 0.0)
