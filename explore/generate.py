@@ -7,7 +7,7 @@ The first `RUNS` schedules of a seed are its **opening**.  They need no measurem
 numbered from the shortest to the longest.  The calibration runs are one such opening.
 
 The director (`nemeses/director/`) takes its share of the numbers, also of the first ones.  It draws a schedule by running it, and so do
-long runs (`nemeses/long_runs/`).
+long runs (`nemeses/long_runs/`) and the nemeses of `nemeses/rehearsed/`.
 """
 
 from __future__ import annotations
@@ -32,7 +32,8 @@ from .inspection.arguments import argument_drawer, draw_argument
 from .nemeses.base import Nemesis, NemesisLike
 from .nemeses.calls import Arguments, drop_placeholders
 from .nemeses.context import MAX_ACTIONS, Context, fault_mix, find_contract
-from .nemeses.default import DEFAULT, DIRECTED, LONG, is_directed, is_long
+from .nemeses.default import DEFAULT, DIRECTED, LONG, is_directed, is_long, select_rehearsed
+from .nemeses.rehearsed.nemesis import REHEARSED
 from .nemeses.selection import LASTING, THEFT, is_built_in, requested, select
 from .nemeses.starts import limit_starts
 from .nemeses.window import fit_to_duration, fit_to_programs
@@ -124,7 +125,7 @@ def generate_named(
 ) -> Generated:
     """Return the same schedule as `generate`, with the names of its nemeses.
 
-    `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the director and long runs.
+    `arguments` replaces the pools of argument values.  Without `may_direct`, the default mix leaves out the nemeses that need a run.
     """
     scenario._private_hooks().check_nemesis(nemesis)
     calibration = calibrate(scenario)
@@ -139,6 +140,8 @@ def generate_named(
     live = DIRECTED if directed else None
     if may_direct and is_long(number):
         live = LONG
+    if may_direct and live is None:
+        live = select_rehearsed(seed, number)
     return draw_schedule(
         calibration, seed, number, mutant=mutant, budget=budget, where=where, nemesis=nemesis, arguments=arguments, live=live
     )
@@ -156,7 +159,7 @@ def draw_schedule(
     arguments: Arguments | None = None,
     live: str | None = None,
 ) -> Generated:
-    """Draw one schedule like `generate_named`, but never of an opening.  `live` makes the default mix use `DIRECTED` or `LONG`."""
+    """Draw one schedule like `generate_named`, but never of an opening.  `live` names the live nemesis that the default mix uses."""
     scenario = calibration.scenario
     if (own := scenario._private_hooks().own_schedule(seed, number, budget)) is not None:
         return Generated(own, ())
@@ -208,7 +211,7 @@ def _make_context(
             return False
         if key == LASTING:
             return (number - RUNS) % count == 0
-        if key in (DIRECTED, LONG):
+        if key in (DIRECTED, LONG, *REHEARSED):
             return key == live
         return (number + 1 if key == THEFT else keyed_integer(seed, key, number)) % count == 0
 

@@ -30,6 +30,7 @@ from .explore.nemeses.long_runs.nemesis import long_runs
 from .explore.nemeses.pause_race import pause_race
 from .explore.nemeses.poisson import poisson, targeted
 from .explore.nemeses.quorum_contention import partial_broadcasts, quorum_contention
+from .explore.nemeses.rehearsed.nemesis import late_writes, recovery_faults
 from .explore.nemeses.slow_disk import slow_disk
 from .explore.nemeses.stale_leader import stale_leader
 
@@ -53,6 +54,7 @@ __all__ = [
     "key_theft",
     "lasting_fault",
     "late_messages",
+    "late_writes",
     "leader_churn",
     "leader_pause",
     "long_runs",
@@ -61,6 +63,7 @@ __all__ = [
     "poisson",
     "quorum_contention",
     "read_again",
+    "recovery_faults",
     "single_failover",
     "slow_disk",
     "stale_leader",

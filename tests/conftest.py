@@ -86,8 +86,8 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
     """Leave all schedules of the default mix to the nemeses that place faults by time.  Drawing a schedule then costs no run."""
     from killpoint.explore.nemeses.default import DIRECTED, LONG, find_share
 
-    monkeypatch.setattr(find_share(DIRECTED), "one_in", 0)
-    monkeypatch.setattr(find_share(LONG), "one_in", 0)
+    for name in (DIRECTED, LONG, "recovery-faults", "late-writes"):
+        monkeypatch.setattr(find_share(name), "one_in", 0)
 
 
 @pytest.hookimpl(wrapper=True)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...sim.noise import keyed_integer
 from ...sim.scenario import Scenario
 from ..inspection.cost import is_protocol
 from .base import first_of
@@ -17,15 +18,18 @@ from .long_runs.nemesis import long_runs
 from .pause_race import pause_race
 from .poisson import poisson, targeted
 from .quorum_contention import partial_broadcasts
+from .rehearsed.nemesis import REHEARSED, late_writes, recovery_faults
 from .shares import Share, combine, combine_mains
 from .slow_disk import slow_disk
 
-__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share", "is_directed", "is_long"]
+__all__ = ["DEFAULT", "DEFAULT_MAIN", "DIRECTED", "LONG", "SHARES", "find_share", "is_directed", "is_long", "select_rehearsed"]
 
 SHARES = (
     # Main nemeses.  Each takes its share of the schedules that the rows above it have left.
     Share(long_runs, one_in=40, live=True),  # counted by `is_long`, not hashed
     Share(hand_overs, one_in=2, live=True),  # counted by `is_directed`, not hashed
+    Share(recovery_faults, one_in=8, live=True),
+    Share(late_writes, one_in=16, live=True),
     Share(bridge_restart, one_in=10),
     Share(double_crash, one_in=16),
     # Kill points give `targeted` much to choose from, so more is left for it when there are any.
@@ -62,6 +66,15 @@ _RARER_WITHOUT_PROTOCOL = 4
 def find_share(name: str) -> Share:
     """Return the first row of `SHARES` that has the nemesis with this name."""
     return next(share for share in SHARES if name in share.nemesis.named())
+
+
+def select_rehearsed(seed: int, number: int) -> str | None:
+    """Return the name of the rehearsing nemesis that the hash selects for schedule `number`, or None."""
+    for name in REHEARSED:
+        one_in = find_share(name).one_in
+        if one_in and keyed_integer(seed, name, number) % one_in == 0:
+            return name
+    return None
 
 
 def is_long(number: int) -> bool:

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
-from functools import cached_property
+from functools import cached_property, partial
 from random import Random
 from typing import Any
 
@@ -16,10 +16,11 @@ from msgspec.structs import replace
 from ..explore.generate import calibrate
 from ..explore.nemeses.base import BACKGROUND, Nemesis
 from ..explore.nemeses.calls import drop_placeholders
-from ..explore.nemeses.context import fault_mix, find_contract
+from ..explore.nemeses.context import Context, fault_mix, find_contract
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.lasting_fault import lasting_fault
+from ..explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
 from ..explore.nemeses.selection import is_built_in, select
 from ..explore.support.options import current
 from ..properties.history import Value
@@ -49,6 +50,9 @@ PHASES = st.integers(1, 16)
 
 _LASTING_PERIOD = 3
 """One in this many variants of a quorum-safe run ends with a lasting fault.  The simplest variant, 0, does not."""
+
+_DIRECTOR_WEIGHT = 4
+"""How often the director plays the rule `hand_over`, relative to each other nemesis.  Its bugs need the most tries."""
 
 _RESERVED = ("self", "wait", "target", "targets")
 """An operation's argument with one of these names gets a trailing underscore in its rule."""
@@ -264,25 +268,27 @@ class ClusterMachine(BaseMachine):
         """
         self._inject_within_limits(*step)
 
-    def hand_over(self, phases: int, variant: int) -> None:
+    def hand_over(self, phases: int, variant: int, nemesis: str = "hand-overs") -> None:
         """Let impaired hosts return, and then let the director pass the work from one bare majority to the next.
 
         Args:
             phases: The number of majorities.
             variant: The seed for the director's choices.
+            nemesis: `"recovery-faults"` or `"late-writes"` plays in place of the director, with one round for four phases.
 
         Raises:
-            ScenarioError: No standard rule is left for a fault, or none for an operation.
+            ScenarioError: No standard rule is left for a fault, or none for an operation, or the nemesis does not apply.
         """
         drawer, operations = _create_drawer(type(self)), _list_standard_operations(type(self))
         if not drawer.kinds or not operations:
             raise ScenarioError(f"hand_over needs a fault and an operation whose rules {type(self).__name__} has not replaced or removed")
-        self._undo_faults()
         ctx = drawer.make_context(variant)
+        play = _find_player(ctx, nemesis)
+        self._undo_faults()
         ctx.calls.continue_after(self.cluster._unique, self._key_drawer)
         ctx.calls.collect_examples()
-        self._note_nemeses([hand_overs.name])
-        self.cluster._play(lambda session: play_phases(ctx, session, operations, phases))
+        self._note_nemeses([nemesis])
+        self.cluster._play(lambda session: play(ctx, session, operations, phases))
 
     def inject_chain(self, chain: Sequence[Action]) -> None:
         """Queue faults that follow the events of the run, and make the calls that cause such events.
@@ -472,6 +478,20 @@ def _create_drawer(cls: type[ClusterMachine]) -> FaultDrawer:
     return FaultDrawer(cls.scenario, cls.mutant, kinds, holds_messages=hand_overs.name in _list_adding_nemeses(cls))
 
 
+def _list_rehearsed(ctx: Context) -> list[str]:
+    return [name for name, player in REHEARSED.items() if player.applies(ctx)]
+
+
+def _find_player(ctx: Context, nemesis: str) -> Callable[..., None]:
+    """Return the function with which a nemesis continues a run.  Raise ScenarioError if it has none, or does not apply."""
+    if nemesis == hand_overs.name:
+        return play_phases
+    names = _list_rehearsed(ctx)
+    if nemesis not in names:
+        raise ScenarioError(f"hand_over cannot play {nemesis!r} with this machine's faults; use {' or '.join([hand_overs.name, *names])}")
+    return partial(play_rounds, nemesis)
+
+
 def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
     """Return the rules whose faults the nemeses draw."""
     drawer = _create_drawer(cls)
@@ -484,7 +504,8 @@ def _nemesis_rules(cls: type[ClusterMachine]) -> list[Callable[..., Any]]:
         after_the_last = precondition(lambda state: state.cluster.now >= state._background_end)
         rules.append(after_the_last(rule(background=drawer.backgrounds(backgrounds))(ClusterMachine.inject_background)))
     if _list_standard_operations(cls) and _is_standard(cls, "inject_chain"):
-        rules.append(rule(phases=PHASES, variant=SEEDS)(ClusterMachine.hand_over))
+        players = st.deferred(lambda: st.sampled_from([hand_overs.name] * _DIRECTOR_WEIGHT + _list_rehearsed(drawer.make_context(0))))
+        rules.append(rule(phases=PHASES, variant=SEEDS, nemesis=players)(ClusterMachine.hand_over))
     return rules
 
 

@@ -29,8 +29,12 @@ _ATTEMPTS = 2
 """The most repetitions of a crash.  Other calls or other timing may lead to a recovery without the chosen step."""
 _PREFERENCE = 0.9
 """The probability of taking the more promising of two choices.  The rest covers the programs for which that guess is wrong."""
-_SERVER_WEIGHT = 0.2
-"""How often a database server crashes first, relative to a host with the user's code."""
+_AT_REPAIR = 0.6
+"""The extra share of faults for the steps that depend on interrupted work, beside the steps of every recovery."""
+_HOSTS = 2
+"""The most hosts whose recoveries a run without roles interrupts."""
+_WITH_SERVERS = 0.25
+"""The share of runs in which a database server may crash first, which tests how its users reconnect."""
 _DOWNTIMES = 0.02, 0.5
 """The range of seconds for the first crash.  After a longer one, other hosts have often taken over the work."""
 _OUTAGES = 0.2, 6.0
@@ -56,6 +60,14 @@ class _Crash(NamedTuple):
     writes: int
 
 
+class _Recovery(NamedTuple):
+    """The steps that followed a crash.  `repairs` are those that the recoveries from other crashes lacked."""
+
+    crash: _Crash
+    steps: Sequence[Step]
+    repairs: Sequence[Step] = ()
+
+
 class _Aim(NamedTuple):
     """The point `later` steps of its host after occurrence number `ordinal` of a step."""
 
@@ -71,13 +83,12 @@ def can_crash(ctx: Context) -> bool:
 
 
 def play_recoveries(rehearsal: Rehearsal, rounds: int) -> None:
-    """Interrupt up to `rounds` recoveries.  Most runs stop after one, because the next recovery would repair its damage."""
+    """Interrupt the recoveries of up to `rounds` hosts.  Each gets one round, because its next recovery could repair the damage."""
     player = _Recoveries(rehearsal)
     player.learn_service()
-    for _ in range(rounds):
-        player.play_round()
-        if rehearsal.run.is_over or rehearsal.ctx.random.random() < _PREFERENCE:
-            return
+    for host in player.draw_hosts()[:rounds]:
+        if not rehearsal.run.is_over:
+            player.play_round(host)
 
 
 class _Recoveries:
@@ -105,25 +116,26 @@ class _Recoveries:
         rehearsal.watch(self._window)
         self._usual.update(rehearsal.record())
 
-    def play_round(self) -> None:
+    def draw_hosts(self) -> list[str]:
+        """Draw the hosts to crash.  Replicas recover alike, so one stands for all, and the user's code is preferred to servers."""
+        rehearsal, ctx = self._rehearsal, self._rehearsal.ctx
+        programs = {**ctx.scenario.hosts, **ctx.scenario.outsiders}
+        hosts = [host for host in programs if rehearsal.list_faults(host, "crash")]
+        self._random.shuffle(hosts)
+        own = [host for host in hosts if host not in rehearsal.servers]
+        if own and self._random.random() >= _WITH_SERVERS:
+            hosts = own
+        return hosts[: 1 if ctx.cast.roles else _HOSTS]
+
+    def play_round(self, host: str) -> None:
         """Rehearse the recovery of one host, interrupt it, and call the system afterwards."""
         rehearsal = self._rehearsal
-        crashes = {host: rehearsal.list_faults(host, "crash") for host in (*rehearsal.ctx.hosts, *rehearsal.ctx.cast.outsiders)}
-        hosts = [host for host in crashes if crashes[host]]
-        if not hosts:
-            return
-        (host,) = self._random.choices(hosts, [self._weigh(host) for host in hosts])
-        for crash in self._draw_crashes(host, crashes[host]):
-            self._crash(crash)
-            self._await_recovery(crash)
-            steps = self._select_steps(host, rehearsal.record())
-            if any(map(self._is_new, steps)):
-                break
-        if not steps:
+        recovery = self._rehearse(host)
+        if recovery is None or not recovery.steps:
             return
         for _ in range(_ATTEMPTS):
-            self._crash(crash)
-            if self._interrupt(crash, self._draw_aim(steps)):
+            self._crash(recovery.crash)
+            if self._interrupt(recovery.crash, self._draw_aim(recovery)):
                 break
         rehearsal.watch(self._window)
         rehearsal.finish(rehearsal.read(self._written))
@@ -132,10 +144,6 @@ class _Recoveries:
     def _prefers(self) -> bool:
         return self._random.random() < _PREFERENCE
 
-    def _weigh(self, host: str) -> float:
-        is_server = host in self._rehearsal.servers or host not in self._rehearsal.ctx.hosts
-        return _SERVER_WEIGHT if is_server else 1.0
-
     def _write_and_read(self) -> None:
         rehearsal = self._rehearsal
         write = rehearsal.write()
@@ -143,6 +151,23 @@ class _Recoveries:
         rehearsal.finish(rehearsal.read(write))
 
     # -- the first crash --------------------------------------------------------------------------
+
+    def _rehearse(self, host: str) -> _Recovery | None:
+        """Crash a host until one recovery has steps that another lacks, and return it.  Return None if the host may not crash."""
+        faults = self._rehearsal.list_faults(host, "crash")
+        if not faults:  # it has lost the role that the mix names
+            return None
+        recoveries: list[_Recovery] = []
+        for crash in self._draw_crashes(host, faults):
+            self._crash(crash)
+            self._await_recovery(crash)
+            recoveries.append(_Recovery(crash, self._select_steps(host, self._rehearsal.record())))
+            common = set.intersection(*(set(each.steps) for each in recoveries))
+            for each in recoveries:
+                repairs = [step for step in dict.fromkeys(each.steps) if self._is_new(step) and step not in common]
+                if repairs:
+                    return each._replace(repairs=repairs)
+        return recoveries[-1]
 
     def _draw_crashes(self, host: str, faults: Sequence[Fault]) -> list[_Crash]:
         """Draw at least one crash, each at another point.  Rare steps tend to come first, because frequent ones are polls."""
@@ -158,11 +183,15 @@ class _Recoveries:
         rehearsal = self._rehearsal
         for _ in range(crash.writes - 1):
             rehearsal.finish(rehearsal.write())
-        if crash.step is not None:
-            self._arm(_Aim(crash.step), None if crash.is_after else crash.fault)
+        # Work on the disk takes no time, so only the host's next step marks the point after it.
+        is_timed = crash.step is None or (crash.is_after and crash.step.event == "send")
+        if crash.step is not None and is_timed:
+            self._arm(_Aim(crash.step), None)
+        elif crash.step is not None:
+            self._arm(_Aim(crash.step, later=int(crash.is_after)), crash.fault)
         self._written = rehearsal.write()
         rehearsal.watch(self._window, rehearsal.has_hit)
-        if crash.is_after or not rehearsal.has_hit():
+        if is_timed or not rehearsal.has_hit():
             rehearsal.aim(None)
             self._run.wait(_ARRIVAL)
             self._run.inject(crash.fault)
@@ -194,12 +223,14 @@ class _Recoveries:
     def _is_new(self, step: Step) -> bool:
         return step not in self._usual and step not in self._first_start
 
-    def _draw_aim(self, steps: Sequence[Step]) -> _Aim:
+    def _draw_aim(self, recovery: _Recovery) -> _Aim:
         """Prefer a step that only a recovery takes, and then one that every start takes.  Repetitions add no weight."""
-        counts = Counter(steps)
+        counts = Counter(recovery.steps)
         new = [step for step in counts if self._is_new(step)]
         unusual = [step for step in counts if step not in self._usual]
         candidates = next((each for each in (new, unusual) if each and self._prefers()), list(counts))
+        if recovery.repairs and self._random.random() < _AT_REPAIR:
+            candidates = list(recovery.repairs)
         step = self._random.choice(candidates)
         return _Aim(step, int(log_uniform(self._random, 1, counts[step] + 1)), self._random.choice(_LATER_STEPS))
 

@@ -153,9 +153,8 @@ class Rehearsal:
         cuts: list[Fault] = []
         for host, other, one_way in ((send.host, send.peer, "outbound"), (send.peer, send.host, "inbound")):
             group = self._find_group(other)
-            for fault in self.list_faults(host):
-                if isinstance(fault, Partition) and fault.shape in ("isolate", one_way) and group in fault.groups():
-                    cuts.append(fault)
+            partitions = [fault for fault in self.list_faults(host) if isinstance(fault, Partition)]
+            cuts += [cut for cut in partitions if cut.shape in ("isolate", one_way) and group in cut.groups()]
         return cuts
 
     def _find_group(self, host: str) -> str:

@@ -1,5 +1,7 @@
 """Small programs with a bug in their recovery or a write that can arrive late, each with its correction."""
 
+# ruff: noqa: RUF012  # scenarios are written as users write them
+
 import asyncio
 from contextlib import suppress
 from functools import partial
