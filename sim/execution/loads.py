@@ -18,8 +18,8 @@ from msgspec.structs import replace
 from ...properties.history import Value
 from ..scenario import OperationSpec, Unique
 from ..schedule import Action, Call, Load, Trigger
-from .keys import list_chosen_keys
-from .unique_values import count_unused, find_unique
+from .placeholders import find_keys, replace_keys
+from .unique_values import count_unused, map_unique
 
 if TYPE_CHECKING:
     from ..world import World
@@ -88,30 +88,24 @@ class LoadCalls:
         spec = self._operations.get(call.operation)
         if spec is None or call.arguments.keys() != spec.arguments.keys():
             return call  # starting it reports the mistake
-        sources = find_unique(self._operations[call.operation])
-        values = {name: change(source, call.arguments[name]) for name, source in sources.items()}
-        return replace(call, arguments={**call.arguments, **values})
-
-    def _map_keys(self, call: Call, change: Callable[[Value], Value]) -> Call:
-        keys = {name: change(call.arguments[name]) for name in list_chosen_keys(self._operations[call.operation])}
-        return replace(call, arguments={**call.arguments, **keys})
+        return replace(call, arguments=map_unique(spec, call.arguments, change))
 
     def _measure_keys(self, pattern: Sequence[Call]) -> int:
         """Return the length of the range of key numbers that a pattern uses."""
         numbers: list[int] = []
-
-        def note(key: Value) -> Value:
-            numbers.append(_parse_key(key))
-            return key
-
         for call in pattern:
-            self._map_keys(call, note)
+            for name, source in self._operations[call.operation].arguments.items():
+                numbers += map(_parse_key, find_keys(source, call.arguments[name]))
         return max(numbers) - min(numbers) + 1 if numbers else 0
 
     def _shift_keys(self, call: Call, offset: int) -> Call:
+        def shift(key: Value) -> Value:
+            return f"k{_parse_key(key) + offset}"
+
         if not offset:
             return call
-        return self._map_keys(call, lambda key: f"k{_parse_key(key) + offset}")
+        sources = self._operations[call.operation].arguments
+        return replace(call, arguments={name: replace_keys(sources[name], value, shift) for name, value in call.arguments.items()})
 
 
 def _parse_key(key: Value) -> int:

@@ -9,21 +9,24 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from functools import partial
 from itertools import pairwise
-from math import ceil, floor
+from math import ceil, floor, inf
 
 from msgspec.structs import replace
 
 from ....sim.execution import name_arguments
+from ....sim.record import Record
 from ....sim.schedule import MAX_COUNT, Action, Call, Inject, Load, Schedule, find_last_time
 from ....sim.session import LINGER
-from ..ordering import LONG
+from ..ordering import LONG, READABLE, REPEATED, SHORT
 from ..runner import CandidateRunner
 from ..simplify import replace_action, time_of, without_action
-from .deletion import delete_actions
 from .idle_time import cut_wait, list_moments
 
 LONG_RUN = 20.0
 """The virtual seconds above which a schedule is long.  Ordinary schedules, whose faults last up to six seconds, end earlier."""
+
+_SINGLE_OUTAGES = 2
+"""The faults that are tried alone.  Delta debugging finds any other in a few more runs."""
 
 _FIRST_CUT = 8
 """A bisection first divides by this factor.  That run is cheap, and it saves three if the number hardly matters."""
@@ -57,31 +60,59 @@ def _list_loads(schedule: Schedule) -> list[tuple[int, Load]]:
 
 
 def _keep_only(schedule: Schedule, actions: Iterable[Action]) -> Schedule:
-    """Return the schedule with fewer actions.  If it has faults, the recovery phase does not end them earlier than before."""
+    """Return the schedule with fewer actions.  The recovery phase does not end the remaining faults earlier than before."""
     kept = tuple(actions)
-    has_faults = any(isinstance(action, Inject) for action in kept)
-    return schedule.replace(actions=kept, calm_at=_find_recovery_time(schedule) if has_faults else 0.0)
+    ends = [action.at + (action.fault.duration or inf) + LINGER for action in kept if isinstance(action, Inject)]
+    return schedule.replace(actions=kept, calm_at=round(min(max(ends, default=0.0), _find_recovery_time(schedule)), 6))
 
 
 def _is_brief_fault(action: Action) -> bool:
     return isinstance(action, Inject) and 0 < action.fault.duration < _SHORTEST_WAIT
 
 
+def _count_started(record: Record, place: int) -> int:
+    return len(record.loads.get(place, ()))
+
+
+def try_one_action(runner: CandidateRunner) -> None:
+    """Try the busiest load alone, with the calls of all loads, and then each of the longest faults alone.  These runs are short."""
+    record, schedule = runner.record, runner.schedule
+    if len(schedule.actions) <= READABLE:
+        return
+    candidates = []
+    if loads := _list_loads(schedule):
+        _, busiest = max(loads, key=lambda each: _count_started(record, each[0]))
+        count = min(max(len(record.history.operations) - len(record.read_back), busiest.count), MAX_COUNT)
+        candidates.append(schedule.replace(actions=(replace(busiest, at=min(busiest.at, LONG_RUN), count=count),), calm_at=0.0))
+    struck = [schedule.actions[strike.action] for strike in record.strikes if strike.struck]
+    outages = [action for action in struck if isinstance(action, Inject) and action.fault.duration > LONG_RUN]
+    for outage in sorted(outages, key=lambda action: -action.fault.duration)[:_SINGLE_OUTAGES]:
+        at = min(outage.at, LONG_RUN)
+        candidates.append(schedule.replace(actions=(replace(outage, at=at),), calm_at=round(at + outage.fault.duration, 6)))
+    runner.attempt_each(candidates)
+
+
 def delete_classes(runner: CandidateRunner) -> None:
-    """Try to delete all loads, all faults, all single calls and all brief faults.  Cost: at most four runs."""
-    for kind in (Load, Inject, Call):
-        _delete_class(runner, [action for action in runner.schedule.actions if type(action) is not kind])
-    _delete_class(runner, [action for action in runner.schedule.actions if not _is_brief_fault(action)])
+    """Try to delete all calls, all faults, the large loads, the brief faults and the other calls.  Cost: at most five runs."""
 
+    def delete(selects: Callable[[Action, int], bool]) -> None:
+        actions = runner.schedule.actions
+        kept = [action for place, action in enumerate(actions) if not selects(action, _count_started(runner.record, place))]
+        if len(kept) < len(actions):
+            runner.attempt(_keep_only(runner.schedule, kept))
 
-def _delete_class(runner: CandidateRunner, kept: list[Action]) -> None:
-    if len(kept) < len(runner.schedule.actions):
-        runner.attempt(_keep_only(runner.schedule, kept))
+    delete(lambda action, _: isinstance(action, Call))
+    delete(lambda action, _: isinstance(action, Inject))
+    delete(lambda _, started: started > LONG)
+    delete(lambda action, _: _is_brief_fault(action))
+    delete(lambda action, started: isinstance(action, Call) and started <= LONG)
 
 
 def delete_keeping_outages(runner: CandidateRunner) -> None:
-    """Delete as many actions as possible, including the last ones, without which an outage would end early."""
-    runner.delete(runner.schedule.actions, partial(_keep_only, runner.schedule))
+    """Delete as many actions as possible.  The last ones go first, because the run before them stays the same."""
+    actions = runner.schedule.actions
+    smallest_chunk = max(len(actions) // LONG, 1)  # hundreds of single actions would use up the time limit
+    runner.delete(actions[::-1], lambda kept: _keep_only(runner.schedule, reversed(kept)), smallest_chunk)
 
 
 def absorb_calls(runner: CandidateRunner) -> None:
@@ -165,6 +196,8 @@ def _with_wait(schedule: Schedule, end: float, before: int, seconds: int) -> Sch
 
 def bisect_roughly(runner: CandidateRunner) -> None:
     """Make runs cheaper by bringing large counts and long waits near their thresholds."""
+    if len(runner.schedule.actions) > SHORT:
+        return  # their number matters more, and near a threshold every call is needed
     bisect_counts(runner, _ROUGH)
     bisect_waits(runner, _ROUGH)
 
@@ -216,10 +249,16 @@ def unroll_loads(runner: CandidateRunner) -> None:
         if load not in schedule.actions:
             continue
         place = schedule.actions.index(load)
-        if len(runner.record.loads.get(place, ())) <= LONG:
+        has_room = len(schedule.actions) + REPEATED <= SHORT  # the result may have that many more actions
+        if _count_started(runner.record, place) <= (LONG if has_room else 1):
             calls = _list_started(runner, place)
             actions = (*schedule.actions[:place], *calls, *schedule.actions[place + 1 :])
-            runner.speculate(_sort(schedule.replace(actions=actions)), delete_actions)
+            runner.speculate(_sort(schedule.replace(actions=actions)), partial(_delete_among, calls=calls))
+
+
+def _delete_among(runner: CandidateRunner, calls: list[Call]) -> None:
+    others = [action for action in runner.schedule.actions if action not in calls]
+    runner.delete(calls, lambda kept: _sort(runner.schedule.replace(actions=(*others, *kept))))
 
 
 def _list_started(runner: CandidateRunner, place: int) -> list[Call]:

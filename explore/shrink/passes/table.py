@@ -149,15 +149,19 @@ SHORT_ROUND = (
 """The steps of a round that takes a few dozen runs."""
 
 
-LONG_OPENING = (noise.remove_all_noise, long_runs.delete_classes, long_runs.bisect_roughly)
+LONG_OPENING = (
+    noise.remove_all_noise,
+    long_runs.try_one_action,
+    long_runs.delete_classes,
+    long_runs.delete_keeping_outages,
+    long_runs.bisect_roughly,
+)
 """The passes that make the runs of a long schedule cheaper.  They run once, before its rounds."""
 
+_REFINE_LOADS = (long_runs.simplify_patterns, long_runs.round_gaps, long_runs.bisect_counts, long_runs.unroll_loads)
 _LONG_STEPS = (
-    Step(Shape.OVER_40, deletion.delete_chunks),
-    Step(Shape.ANY, deletion.delete_idle, long_runs.delete_keeping_outages, noise.remove_all_noise),
-    Step(Shape.ANY, long_runs.simplify_patterns, long_runs.absorb_calls, details.replace_harmless_power_losses),
-    Step(Shape.ANY, long_runs.bisect_counts, long_runs.unroll_loads, long_runs.bisect_waits, long_runs.bisect_durations),
-    Step(Shape.ANY, long_runs.round_gaps),
+    Step(Shape.ANY, noise.remove_all_noise, deletion.delete_idle, long_runs.absorb_calls, long_runs.delete_keeping_outages),
+    Step(Shape.ANY, *_REFINE_LOADS, long_runs.bisect_waits, long_runs.bisect_durations, details.replace_harmless_power_losses),
 )
 
 
