@@ -28,8 +28,8 @@ _TAGS = ("crash", "halt")
 _SAMPLES = 20
 """The draws from each entry of the mix that show which shapes it has."""
 
-_ONE_WAY_WEIGHT = 3
-"""How much likelier a one-way or partial cut is than another fault.  Only those leave their target able to disturb the quorum."""
+_SHAPE_WEIGHTS = {"inbound": 5, "outbound": 2, "bridge": 2}
+"""Other faults weigh 1.  These cuts leave their target half alive, and a host that sends but does not hear disturbs the quorum most."""
 
 _AT_LEADER = 0.5
 """The share of faults that hit the first role.  Without roles they hit the first or the last host, which often leads by its name."""
@@ -67,7 +67,9 @@ def lasting_fault(ctx: Context) -> list[Action] | None:
         return actions
     if random.random() < _WITH_HISTORY:
         at = _add_history(ctx, random, actions, at, recovery)
-    if ctx.contract.fit(Inject(at, fault), actions) is None:  # limited faults must stay apart
+        if not set(fault._list_targets()).isdisjoint(ctx.cast.roles):  # during an election, no host has the role
+            at += recovery / 2
+    if ctx.contract.fit(Inject(at, fault), ctx.contract.enforce(actions)) is None:  # limited faults must stay apart
         at *= 2
     actions.append(Inject(round(at, 4), fault))
     if ctx.has_calls and random.random() < _HELD:
@@ -91,7 +93,7 @@ def _draw_lasting(ctx: Context, random: Random, patience: float) -> Fault | None
             by_shape.setdefault((fitted.fault.kind(), shape), fitted.fault)
     if not by_shape:
         return None
-    weights = [_ONE_WAY_WEIGHT if shape in ("inbound", "outbound", "bridge") else 1 for _, shape in by_shape]
+    weights = [_SHAPE_WEIGHTS.get(shape, 1) for _, shape in by_shape]
     return random.choices(list(by_shape.values()), weights)[0]
 
 

@@ -46,8 +46,8 @@ _MOST_SECONDS, _CHEAP_WORK = 600.0, 10_000
 _MOST_WORK = 1_000_000
 """The events and slices that one wait may cost.  Two such waits stay below the event limit of a run."""
 
-_ROUNDS = 3
-"""The times that each operation must succeed.  A deposed leader may serve once more from its lease or its buffer."""
+_PAUSES = (0, 1, 3)
+"""The pause before each round, in units of `calm`.  One round is not enough, because a leader may still serve from its lease."""
 
 _LEAST_GAP, _BACK_OFF = 0.05, 0.2
 """The seconds between calls, and the share of the time waited to which they grow.  Many unanswered writes make a history hard to check."""
@@ -100,7 +100,7 @@ def check_availability(
         faults = LastingFaults(world, scenario, strikes, patience)
         faults.end_others()
         caller = _Caller(world, clients, scenario.operations(), [*actions, *calls], prop)
-        finding = _Check(world, prop, patience, faults, caller).run()
+        finding = _Check(world, prop, scenario.calm, faults, caller).run()
         calls += caller.calls
         if not world.stopped:
             world.event_log.emit(INCIDENT, None, None, asdict(finding))
@@ -133,6 +133,7 @@ class _Caller(Prober):
 
     def begin_round(self) -> None:
         """Forget the outcomes so far."""
+        self._count_outcomes()
         self.successes.clear()
         self._refused.clear()
         self.failures = {name: [] for name in self._operations}
@@ -219,10 +220,11 @@ class _Requests:
 class _Check:
     """The check of one property in one run."""
 
-    def __init__(self, world: World, prop: Available, patience: float, faults: LastingFaults, caller: _Caller) -> None:
+    def __init__(self, world: World, prop: Available, calm: float, faults: LastingFaults, caller: _Caller) -> None:
         self._world = world
         self._prop = prop
-        self._patience = patience
+        self._calm = calm
+        self._patience = find_patience(prop, calm)
         self._faults = faults
         self._caller = caller
         self._requests = _Requests(world)
@@ -233,9 +235,11 @@ class _Check:
         excuse = self._faults.find_excuse() if self._caller.demanded else "there is no operation to call"
         if excuse is not None:
             return self._conclude(Service.NOT_OWED, f"nothing was demanded: {excuse}")
-        for number in range(_ROUNDS):
-            if number and self._world.now + self._patience >= self._faults.end:
+        for pause in _PAUSES:
+            seconds = pause * self._calm
+            if self._world.now + seconds + self._patience >= self._faults.end:
                 break
+            self._world.advance(seconds)
             finding = self._run_round()
             if finding is not None:
                 return finding
