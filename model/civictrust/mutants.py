@@ -27,6 +27,7 @@ from .store import ContentStore
 __all__ = [
     "AckBeforeFsync",
     "AppendTruncates",
+    "DeafLeaderStays",
     "DirectoryNotSynced",
     "LocalLeaderRead",
     "LowerTermIgnored",
@@ -413,3 +414,29 @@ class LowerTermIgnored(CivicTrust):
             """A Raft node that ignores appends from lower terms."""
 
             core_class = _LowerTermIgnoringRaft
+
+
+class _UncheckedQuorumRaft(Raft):
+    """Assumes that a leader is always in contact with a majority."""
+
+    def has_quorum_contact(self, now: float | None = None) -> bool:  # noqa: ARG002  # the method that it overrides
+        return True
+
+
+class DeafLeaderStays(CivicTrust):
+    """A leader does not step down when its followers stop answering.
+
+    If it can send but not receive, its heartbeats prevent an election, and nothing commits until the partition ends.
+
+    Minimal trigger: 2 actions (a call that succeeds; messages to the leader are dropped for good).
+    """
+
+    minimal: ClassVar[int] = 2
+
+    class node(CivicTrustNode):  # noqa: N801
+        """A node without check-quorum."""
+
+        class raft_class(RaftNode):  # noqa: N801
+            """A Raft node without check-quorum."""
+
+            core_class = _UncheckedQuorumRaft

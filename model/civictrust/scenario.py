@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, ClassVar
 import trio
 
 from ...properties.history import Operation, Value
+from ...properties.invariants.availability import Available
 from ...properties.invariants.recovery import Durable, Progress, Terminal
 from ...properties.invariants.safety import Converges, NoDuplicates
 from ...properties.linearizability.checker import Linearizable
@@ -144,6 +145,7 @@ class CivicTrust(Scenario):
         "RecoveredNotSynced",
         "MinorityForEver",
         "LowerTermIgnored",
+        "DeafLeaderStays",
     ) | planted(
         "killpoint.model.civictrust.issuance_mutants",
         "IndexBeforeCommit",
@@ -218,7 +220,17 @@ class CivicTrust(Scenario):
         OnlyNewestKeySigns(),
         TheftIsInThePast(),
     )
-    liveness = (Converges("state_hash"), Terminal(), Progress(), NothingPartial(), Anchored(), CopiesEverywhere(), WorksAgain())
+    liveness = (
+        Converges("state_hash"),
+        Terminal(),
+        Progress(),
+        NothingPartial(),
+        Anchored(),
+        CopiesEverywhere(),
+        WorksAgain(),
+        # A healthy cluster may reject the other operations, for example once all names are taken.
+        Available(within=10.0, functions=frozenset({"issue", "lookup", "audit"})),
+    )
 
     # With `founders`, a node that restarts with an empty disk after others were removed cannot mistake itself for the whole cluster.
     hosts: Mapping[str, Program] = dict.fromkeys(FOUNDERS, program(CivicTrustNode, _keys, _log_key, founders=FOUNDERS))

@@ -43,6 +43,7 @@ class Trigger(NamedTuple):
     settings: Mapping[str, object] = {}
     budget: str = "quorum-safe"
     noise: Noise = Noise()
+    keeps_fault: bool = False
 
 
 TRIGGERS = {
@@ -118,6 +119,9 @@ TRIGGERS = {
         ),
         budget="unlimited",
     ),
+    "deaf-leader-stays": Trigger(
+        "Available(audit, issue, lookup)", (issue(0.5, 1), Inject(1.0, Partition(target="leader", shape="inbound"))), keeps_fault=True
+    ),
     "full-log-ignored": Trigger(
         "AppendOnly", (Inject(0.5, DiskFull(target="log", duration=1.0)), issue(0.5, 1), Inject(2.0, Kill(target="log")))
     ),
@@ -143,6 +147,7 @@ def test_the_trigger_exposes_the_bug_and_nothing_else(name: str) -> None:
             settings=trigger.settings,
             budget=trigger.budget,
             noise=trigger.noise,
+            keeps_fault=trigger.keeps_fault,
         )
         assert run(schedule, CivicTrust).failure is None
         failure = run(schedule.replace(mutant=name), CivicTrust).failure
