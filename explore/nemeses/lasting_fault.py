@@ -37,13 +37,13 @@ _AT_LEADER = 0.5
 _WARM_UP_CALLS = 12
 """The calls before the fault.  One must succeed, although clients may choose their hosts at random."""
 
-_WARM_UP_FACTORS = (1, 2, 2, 10)
+_WARM_UP_FACTORS = (1, 1, 2, 2, 2, 10)
 """The lengths of the warm-up, in units of the time to recover.  The longest suits a slow start that calibration has not seen."""
 
 _WITH_HISTORY, _MOST_EARLIER = 0.4, 3
 """The share of runs with ordinary faults first, and their most.  They move the leader, and leave logs of different lengths."""
 
-_HELD, _HOLD_SECONDS, _HOLD_CALLS = 0.35, (3.0, 150.0), (10, 300)
+_HELD, _HOLD_SECONDS, _HOLD_CALLS = 0.25, (3.0, 150.0), (10, 300)
 """The share of runs in which the fault ages under load before the check, and the ranges.  Some stalls follow a timeout or a full queue."""
 
 
