@@ -147,13 +147,14 @@ class RunObservation(NamedTuple):
 class Calibration:
     """The measurements of a scenario.  Each is made when it is first read and never changes, so a search pays only for those that it uses.
 
-    `generate.calibrate` creates it, and supplies the two functions that need the generator.
+    `generate.calibrate` creates it, and supplies the functions that need the generator.
     """
 
     _scenario: ref[type[Scenario]]
     """A weak reference, so that a cache of calibrations does not keep scenarios alive."""
     _draw_runs: Callable[[Calibration], Sequence[Schedule]]
     _survey_threads: Callable[[Calibration, str | None], tuple[Target, ...]]
+    _draw_usual: Callable[[Calibration], Schedule]
     _observations: dict[int, RunObservation] = field(default_factory=dict)
     _targets: dict[str | None, tuple[Target, ...]] = field(default_factory=dict)
 
@@ -203,13 +204,9 @@ class Calibration:
 
     @cached_property
     def usual_work(self) -> int:
-        """The work of an ordinary run, as `EventLog.work` counts it.  Cost: one calibration run of middling length."""
-        schedule = self._schedules[RUNS // 2]
-        with closing(Session.under(schedule, self.scenario, judge=False)) as session, session.world.drive:
-            for action in schedule.actions:
-                session.apply(action)
-            session.calm()
-        return session.world.event_log.work
+        """The mean work of an ordinary run, as `EventLog.work` counts it.  Cost: up to three runs."""
+        schedules = [self._schedules[RUNS // 2], self._draw_usual(self)]
+        return sum(_measure_work(schedule, self.scenario) for schedule in schedules) // len(schedules)
 
     @cached_property
     def _schedules(self) -> Sequence[Schedule]:
@@ -281,6 +278,14 @@ class _BoundedTrace(list[TraceEvent]):
             super().append(event)
         else:
             self._on_full()
+
+
+def _measure_work(schedule: Schedule, scenario: type[Scenario]) -> int:
+    with closing(Session.under(schedule, scenario, judge=False)) as session, session.world.drive:
+        for action in schedule.actions:
+            session.apply(action)
+        session.calm()
+    return session.world.event_log.work
 
 
 def measure_programs(scenario: type[Scenario]) -> ProgramMeasurement:

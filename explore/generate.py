@@ -77,7 +77,7 @@ class Generated(NamedTuple):
 def calibrate(scenario: type[Scenario]) -> Calibration:
     """Return the calibration of a scenario, of which a process has one.  Nothing runs until a measurement is read."""
     if scenario not in _calibrations:
-        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads)
+        _calibrations[scenario] = Calibration(ref(scenario), _draw_calibration_runs, _survey_threads, _draw_usual)
     return _calibrations[scenario]
 
 
@@ -93,7 +93,7 @@ def generate(
 ) -> Schedule:
     """Return schedule `number` of a seed.  It depends only on the arguments and on the scenario's code.
 
-    Cost: one run for a schedule of the director, and one or two for a long run.
+    Cost: one run for a schedule of the director, and up to three for a long run.
 
     Args:
         scenario: The scenario class.
@@ -314,6 +314,13 @@ def _for_calibration(schedule: Schedule, scenario: type[Scenario]) -> Schedule:
 
 def _draw_calibration_runs(calibration: Calibration) -> list[Schedule]:
     return [generated.schedule for generated in _draw_opening(calibration, _CALIBRATION_SEED)]
+
+
+def _draw_usual(calibration: Calibration) -> Schedule:
+    """Return a schedule like the second one of a search, which is the director's if half of them are."""
+    if is_directed(calibration.scenario, 1):
+        return draw_schedule(calibration, _CALIBRATION_SEED, 1, nemesis=DIRECTED).schedule
+    return draw_schedule(calibration, _CALIBRATION_SEED, 1, where=()).schedule
 
 
 def _survey_threads(calibration: Calibration, mutant: str | None) -> tuple[Target, ...]:

@@ -90,6 +90,17 @@ def without_director(monkeypatch: pytest.MonkeyPatch) -> None:
         monkeypatch.setattr(find_share(name), "one_in", 0)
 
 
+@pytest.fixture(autouse=True)
+def only_slow_tests_run_long(request: pytest.FixtureRequest) -> Iterator[None]:
+    """Keep long runs out of the default searches of quick tests.  One takes up to several seconds."""
+    from killpoint.explore.nemeses.default import LONG, find_share
+
+    with pytest.MonkeyPatch.context() as patch:
+        if request.node.get_closest_marker("slow") is None:
+            patch.setattr(find_share(LONG), "one_in", 0)
+        yield
+
+
 @pytest.hookimpl(wrapper=True)
 def pytest_collection() -> Generator[None, object, object]:
     """Collect no garbage while the test modules are compiled and imported."""

@@ -20,6 +20,7 @@ from ..explore.nemeses.context import Context, fault_mix, find_contract
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.lasting_fault import lasting_fault
+from ..explore.nemeses.long_runs.nemesis import long_runs, play_long_run
 from ..explore.nemeses.rehearsed.nemesis import REHEARSED, play_rounds
 from ..explore.nemeses.selection import is_built_in, select
 from ..explore.support.options import current
@@ -50,6 +51,8 @@ PHASES = st.integers(1, 16)
 
 _LASTING_PERIOD = 3
 """One in this many variants of a quorum-safe run ends with a lasting fault.  The simplest variant, 0, does not."""
+_LONG_ONE_IN = 13
+"""One run in this many may take the rule `run_long`, once.  Hypothesis picks it in about a third of those."""
 
 _DIRECTOR_WEIGHT = 4
 """How often the director plays the rule `hand_over`, relative to each other nemesis.  Its bugs need the most tries."""
@@ -86,7 +89,7 @@ class ClusterMachine(BaseMachine):
     not apply does nothing here, so that Hypothesis can delete any step while it shrinks.  These methods obey the limits of the mix: a
     fault ends after `longest` at the latest, and does nothing to a host that the mix spares.
 
-    `inject_at` and `hand_over` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
+    `inject_at`, `hand_over` and `run_long` leave out the faults and calls of a rule that is overridden or removed.  Without the standard
     `inject_background`, the machine injects only the kinds of fault in the mix.
     """
 
@@ -152,6 +155,9 @@ class ClusterMachine(BaseMachine):
         """
         if noisy and noise_variant is not None:
             raise ScenarioError("start() takes `noisy` for fixed noise or `noise_variant` for drawn noise; leave out one of them")
+        if _is_long_variant(variant) and _is_generated(self.run_long):
+            calibration = calibrate(self.scenario)
+            _ = calibration.election_seconds, calibration.usual_work  # they run the scenario, so take them before the cluster starts
         if noise_variant is None:
             noise = restrict_noise(NOISE, self.scenario.mutant(self.mutant).message_noise) if noisy else None
             cluster = Cluster(self.scenario, seed=variant, mutant=self.mutant, settings=settings, noise=noise, budget=budget)
@@ -284,11 +290,31 @@ class ClusterMachine(BaseMachine):
             raise ScenarioError(f"hand_over needs a fault and an operation whose rules {type(self).__name__} has not replaced or removed")
         ctx = drawer.make_context(variant)
         play = _find_player(ctx, nemesis)
+        self._prepare_nemesis(nemesis, ctx)
+        self.cluster._play(lambda session: play(ctx, session, operations, phases))
+
+    def run_long(self, variant: int) -> None:
+        """Let impaired hosts return, and then age the system and inject outages of up to ten minutes.
+
+        Few runs take this rule.  Overriding or removing `hand_over` also removes it.
+
+        Args:
+            variant: The seed for the choices of loads and faults.
+        """
+        operations = _list_standard_operations(type(self))
+        ctx = _create_drawer(type(self)).make_context(variant)
+        self._prepare_nemesis(long_runs.name, ctx)
+        self.cluster._play(lambda session: play_long_run(ctx, session, operations))
+
+    def _may_run_long(self) -> bool:
+        return long_runs.name not in self._nemeses and _is_long_variant(self.cluster.schedule.seed)
+
+    def _prepare_nemesis(self, nemesis: str, ctx: Context) -> None:
+        """Let impaired hosts return, and let the context continue the calls of this run."""
         self._undo_faults()
         ctx.calls.continue_after(self.cluster._unique, self._key_drawer)
         ctx.calls.collect_examples()
         self._note_nemeses([nemesis])
-        self.cluster._play(lambda session: play(ctx, session, operations, phases))
 
     def inject_chain(self, chain: Sequence[Action]) -> None:
         """Queue faults that follow the events of the run, and make the calls that cause such events.
@@ -375,6 +401,10 @@ class ClusterMachine(BaseMachine):
         self._nemeses = tuple(dict.fromkeys([*self._nemeses, *names]))
 
 
+def _is_long_variant(variant: int) -> bool:
+    return (variant + 1) % _LONG_ONE_IN == 0  # the simplest run has the variant 0, and should stay short
+
+
 def _is_generated(member: object) -> bool:
     return getattr(member, _GENERATED, False)
 
@@ -435,6 +465,8 @@ def _standard_rules(cls: type[ClusterMachine]) -> dict[str, Callable[..., Any]]:
         choices = st.tuples(st.sampled_from(others), st.integers(0, 2**16))
         rules.append(rule(fault=choices.map(lambda choice: draw_from_mix(choice[0], Random(choice[1]), scenario.cast())))(base.inject))
     rules += _nemesis_rules(cls)
+    if _list_standard_operations(cls) and _is_standard(cls, "hand_over") and _is_standard(cls, "inject_chain"):
+        rules.append(precondition(base._may_run_long)(rule(variant=SEEDS)(base.run_long)))
     return {each.__name__: each for each in rules}
 
 

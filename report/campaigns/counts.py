@@ -161,7 +161,10 @@ class Counts(msgspec.Struct):
         self.busy += record.statistics.busy
         self.longest_outage = max(self.longest_outage, round(measure_longest_outage(record.strikes, record.ended), 3))
         self.longest_history = max(self.longest_history, sum(isinstance(event, Invoke) for event in record.history))
-        self.key_use = self.key_use.add(record.statistics.key_use)
+        key_use = record.statistics.key_use
+        if record.loads:  # a load overwrites on purpose, and would outweigh all other runs
+            key_use = msgspec.structs.replace(key_use, writes=0, overwritten=0)
+        self.key_use = self.key_use.add(key_use)
         self.unreadable_runs += bool(record.statistics.unreadable)
         self.first_unreadable = self.first_unreadable or record.statistics.unreadable
         for strike in record.strikes:

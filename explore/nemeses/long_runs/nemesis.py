@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import partial
 from math import inf
 
 from msgspec.structs import replace
@@ -14,7 +15,7 @@ from ....sim.record import Record
 from ....sim.scenario import OperationSpec, Scenario
 from ....sim.schedule import QUORUM_SAFE, UNLIMITED, Action, Inject, Noise
 from ....sim.session import Session, run, run_with
-from ...inspection.cost import is_expensive, is_protocol
+from ...inspection.cost import is_expensive
 from ..base import built_in
 from ..context import MAX_ACTIONS, Context
 from ..director.allowed_faults import list_examples
@@ -24,10 +25,11 @@ from .traffic import Traffic
 
 __all__ = ["long_runs", "play_long_run"]
 
-_SIZES = (8, 14, 24)
-"""The budgets, in ordinary runs.  With one long run in 40, their mean is about a quarter of a search."""
-_DIRECTED_WORK = 700
-"""What the director adds to the mean work of a protocol's runs, for each host: it makes nearly 200 calls in every second run."""
+_SIZES = (8, 8, 12, 12, 16, 16, 48)
+"""The budgets, in ordinary runs.  With one long run in 40, what they spend is about a quarter of a search.
+
+The largest lets a system with costly calls pass its thresholds now and then.
+"""
 _EXPENSIVE_SHARE = 0.7
 """The share of the budget that a scenario with apps or servers gets."""
 _LEAST_WORK = 16_000
@@ -58,14 +60,17 @@ def long_runs(ctx: Context) -> Sequence[Action] | None:
     _ = ctx.election_seconds  # measuring it takes runs of its own
     ctx.calls.collect_examples()
 
-    def play(session: Session) -> None:
+    def play(session: Session, *, is_light: bool = False) -> None:
         live = LiveRun(session, ctx.contract, MAX_ACTIONS, until, background)
-        LongRun(ctx, live, Traffic(ctx, live, session.operations), work, until).play()
+        LongRun(ctx, live, Traffic(ctx, live, session.operations, is_light=is_light), work, until).play()
         live.apply_remaining()
-        session.end_faults_at(round(session.now + 0.001, 4))
+        session.end_faults_at(min(round(session.now + 0.001, 4), until))
 
     examples = [*list_examples(ctx.kinds, ctx.cast), *(action.fault for action in background if isinstance(action, Inject))]
-    ctx.record = _confirm(run_with(play, ctx.header, ctx.scenario, examples), ctx.scenario)
+    record = run_with(play, ctx.header, ctx.scenario, examples)
+    if _is_too_hard(record, scenario):
+        record = run_with(partial(play, is_light=True), ctx.header, ctx.scenario, examples)
+    ctx.record = _confirm(record, ctx.scenario)
     ctx.header = ctx.record.schedule.replace(actions=())
     return ctx.record.schedule.actions
 
@@ -80,15 +85,15 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
 
 
 def _draw_budget(ctx: Context) -> float:
-    size = ctx.random.choice(_SIZES)
-    work: float = size * ctx.calibration.usual_work
-    if is_protocol(ctx.scenario) and ctx.kinds:
-        work += size * _DIRECTED_WORK * len(ctx.hosts)
-    if not is_expensive(ctx.scenario):
-        work = max(work, _LEAST_WORK)
-    else:
-        work *= _EXPENSIVE_SHARE
+    work: float = ctx.random.choice(_SIZES) * ctx.calibration.usual_work
+    work = work * _EXPENSIVE_SHARE if is_expensive(ctx.scenario) else max(work, _LEAST_WORK)
     return min(work, _MOST_WORK)
+
+
+def _is_too_hard(record: Record, scenario: type[Scenario]) -> bool:
+    """Return True if a checker with a budget of steps left the history undecided."""
+    names = [each.name for each in scenario.properties if hasattr(each, "budget")]
+    return record.failure is None and any(each.status is Status.UNKNOWN and each.name in names for each in record.verdicts)
 
 
 def _confirm(record: Record, scenario: type[Scenario]) -> Record:

@@ -35,7 +35,7 @@ _RETURN_CALLS = 60
 
 _ROUND_SHARE = 0.9
 """The most that one round takes of the remaining work, and of the rest of `run_for`."""
-_LOAD_SHARE = 0.75
+_LOAD_SHARE = 0.85
 """The most that the load takes of an outage's work.  The rest lets time pass."""
 _LEAST_SHARE = 0.15
 """No round begins with less than this share of the budget."""

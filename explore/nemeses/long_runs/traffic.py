@@ -31,10 +31,10 @@ _READ_SHARES = (0.0, 0.0, 0.1, 0.4)
 """Reads seldom age a system and may return all its data, so most bulk loads have few."""
 _READ_ONLY_SHARE = 0.25
 """The share of its work that a load gets if the scenario has only reads."""
-_FRESH_KEYS = 0.6
+_FRESH_KEYS = 0.5
 """The share of bulk loads that keep taking new keys."""
 _READ_BACK_COST = 0.8
-"""The work of reading a key back, as a share of the work of writing it."""
+"""The work of reading a key back, as a share of the work of writing it.  Later rounds pay for it."""
 
 _LEAST_GAP, _FIRST_GAP = 0.002, 0.05
 """The seconds between turns: at least, and before any call has been timed."""
@@ -48,9 +48,10 @@ _MOST_UNANSWERED = 24
 
 
 class Traffic:
-    """The clients of a long run, which call these `operations`."""
+    """The clients of a long run, which call these `operations`.  With `is_light` they make no bulk loads."""
 
-    def __init__(self, ctx: Context, run: LiveRun, operations: Mapping[str, OperationSpec]) -> None:
+    def __init__(self, ctx: Context, run: LiveRun, operations: Mapping[str, OperationSpec], *, is_light: bool = False) -> None:
+        self._is_light = is_light
         self._ctx = ctx
         self._run = run
         self._writers, self._readers = divide_operations(operations)
@@ -80,7 +81,7 @@ class Traffic:
 
     def call_in_bulk(self, calls: int, seconds: float, work: float, avoided: Collection[str] = (), *, is_spread: bool = False) -> None:
         """Call until `calls` writes have succeeded, or the `seconds` or the `work` are spent.  With `is_spread`, the calls fill the time."""
-        if not self._writers:
+        if self._is_light or not self._writers:
             return
         random = self._ctx.random
         read_share = random.choice(_READ_SHARES) if self._readers else 0.0
@@ -100,7 +101,7 @@ class Traffic:
         gap = self._choose_gap(seconds / calls if is_spread else 0.0)
         work_before, calls_before = self.work, len(self._invoked_at)
         load = Load.repeat(0.0, pattern, min(calls * _TURNS_PER_CALL, MAX_COUNT), gap, fresh_keys=is_fresh)
-        self._apply(load, calls, seconds, work / (1 + read_back))
+        self._apply(load, calls, seconds, work)
         self._extra_work += read_back * (self.work - work_before)
         self._next_key = key + 1 + len(self._invoked_at) - calls_before
 

@@ -1,0 +1,222 @@
+"""Long runs pass production thresholds, keep to the declaration, and wait for a system that catches up."""
+
+import json
+from contextlib import closing
+from typing import ClassVar
+
+import pytest
+import trio
+
+from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, faults, operation, unique
+from killpoint.explore.campaign.loop import search
+from killpoint.explore.generate import generate_named
+from killpoint.explore.nemeses.default import is_long
+from killpoint.properties import Converges, Durable, Status, Verdict
+from killpoint.report.campaigns.stats import Tally, as_json
+from killpoint.sim import codec
+from killpoint.sim.execution import catch_up
+from killpoint.sim.schedule import Load, Schedule, find_last_time
+from killpoint.sim.session import Session, run
+
+
+def make_log(capacity):
+    async def serve(host):
+        items = {}
+        while True:
+            message = await host.receive()
+            if message.body == "items":
+                message.reply(tuple(items)[-capacity:])
+            else:
+                items[message.body] = None
+                message.reply("stored")
+
+    return serve
+
+
+class Log(Scenario):
+    hosts: ClassVar = {"db": make_log(10**6)}
+    tolerates = 1
+    faults = faults.pauses()
+    properties = (Durable("add", "items"),)
+
+    @operation(item=unique)
+    async def add(self, client, item):
+        await client.request("db", item, timeout=1.0)
+
+    @operation(final=True)
+    async def items(self, client):
+        return await client.request("db", "items", timeout=1.0)
+
+
+class BoundedLog(Log):
+    hosts: ClassVar = {"db": make_log(1000)}
+
+
+def make_primary(gives_up_after):
+    """Return a counter that copies 20 increments a second to its backup, and doubles its delay after each timeout."""
+
+    async def serve(host):
+        count = 0
+
+        async def copy():
+            copied, delay = 0, 0.5
+            while delay < gives_up_after:
+                await trio.sleep(delay)
+                try:
+                    copied = await host.request("backup", min(copied + 10, count), timeout=0.1)
+                    delay = 0.5
+                except trio.TooSlowError:
+                    delay *= 2
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(copy)
+            while True:
+                host.observe(count=count)
+                (await host.receive()).reply(None)
+                count += 1
+
+    return serve
+
+
+async def backup(host):
+    count = 0
+    while True:
+        host.observe(count=count)
+        message = await host.receive()
+        count = max(count, message.body)
+        message.reply(count)
+
+
+class Mirror(Scenario):
+    hosts: ClassVar = {"primary": make_primary(10**6), "backup": backup}
+    tolerates = 1
+    faults = faults.pauses().limit(hosts=["backup"])
+    properties = (Converges("count"),)
+
+    @operation()
+    async def increment(self, client):
+        await client.request("primary", None, timeout=1.0)
+
+
+class Evicting(Mirror):
+    hosts: ClassVar = {"primary": make_primary(30), "backup": backup}
+
+
+OUTAGE = Schedule(
+    scenario="Mirror",
+    seed=0,
+    actions=(Inject(0.1, faults.Pause(target="backup", duration=40.0)), Load.repeat(1.0, [Call(0.0, "c1", "increment")], 50, 0.01)),
+    calm_at=41.0,
+)
+
+
+def draw(scenario, number):
+    return generate_named(scenario, 1, number, nemesis="long-runs").record
+
+
+def test_catch_up_excuses_a_back_off_but_not_an_eviction():
+    assert run(OUTAGE, Mirror).failure
+    assert run(OUTAGE.replace(catch_up=True), Mirror).status == "valid"
+    assert run(OUTAGE.replace(catch_up=True), Evicting).failure
+
+
+def test_a_run_is_unknown_if_the_event_limit_cuts_its_catching_up_short(monkeypatch):
+    monkeypatch.setattr(catch_up, "_MOST_ENTRIES", 1)
+    assert run(OUTAGE.replace(catch_up=True), Mirror).status == "unknown"
+
+
+def test_payloads_count_as_work():
+    def measure(item):
+        with closing(Session(Log)) as session:
+            for step in range(1, 100):
+                session.apply(Call(step / 100, "c1", "add", {"item": item}))
+            return session.world.event_log.work
+
+    assert measure("x" * 10_000) > 5 * measure("x")
+
+
+def test_merged_tallies_state_the_longest_outage_and_history():
+    total, part = Tally(), Tally()
+    part.add(run(OUTAGE, Mirror))
+    total.merge(part)
+    total.merge(part)
+    assert total.describe_longest() == "longest outage 40.0 s, longest history 50 calls"
+    assert json.loads(as_json(total))["longest_outage"] == 40
+
+
+@pytest.mark.slow
+def test_the_default_search_passes_a_thousand_entries():
+    assert [number for number in range(150) if is_long(number)] == [32, 72, 112]
+    record = search(BoundedLog, seed=1, examples=150)
+    assert record.nemeses[0] == "long-runs"
+
+
+@pytest.mark.slow
+def test_an_eviction_is_found_and_its_file_passes_once_it_is_fixed():
+    record = search(Evicting, seed=1, examples=5, nemesis="long-runs")
+    saved = codec.decode(codec.encode(record.schedule).encode(), "saved", Evicting).schedule
+    assert run(saved, Evicting).digest == record.digest
+    assert run(saved, Mirror).status == "valid"
+
+
+@pytest.mark.slow
+def test_a_slow_replica_passes_and_replays():
+    records = [draw(Mirror, number) for number in range(3)]
+    assert any(record.schedule.catch_up for record in records)
+    for record in records:
+        assert record.status == "valid"
+        assert run(record.schedule, Mirror).digest == record.digest
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("number", range(3))
+def test_limits_and_run_for_are_kept(number):
+    class Limited(Log):
+        faults = faults.pauses().limit(longest=7.0)
+        run_for = 50.0
+
+    record = draw(Limited, number)
+    actions = record.schedule.actions
+    assert find_last_time(actions) <= 50
+    assert record.schedule.calm_at <= 50
+    assert all(0 < action.fault.duration <= 7 for action in actions if isinstance(action, Inject))
+    assert run(record.schedule, Limited).digest == record.digest
+
+
+@pytest.mark.slow
+def test_a_history_that_exceeds_a_checkers_budget_is_drawn_again_shorter():
+    class Impatient:
+        name = "Impatient"
+        budget = 1000
+        events = 0
+
+        def start(self):
+            return Impatient()
+
+        def feed(self, _event):
+            self.events += 1
+
+        def finish(self):
+            return Verdict(self.name, Status.UNKNOWN if self.events > self.budget else Status.VALID, "")
+
+    class Hard(Log):
+        properties = (Impatient(),)
+
+    assert len(draw(Log, 0).history.operations) > 500
+    assert draw(Hard, 0).status == "valid"
+
+
+@pytest.mark.slow
+def test_a_machine_runs_long():
+    def play(scenario, variant):
+        state = type("Steps", (ClusterMachine,), {"scenario": scenario})()
+        state.start()
+        state.run_long(variant)
+        state.call_increment()
+        state.teardown()
+        return state.cluster._record
+
+    record = play(Mirror, 1)
+    assert run(record.schedule, Mirror).digest == record.digest
+    with pytest.raises(PropertyFailedError):
+        [play(Evicting, variant) for variant in range(4)]
