@@ -32,6 +32,9 @@ __all__ = [
     "verdict_to_dict",
 ]
 
+_WHOLE_WRITE = 128
+"""The characters that every pipe takes whole.  A signal can cut a longer write short, and unbuffered output then loses the rest."""
+
 _CODES = {Status.VALID: VALID, Status.INVALID: FAILED, Status.UNKNOWN: UNKNOWN}
 
 
@@ -153,7 +156,9 @@ def show(lines: Iterable[str], console: Console | None = None, *, fitted: bool =
 
 def print_json(document: object) -> None:
     """Print one JSON document to standard output."""
-    sys.stdout.write(msgspec.json.format(msgspec.json.encode(document, enc_hook=repr), indent=1).decode() + "\n")
+    text = msgspec.json.format(msgspec.json.encode(document, enc_hook=repr), indent=1).decode() + "\n"
+    for start in range(0, len(text), _WHOLE_WRITE):
+        sys.stdout.write(text[start : start + _WHOLE_WRITE])
 
 
 def verdict_to_dict(verdict: Verdict) -> dict[str, object]:

@@ -18,7 +18,7 @@ from killpoint.sim.faults import ClockJump, ClockSkew, Flap, Kill, Loss, MemoryL
 from killpoint.sim.faults.disk import BitRot, DiskFull, TruncatedFile
 from killpoint.sim.faults.membership import AddHost, RemoveHost, RollingRestart
 from killpoint.sim.scenario import ScenarioError
-from killpoint.sim.schedule import Boundary, Call, Inject, Schedule
+from killpoint.sim.schedule import Boundary, Call, Inject, Load, Schedule
 from killpoint.sim.session import run as run_simulated
 
 pytestmark = pytest.mark.real_processes
@@ -344,3 +344,10 @@ def test_a_power_loss_acts_as_a_kill(tmp_path):
     assert (strike.effect, strike.hosts, strike.losses) == ("struck", ("n1",), ())
     assert strike.detail.startswith("as a kill")
     assert record.failure is None
+
+
+@pytest.mark.slow
+def test_a_load_makes_its_calls_with_unique_values(tmp_path):
+    actions = (Load(0.1, "c1", "write", {"value": 1}, count=3, gap=0.5), Call(2.0, "c2", "write", {"value": 2}))
+    for record in both(Schedule(KEPT, 1, actions), tmp_path / "run"):
+        assert [each.argument for each in record.history.operations if each.function == "write"] == [1, 2, 3, 4]

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from killpoint import Call, Cluster, Inject, Load, Scenario, Schedule, any_key, operation, unique
+from killpoint.explore.shrink.unroll import unroll_all
 from killpoint.explore.storage.stale import stale_warning, strike_notes
 from killpoint.report.text import run_lines
 from killpoint.sim import codec
@@ -81,6 +82,11 @@ def test_a_lower_count_gives_a_prefix_also_during_a_fault():
     few, many = (list_started(play(replace(LOAD, count=count), pause)) for count in (25, 40))
     assert 10 < len(few) < 25
     assert few == many[: len(few)]
+
+
+def test_a_load_has_the_history_of_its_single_calls():
+    record = play(LOAD, Inject(0.3, Pause(target="a", duration=0.5)))
+    assert run(unroll_all(record, Store), Store).history.operations == record.history.operations
 
 
 def test_a_load_that_is_ended_early_replays():

@@ -26,6 +26,7 @@ from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
+from ...campaign.sampling_timer import is_sampling
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from .places import Layouts, Place, Scope
@@ -248,7 +249,8 @@ class ChangeRecorder(Observer):
         if self._copier.work > _PACKAGES_SHARE * self._limit and is_installed(code.co_filename):
             self._packages_until = min(self._packages_until, self._world.now)
             return None
-        return self._trace if self.watches(code) else None
+        # A progress line is printed by a signal handler, on top of whichever host is running.
+        return self._trace if self.watches(code) and not is_sampling(frame) else None
 
     def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
         try:

@@ -20,6 +20,7 @@ from ....sim.execution import map_unique
 from ....sim.record import Record
 from ....sim.scenario import Scenario
 from ....sim.schedule import Call, Schedule
+from ...shrink.unroll import unroll_all
 from ..changes.places import Layouts
 from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
 from ..changes.snapshots import Copier, list_leaves
@@ -156,8 +157,8 @@ def enlarge_values(schedule: Schedule, scenario: type[Scenario]) -> tuple[Schedu
 
 def _record_with_large_values(record: Record, scenario: type[Scenario], small: list[int], recorder: ChangeRecorder) -> Recording | None:
     """Record a run after `enlarge_values`.  Return None if the run takes another course."""
-    schedule, changed = enlarge_values(record.schedule, scenario)
-    if record.loads or changed.isdisjoint(small):  # a load numbers its own values
+    schedule, changed = enlarge_values(unroll_all(record, scenario), scenario)
+    if changed.isdisjoint(small):
         return None
     marked = recorder.run(schedule, scenario)
     if marked is None or _outline(marked.record) != _outline(record):

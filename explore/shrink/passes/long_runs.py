@@ -13,13 +13,13 @@ from math import ceil, floor, inf
 
 from msgspec.structs import replace
 
-from ....sim.execution import name_arguments
 from ....sim.record import Record
 from ....sim.schedule import MAX_COUNT, Action, Call, Inject, Load, Schedule, find_last_time
 from ....sim.session import LINGER
 from ..ordering import LONG, READABLE, REPEATED, SHORT
 from ..runner import CandidateRunner
 from ..simplify import replace_action, time_of, without_action
+from ..unroll import find_recovery_time, list_started
 from .idle_time import cut_wait, list_moments
 
 LONG_RUN = 20.0
@@ -43,11 +43,7 @@ _ROUND_GAPS = (0.01, 0.1, 1.0)
 
 def is_long_run(schedule: Schedule) -> bool:
     """Return True if a schedule has a load, or its actions and faults take more than `LONG_RUN` seconds."""
-    return bool(_list_loads(schedule)) or (bool(schedule.actions) and _find_recovery_time(schedule) > LONG_RUN)
-
-
-def _find_recovery_time(schedule: Schedule) -> float:
-    return max(round(find_last_time(schedule.actions) + LINGER, 6), schedule.calm_at)
+    return bool(_list_loads(schedule)) or (bool(schedule.actions) and find_recovery_time(schedule) > LONG_RUN)
 
 
 def _list_loads(schedule: Schedule) -> list[tuple[int, Load]]:
@@ -63,7 +59,7 @@ def _keep_only(schedule: Schedule, actions: Iterable[Action]) -> Schedule:
     """Return the schedule with fewer actions.  The recovery phase does not end the remaining faults earlier than before."""
     kept = tuple(actions)
     ends = [action.at + (action.fault.duration or inf) + LINGER for action in kept if isinstance(action, Inject)]
-    return schedule.replace(actions=kept, calm_at=round(min(max(ends, default=0.0), _find_recovery_time(schedule)), 6))
+    return schedule.replace(actions=kept, calm_at=round(min(max(ends, default=0.0), find_recovery_time(schedule)), 6))
 
 
 def _is_brief_fault(action: Action) -> bool:
@@ -183,7 +179,7 @@ def _with_count(schedule: Schedule, place: int, load: Load, count: int) -> Sched
 
 def bisect_waits(runner: CandidateRunner, precision: float = 0.0) -> None:
     """Cut whole seconds out of each wait, and so out of the faults and loads that last through it."""
-    moments = list_moments(runner.schedule, until=_find_recovery_time(runner.schedule))
+    moments = list_moments(runner.schedule, until=find_recovery_time(runner.schedule))
     for start, end in reversed(list(pairwise(moments))):
         if end - start >= (LONG_RUN if precision else _SHORTEST_WAIT):
             seconds = ceil(round(end - start, 6))
@@ -251,7 +247,7 @@ def unroll_loads(runner: CandidateRunner) -> None:
         place = schedule.actions.index(load)
         has_room = len(schedule.actions) + REPEATED <= SHORT  # the result may have that many more actions
         if _count_started(runner.record, place) <= (LONG if has_room else 1):
-            calls = _list_started(runner, place)
+            calls = list_started(runner.record, runner.scenario, place)
             actions = (*schedule.actions[:place], *calls, *schedule.actions[place + 1 :])
             runner.speculate(_sort(schedule.replace(actions=actions)), partial(_delete_among, calls=calls))
 
@@ -259,13 +255,3 @@ def unroll_loads(runner: CandidateRunner) -> None:
 def _delete_among(runner: CandidateRunner, calls: list[Call]) -> None:
     others = [action for action in runner.schedule.actions if action not in calls]
     runner.delete(calls, lambda kept: _sort(runner.schedule.replace(actions=(*others, *kept))))
-
-
-def _list_started(runner: CandidateRunner, place: int) -> list[Call]:
-    """Return the calls that the load at `place` has started in the failing run."""
-    specs = runner.scenario.mutant(runner.schedule.mutant).operations()
-    calls = []
-    for operation in map(runner.record.history.operation, runner.record.loads.get(place, ())):
-        arguments = name_arguments(specs[operation.function], operation.argument)
-        calls.append(Call(operation.invoked_at, operation.process.partition(".")[0], operation.function, arguments))
-    return calls

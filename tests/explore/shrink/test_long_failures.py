@@ -2,6 +2,7 @@
 
 # ruff: noqa: RUF012
 
+import pytest
 import trio
 
 from killpoint import Call, Inject, Load, Scenario, Schedule, faults, operation, unique
@@ -54,6 +55,11 @@ def test_several_loads_become_one_with_the_count_of_the_threshold():
     assert (action.operation, action.count, action.others) == ("write", 70, ())
 
 
+def test_many_small_loads_that_pass_a_threshold_together_become_one():
+    [action] = shrink_threshold(*(load(float(at), 4) for at in range(30)), writes=60, pause=0).actions
+    assert action.count == 60
+
+
 def test_a_load_of_which_few_calls_matter_becomes_single_calls():
     assert [type(action) for action in shrink_threshold(load(1.0, 3000), writes=2, pause=0).actions] == [Call, Call]
 
@@ -64,6 +70,7 @@ def test_an_outage_shrinks_to_its_threshold_without_the_calls_after_it():
     assert 28 <= schedule.calm_at - action.at <= 31
 
 
+@pytest.mark.slow
 def test_a_count_and_an_outage_shrink_together():
     schedule = shrink_threshold(load(1.0, 400), pause(10.0, 200.0), pause(220.0, 0.2), writes=50, pause=30)
     calls, outage = schedule.actions

@@ -1,0 +1,38 @@
+"""Replace loads by the single calls that they have started in a run."""
+
+from __future__ import annotations
+
+from ...sim.execution import name_arguments
+from ...sim.record import Record
+from ...sim.scenario import Scenario
+from ...sim.schedule import Action, Call, Load, Schedule, find_last_time
+from ...sim.session import LINGER
+from .simplify import time_of
+
+__all__ = ["find_recovery_time", "list_started", "unroll_all"]
+
+
+def find_recovery_time(schedule: Schedule) -> float:
+    """Return the virtual time up to which a schedule lets its faults last."""
+    return max(round(find_last_time(schedule.actions) + LINGER, 6), schedule.calm_at)
+
+
+def list_started(record: Record, scenario: type[Scenario], place: int) -> list[Call]:
+    """Return the calls that the load at `place` has started."""
+    specs = scenario.mutant(record.schedule.mutant).operations()
+    calls = []
+    for operation in map(record.history.operation, record.loads.get(place, ())):
+        arguments = name_arguments(specs[operation.function], operation.argument)
+        calls.append(Call(operation.invoked_at, operation.process.partition(".")[0], operation.function, arguments))
+    return calls
+
+
+def unroll_all(record: Record, scenario: type[Scenario]) -> Schedule:
+    """Return a schedule with the same calls and faults as the run, and without loads."""
+    schedule = record.schedule
+    if not record.loads:
+        return schedule
+    actions: list[Action] = []
+    for place, action in enumerate(schedule.actions):
+        actions += list_started(record, scenario, place) if isinstance(action, Load) else [action]
+    return schedule.replace(actions=tuple(sorted(actions, key=time_of)), calm_at=find_recovery_time(schedule))
