@@ -33,6 +33,12 @@ def unroll_all(record: Record, scenario: type[Scenario]) -> Schedule:
     if not record.loads:
         return schedule
     actions: list[Action] = []
+    later_turns: list[Action] = []  # these follow the actions of their instant
     for place, action in enumerate(schedule.actions):
-        actions += list_started(record, scenario, place) if isinstance(action, Load) else [action]
-    return schedule.replace(actions=tuple(sorted(actions, key=time_of)), calm_at=find_recovery_time(schedule))
+        if isinstance(action, Load):
+            calls = list_started(record, scenario, place)
+            actions += [call for call in calls if call.at == action.at]
+            later_turns += [call for call in calls if call.at != action.at]
+        else:
+            actions.append(action)
+    return schedule.replace(actions=tuple(sorted(actions + later_turns, key=time_of)), calm_at=find_recovery_time(schedule))
