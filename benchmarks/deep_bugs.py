@@ -1,11 +1,12 @@
 """Measure how fast the default search finds the bugs that are planted in `protocols/`, for docs/benchmarks/track-record.md.
 
-    python benchmarks/deep_bugs.py [--seeds 3] [--seconds 60] [--shrink] [--clean N] [PROTOCOL[:MUTANT] ...]
+    python benchmarks/deep_bugs.py [--production] [--seeds 3] [--seconds 60] [--shrink] [--clean N] [PROTOCOL[:MUTANT] ...]
 
 Each search runs in a new process, so it pays for its own calibration.  Seconds are CPU time.  Each result is printed when it is known, and
 a table follows at the end.  `--seeds 0 --clean N` runs only the correct protocols.  The exit code is 1 if a correct protocol fails.
 
 The protocols were written without looking at the generator.  Those in `HELD_OUT` must stay out of all tuning.
+`--production` selects the systems in `production/`, whose bugs are behind long timeouts and large thresholds.  They are held out too.
 """
 
 from __future__ import annotations
@@ -26,7 +27,9 @@ from killpoint.explore.shrink import Shrinker
 
 FOLDER = Path(__file__).resolve().parent / "protocols"
 HELD_OUT = ("chain_replication", "ledger_log", "zab")
-sys.path.insert(0, str(FOLDER))
+PRODUCTION_FOLDER = FOLDER.with_name("production")
+PRODUCTION = tuple(sorted(path.stem for path in PRODUCTION_FOLDER.glob("[!_]*.py")))
+sys.path[:0] = [str(FOLDER), str(PRODUCTION_FOLDER)]
 
 
 class Search(NamedTuple):
@@ -72,7 +75,8 @@ def run_search(job: Search, options: argparse.Namespace) -> Search:
 def list_searches(options: argparse.Namespace) -> list[Search]:
     """Return the searches that the command line asks for."""
     jobs = []
-    for name in options.names or sorted(path.stem for path in FOLDER.glob("*.py")):
+    default = PRODUCTION if options.production else sorted(path.stem for path in FOLDER.glob("*.py"))
+    for name in options.names or default:
         protocol, _, mutant = name.partition(":")
         mutants = [mutant] if mutant else list(load(protocol).TRIGGERS)
         jobs += [Search(protocol, each, seed) for each in mutants for seed in range(1, options.seeds + 1)]
@@ -100,7 +104,9 @@ def print_table(title: str, results: list[Search]) -> None:
 def main() -> int:
     """Run the searches, and print the results."""
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("names", nargs="*", metavar="PROTOCOL[:MUTANT]")
+    selection = parser.add_mutually_exclusive_group()
+    selection.add_argument("names", nargs="*", default=[], metavar="PROTOCOL[:MUTANT]")
+    selection.add_argument("--production", action="store_true", help="search the systems in production/")
     parser.add_argument("--seeds", type=int, default=3, help="search with the seeds 1 to N")
     parser.add_argument("--seconds", type=float, default=60.0, help="the CPU seconds of one search")
     parser.add_argument("--shrink", action="store_true", help="shrink the finds of seed 1")
@@ -114,7 +120,8 @@ def main() -> int:
             print(result, file=sys.stderr, flush=True)
     bugs, clean = [each for each in results if each.mutant], [each for each in results if not each.mutant]
     print_table("Held out from tuning:", [each for each in bugs if each.protocol in HELD_OUT])
-    print_table("Used for tuning:", [each for each in bugs if each.protocol not in HELD_OUT])
+    print_table("Used for tuning:", [each for each in bugs if each.protocol not in HELD_OUT + PRODUCTION])
+    print_table("Production timeouts and thresholds:", [each for each in bugs if each.protocol in PRODUCTION])
     for each in clean:
         print(f"{each.protocol}: {each.schedules:,} schedules, {'A FALSE ALARM' if each.found else 'no alarm'}")
     return int(any(each.found for each in clean))
