@@ -23,7 +23,9 @@ from ..unroll import find_recovery_time, list_started
 from .idle_time import cut_wait, list_moments
 
 LONG_RUN = 20.0
-"""The virtual seconds above which a schedule is long.  Ordinary schedules, whose faults last up to six seconds, end earlier."""
+"""The virtual seconds above which an outage or a wait is long.  Ordinary faults last up to six seconds."""
+
+_OUTAGE_TAGS = ("crash", "halt", "cut")
 
 _SINGLE_OUTAGES = 2
 """The faults that are tried alone.  Delta debugging finds any other in a few more runs."""
@@ -42,8 +44,12 @@ _ROUND_GAPS = (0.01, 0.1, 1.0)
 
 
 def is_long_run(schedule: Schedule) -> bool:
-    """Return True if a schedule has a load, or its actions and faults take more than `LONG_RUN` seconds."""
-    return bool(_list_loads(schedule)) or (bool(schedule.actions) and find_recovery_time(schedule) > LONG_RUN)
+    """Return True if a schedule has a load or a long outage, or comes from a long run."""
+    if schedule.catch_up or _list_loads(schedule):
+        return True
+    end = find_recovery_time(schedule)
+    outages = [each for each in schedule.actions if isinstance(each, Inject) and not each.fault.tagged().isdisjoint(_OUTAGE_TAGS)]
+    return any(min(each.fault.duration or inf, end - each.at) > LONG_RUN for each in outages)
 
 
 def _list_loads(schedule: Schedule) -> list[tuple[int, Load]]:
