@@ -32,8 +32,8 @@ Other packages import only the following modules, and from each only the names t
 
 A real run must treat a scenario as a simulated run does, so `real/` also shares these modules:
 
-- For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.operations`, `execution.read_back`,
-  `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`.
+- For clients: `base.http_client`, `execution.call_targets`, `execution.duration`, `execution.loads`, `execution.operations`,
+  `execution.read_back`, `execution.set_ups`, `execution.shared_clients`, `execution.written_keys`.
 - For faults: `devices.memory`, `disk.errors`, `execution.injection`, `injecting.fault_ends`, `injecting.membership`, `injecting.targeting`.
 - For hosts: `base.exit_status`, `execution.app_hosts`, `interpose.process.times`, `recording.payload`, `threaded.waiter`,
   `threaded.wrappers`.
