@@ -12,6 +12,7 @@ offline checks agree.
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
+from dataclasses import dataclass
 from enum import StrEnum
 from typing import Any, Protocol, runtime_checkable
 
@@ -19,7 +20,20 @@ import msgspec
 
 from .history import EVENTS, Event, History, Observe, normalize_event
 
-__all__ = ["STATUS_PHRASES", "Evidence", "FailedVerdict", "Monitor", "Periodic", "Property", "Status", "Verdict"]
+__all__ = [
+    "SERVICE_INCIDENT",
+    "STATUS_PHRASES",
+    "Evidence",
+    "FailedVerdict",
+    "Monitor",
+    "Periodic",
+    "Property",
+    "Service",
+    "ServiceDemand",
+    "ServiceFinding",
+    "Status",
+    "Verdict",
+]
 __all__ += ["kinds_of", "observations_of", "verdict_of"]
 
 
@@ -209,3 +223,42 @@ def verdict_of(prop: Property, events: Iterable[Event]) -> Verdict:
         if verdict is not None:
             return verdict
     return monitor.finish()
+
+
+SERVICE_INCIDENT = "availability"
+"""The kind of the incident whose details are a `ServiceFinding`."""
+
+
+class Service(StrEnum):
+    """The result of calling a system under a lasting fault."""
+
+    SERVED = "served"
+    STALLED = "stalled"
+    UNDECIDED = "undecided"
+    """Calls did not succeed, but the quorum may not be to blame."""
+    NOT_OWED = "not-owed"
+
+
+class ServiceFinding(msgspec.Struct, frozen=True):
+    """A result for the property `name`, with its reason and the parts of its `Evidence`."""
+
+    name: str
+    service: str
+    message: str
+    output: tuple[str, ...] = ()
+    operations: tuple[int, ...] = ()
+    events: tuple[int, ...] = ()
+    hosts: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True)
+class ServiceDemand:
+    """A property that asks the simulator to call the system under a lasting fault.  See `Available`."""
+
+    within: float | None = None
+    functions: frozenset[str] | None = None
+
+    @property
+    def name(self) -> str:
+        """The name used in verdicts."""
+        raise NotImplementedError

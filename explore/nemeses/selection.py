@@ -24,7 +24,7 @@ LASTING = lasting_fault.name
 # A scenario's own nemesis does not replace these runs, because nothing else checks `Available`.
 _LASTING = when(lambda ctx: ctx.selects(LASTING, 8), lasting_fault)
 _THEFTS = when(lambda ctx: ctx.selects(THEFT, 3) and ctx.record is None, key_theft)
-_STANDARD = first_of(_LASTING, with_rewrites(DEFAULT, _THEFTS))
+_STANDARD = with_rewrites(first_of(_LASTING, DEFAULT), _THEFTS)
 
 
 def available(scenario: type[Scenario] | None = None) -> dict[str, Nemesis]:
@@ -50,7 +50,7 @@ def select(scenario: type[Scenario], nemesis: str | NemesisLike | None = None) -
         ScenarioError: a name is unknown.
     """
     if nemesis is None:
-        return _STANDARD if scenario.nemesis is None else first_of(_LASTING, with_rewrites(first_of(scenario.nemesis, poisson), _THEFTS))
+        return _STANDARD if scenario.nemesis is None else with_rewrites(first_of(_LASTING, scenario.nemesis, poisson), _THEFTS)
     if not isinstance(nemesis, str):
         return first_of(nemesis, poisson)
     named = _look_up(scenario, nemesis)

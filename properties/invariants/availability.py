@@ -6,49 +6,22 @@ which this property turns into a verdict.
 
 from __future__ import annotations
 
-from collections.abc import Iterable
 from dataclasses import dataclass
-from enum import StrEnum
 from math import inf
 
 import msgspec
 
 from ..history import Event, Incident
 from ..judged import Judged, Need
-from ..verdict import Evidence, Monitor, Status, Verdict
+from ..verdict import SERVICE_INCIDENT, Evidence, Monitor, Service, ServiceDemand, ServiceFinding, Status, Verdict
 
-__all__ = ["INCIDENT", "Available", "Finding", "Service", "list_available"]
-
-INCIDENT = "availability"
-"""The kind of the incident whose details are a `Finding`."""
+__all__ = ["Available"]
 
 _NEED = "a lasting kill, pause or partition within `tolerates` and `longest`, and clients that try the other hosts"
 
 
-class Service(StrEnum):
-    """The result of calling a system under a lasting fault."""
-
-    SERVED = "served"
-    STALLED = "stalled"
-    UNDECIDED = "undecided"
-    """Calls did not succeed, but the quorum may not be to blame."""
-    NOT_OWED = "not-owed"
-
-
-class Finding(msgspec.Struct, frozen=True):
-    """A result for the property `name`, with its reason and the parts of its `Evidence`."""
-
-    name: str
-    service: str
-    message: str
-    output: tuple[str, ...] = ()
-    operations: tuple[int, ...] = ()
-    events: tuple[int, ...] = ()
-    hosts: tuple[str, ...] = ()
-
-
 @dataclass(frozen=True)
-class Available:
+class Available(ServiceDemand):
     """A connected quorum serves calls while a fault lasts.  List it in `liveness`.
 
     Some runs of a search then keep one kill, pause or partition, stop the noise, and call the operations until each has succeeded.
@@ -64,9 +37,6 @@ class Available:
     Raises:
         ValueError: `within` is not a positive number, or `functions` is not a collection of names.
     """
-
-    within: float | None = None
-    functions: frozenset[str] | None = None
 
     def __post_init__(self) -> None:
         within: object = self.within
@@ -86,28 +56,17 @@ class Available:
         return _AvailabilityMonitor(self.name)
 
 
-def list_available(properties: Iterable[object]) -> list[Available]:
-    """Return each `Available` among the properties and their parts."""
-    found = []
-    for prop in properties:
-        if isinstance(prop, Available):
-            found.append(prop)
-        elif isinstance(parts := getattr(prop, "properties", None), tuple | list):
-            found += list_available(parts)
-    return found
-
-
 class _AvailabilityMonitor:
     kinds = (Incident,)
 
     def __init__(self, name: str) -> None:
         self._name = name
-        self._finding: Finding | None = None
+        self._finding: ServiceFinding | None = None
 
     def feed(self, event: Event) -> Verdict | None:
-        if not isinstance(event, Incident) or event.kind != INCIDENT or event.detail.get("name") != self._name:
+        if not isinstance(event, Incident) or event.kind != SERVICE_INCIDENT or event.detail.get("name") != self._name:
             return None
-        self._finding = msgspec.convert(event.detail, Finding)
+        self._finding = msgspec.convert(event.detail, ServiceFinding)
         return self.finish() if self._finding.service == Service.STALLED else None
 
     def finish(self) -> Verdict:

@@ -11,7 +11,7 @@ It runs just before the recovery phase of a schedule with `keeps_fault`.  Its ca
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from math import inf
 from typing import TYPE_CHECKING
@@ -19,7 +19,7 @@ from typing import TYPE_CHECKING
 from msgspec.structs import asdict
 
 from ...properties.history import FAIL, OK, Complete, Invoke
-from ...properties.invariants.availability import INCIDENT, Available, Finding, Service, list_available
+from ...properties.verdict import SERVICE_INCIDENT, Service, ServiceDemand, ServiceFinding
 from ..budget import impaired
 from ..record import Doubt, Severity, Strike
 from ..scenario import OperationSpec, Scenario
@@ -68,12 +68,23 @@ _WATCHED = "availability"
 """A key in `Machine.armed` that makes the machine report its sends."""
 
 
-def list_promises(scenario: Scenario | type[Scenario]) -> list[Available]:
+def list_promises(scenario: Scenario | type[Scenario]) -> list[ServiceDemand]:
     """Return the scenario's `Available` properties, the most urgent first."""
-    return sorted(list_available([*scenario.properties, *scenario.liveness]), key=lambda prop: find_patience(prop, scenario.calm))
+    return sorted(_list_demands([*scenario.properties, *scenario.liveness]), key=lambda prop: find_patience(prop, scenario.calm))
 
 
-def find_patience(prop: Available, calm: float) -> float:
+def _list_demands(properties: Iterable[object]) -> list[ServiceDemand]:
+    """Return each `Available` among the properties and their parts."""
+    found = []
+    for prop in properties:
+        if isinstance(prop, ServiceDemand):
+            found.append(prop)
+        elif isinstance(parts := getattr(prop, "properties", None), tuple | list):
+            found += _list_demands(parts)
+    return found
+
+
+def find_patience(prop: ServiceDemand, calm: float) -> float:
     """Return the least virtual seconds for which an operation must fail before it has stalled."""
     return prop.within or max(_LEAST_SECONDS, _CALMS * calm)
 
@@ -103,7 +114,7 @@ def check_availability(
         finding = _Check(world, prop, scenario.calm, faults, caller).run()
         calls += caller.calls
         if not world.stopped:
-            world.event_log.emit(INCIDENT, None, None, asdict(finding))
+            world.event_log.emit(SERVICE_INCIDENT, None, None, asdict(finding))
             caller.await_calls()
     return calls
 
@@ -118,7 +129,7 @@ class _Caller(Prober):
     """
 
     def __init__(
-        self, world: World, clients: Clients, operations: Mapping[str, OperationSpec], actions: Sequence[Action], prop: Available
+        self, world: World, clients: Clients, operations: Mapping[str, OperationSpec], actions: Sequence[Action], prop: ServiceDemand
     ) -> None:
         super().__init__(world, clients, operations, actions, since=inf)
         self._drawn = [name for name, spec in operations.items() if spec.weight > 0]
@@ -220,7 +231,7 @@ class _Requests:
 class _Check:
     """The check of one property in one run."""
 
-    def __init__(self, world: World, prop: Available, calm: float, faults: LastingFaults, caller: _Caller) -> None:
+    def __init__(self, world: World, prop: ServiceDemand, calm: float, faults: LastingFaults, caller: _Caller) -> None:
         self._world = world
         self._prop = prop
         self._calm = calm
@@ -230,7 +241,7 @@ class _Check:
         self._requests = _Requests(world)
         self._cycle = StallCycle(world)
 
-    def run(self) -> Finding:
+    def run(self) -> ServiceFinding:
         """Call the system, and return the result."""
         excuse = self._faults.find_excuse() if self._caller.demanded else "there is no operation to call"
         if excuse is not None:
@@ -245,10 +256,10 @@ class _Check:
                 return finding
         return self._conclude(Service.SERVED, "each operation was served while the fault lasted")
 
-    def _conclude(self, service: Service, message: str) -> Finding:
-        return Finding(self._prop.name, service.value, message)
+    def _conclude(self, service: Service, message: str) -> ServiceFinding:
+        return ServiceFinding(self._prop.name, service.value, message)
 
-    def _run_round(self) -> Finding | None:
+    def _run_round(self) -> ServiceFinding | None:
         """Return None if every operation is served."""
         world, caller = self._world, self._caller
         began, position = world.now, len(world.event_log.history)
@@ -265,7 +276,7 @@ class _Check:
             return None
         return self._judge_stall(began, self._cycle.describe(world.event_log.history[position:]))
 
-    def _give_up(self, seconds: float) -> Finding:
+    def _give_up(self, seconds: float) -> ServiceFinding:
         names = " or ".join(self._caller.list_unserved())
         message = f"No {names} succeeded in {seconds:.0f} virtual seconds of a lasting fault, and a longer wait takes too many events."
         if not self._world.stopped:
@@ -301,7 +312,7 @@ class _Check:
                 return
             caller.call_and_wait(unserved, _LEAST_GAP)
 
-    def _judge_stall(self, began: float, cycle: Sequence[str]) -> Finding:
+    def _judge_stall(self, began: float, cycle: Sequence[str]) -> ServiceFinding:
         world, caller = self._world, self._caller
         unserved = caller.list_unserved()
         if (excuse := self._faults.find_excuse()) is not None:  # a further host has failed by itself
@@ -326,7 +337,7 @@ class _Check:
         # The story ends with the first failed call, because the others repeat it.
         operations = tuple(end.operation for end in failures[name][:1])
         events = tuple(end.index for end in failures[name][:1])
-        return Finding(self._prop.name, Service.STALLED.value, reason, lines, operations, events, tuple(quorum))
+        return ServiceFinding(self._prop.name, Service.STALLED.value, reason, lines, operations, events, tuple(quorum))
 
     def _find_cured(self, suspects: Sequence[str], failed_calls: int) -> str | None:
         """End the faults.  Return an operation that then succeeds repeatedly in about as many calls as have failed, or None."""
