@@ -2,8 +2,8 @@
 
 PostgreSQL must be installed.
 
-    killpoint explore examples/postgres_isolation.py:RepeatableRead --examples 20    # fails
-    killpoint explore examples/postgres_isolation.py:Serializable --examples 20      # passes
+    killpoint explore examples/postgres_isolation.py:RepeatableRead --examples 10    # fails
+    killpoint explore examples/postgres_isolation.py:Serializable --examples 10      # passes
 """
 
 import psycopg
@@ -32,20 +32,26 @@ class RepeatableRead(Scenario):
     hosts = {"db": servers.postgres(SCHEMA)}
     faults = faults.kills()
     tolerates = 1
+    run_for = 2.0
     preemption = False  # each client has one thread
     properties = [Isolation("serializable")]
     level = psycopg.IsolationLevel.REPEATABLE_READ
 
     @operation(steps=transactions())
-    def txn(self, _client: Client, steps: tuple) -> tuple:
+    def txn(self, client: Client, steps: tuple) -> tuple:
         try:
-            with psycopg.connect("host=db") as db:  # commits at the end
-                db.isolation_level = self.level
-                return tuple(execute_step(db, *step) for step in steps)
+            # A connection is used again unless it has failed or still hangs.
+            db = client.memory.pop("db", None) or psycopg.connect("host=db")
+            db.isolation_level = self.level
+            with db.transaction():
+                result = tuple(execute_step(db, *step) for step in steps)
         except (SerializationFailure, DeadlockDetected) as error:
+            client.memory["db"] = db
             raise Failed(type(error).__name__) from error
         except psycopg.OperationalError as error:
             raise Unknown(type(error).__name__) from error
+        client.memory["db"] = db
+        return result
 
 
 class Serializable(RepeatableRead):
