@@ -684,7 +684,7 @@ class Session:
         if stall is None:
             return None
         self.close()  # the control run needs the modules in their original state
-        schedule = hangs.make_control(record.pinned or record.schedule, self._recovery_began)
+        schedule = hangs.make_control(record, self._recovery_began)
         with observe_threads(None), ignoring_breakpoints(), closing(Session.under(schedule, self._declared, judge=False)) as control:
             with control.world.drive:
                 for action in schedule.actions:

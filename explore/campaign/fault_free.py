@@ -10,10 +10,10 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from ...sim.execution import find_silence
+from ...sim.execution import find_silence, limit_loads
 from ...sim.record import Record
 from ...sim.scenario import Scenario
-from ...sim.schedule import Call, Load
+from ...sim.schedule import Call
 from ...sim.session import run
 
 __all__ = ["find_fault_free_failure"]
@@ -30,10 +30,10 @@ def find_fault_free_failure(scenario: type[Scenario], number: int, record: Recor
     if number % _ALWAYS and find_silence(record.history) is None:
         return None
     schedule = record.schedule
+    if record.loads:
+        schedule = schedule.replace(actions=tuple(limit_loads(record)), catch_up=True)
     calls = tuple(action for action in schedule.actions if isinstance(action, Call))
     if not calls:
-        return None
-    if any(isinstance(call, Load) for call in calls):  # turns that an outage has cost would all become calls, beyond any budget
         return None
     again = run(schedule.replace(actions=calls, noise=replace(schedule.noise, loss=0.0), overrides=()), scenario)
     return again if again.failure is not None else None

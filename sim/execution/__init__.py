@@ -6,7 +6,7 @@ from .availability import find_patience, list_promises
 from .call_targets import ClientSendTrace
 from .catch_up import measure_longest_outage
 from .duration import await_programs, find_returned, is_server
-from .hangs import find_silence
+from .hangs import find_silence, limit_loads
 from .hash_seed import require_hash_seed
 from .keys import (
     is_known_write,
@@ -38,7 +38,7 @@ from .validation import first_scenario_problem, list_properties_in, list_spellin
 __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "find_returned", "find_silence", "find_stateful_packages"]
 __all__ += ["find_apps", "find_unknown_names", "find_unknown_names_in", "first_scenario_problem", "is_pool", "is_read", "is_server"]
 __all__ += ["list_chosen_keys", "list_pooled_keys", "list_properties_in", "list_readers", "list_spelling_warnings", "list_writers"]
-__all__ += ["classify_message", "may_start_apps", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
+__all__ += ["classify_message", "limit_loads", "may_start_apps", "report_busy", "report_stuck", "require_hash_seed", "shared_state_of"]
 __all__ += [
     "MARKER_SETTINGS",
     "can_share",

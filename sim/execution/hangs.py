@@ -27,7 +27,7 @@ from ..faults import CompromiseKey
 from ..record import Doubt, Handling, Record, Severity
 from ..recording.last_output import list_last_output
 from ..scenario import Scenario
-from ..schedule import QUORUM_SAFE, Call, Noise, Schedule
+from ..schedule import QUORUM_SAFE, Action, Call, Load, Noise, Schedule
 from .probes import Prober, Unreadable
 from .stuck import CycleWatch, describe_waits, report_busy, report_stuck
 
@@ -35,7 +35,7 @@ if TYPE_CHECKING:
     from ..world import World
 
 __all__ = ["CycleWatch", "Recovery", "Stall", "add_waits", "check_silence", "classify_recovery", "find_silence", "find_stall"]
-__all__ += ["judge_stall", "make_control", "probe_control", "report_busy", "report_stuck"]
+__all__ += ["judge_stall", "limit_loads", "make_control", "probe_control", "report_busy", "report_stuck"]
 
 _PATIENCE = 600.0
 """The virtual seconds that a system gets to recover.  Few leases, back-offs and failure detectors take longer."""
@@ -48,6 +48,9 @@ _BRIEF_SECONDS, _BRIEF_WORK = 30.0, 20_000
 
 _MOST_SYMPTOMS = 3
 """The handled exceptions that a report shows.  One cause often has a few."""
+
+_TURNS_PER_CALL = 3
+"""The turns that a load keeps without faults for each call that it made with them.  Busy clients lose some turns in any run."""
 
 _OPT_OUT = "if that is by design, set `check_hangs = False`"
 
@@ -203,10 +206,20 @@ def find_stall(world: World, prober: Prober, recovery: Recovery, tear_down: Call
     )
 
 
-def make_control(schedule: Schedule, calm_at: float) -> Schedule:
+def limit_loads(record: Record) -> list[Action]:
+    """Return a run's actions for a repetition without faults, in which the many turns that a load lost to an outage would be calls."""
+    actions = list((record.pinned or record.schedule).actions)
+    for number, started in record.loads.items():
+        load = record.schedule.actions[number]
+        if isinstance(load, Load) and load in actions:
+            actions[actions.index(load)] = replace(load, count=min(load.count, _TURNS_PER_CALL * (len(started) + 1)))
+    return actions
+
+
+def make_control(record: Record, calm_at: float) -> Schedule:
     """Return the schedule of the control run.  Keys are still stolen, because a revoked key is meant to stop working."""
-    actions = [action for action in schedule.actions if isinstance(action, Call) or isinstance(action.fault, CompromiseKey)]
-    return schedule.replace(actions=tuple(actions), noise=Noise(), overrides=(), calm_at=calm_at)
+    actions = [action for action in limit_loads(record) if isinstance(action, Call) or isinstance(action.fault, CompromiseKey)]
+    return record.schedule.replace(actions=tuple(actions), noise=Noise(), overrides=(), calm_at=calm_at)
 
 
 def probe_control(prober: Prober, stall: Stall) -> None:

@@ -46,7 +46,7 @@ _CANDIDATES = (1, 3)
 _ATTEMPTS = 4
 """The faults that are tried until one strikes."""
 _SEVERAL_HOSTS = 0.25
-"""The share of outages that go on to further hosts."""
+"""The share of outages that hit several hosts."""
 _MOST_PRELUDE, _MOST_FAILOVERS, _MOST_RESTARTS = 5, 3, 12
 """Bounds on the short faults, whose cost would otherwise grow with the mix or the cluster."""
 _DEFAULT_UNIT = 0.3

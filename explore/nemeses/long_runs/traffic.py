@@ -33,6 +33,8 @@ _READ_ONLY_SHARE = 0.25
 """The share of its work that a load gets if the scenario has only reads."""
 _FRESH_KEYS = 0.5
 """The share of bulk loads that keep taking new keys."""
+_MOST_FRESH = 3000
+"""A larger load reuses its keys, because reading them back would far exceed the budget."""
 _READ_BACK_COST = 0.8
 """The work of reading a key back, as a share of the work of writing it.  Later rounds pay for it."""
 
@@ -65,7 +67,7 @@ class Traffic:
 
     @property
     def work(self) -> float:
-        """The work of the run so far, with that of lost turns and of the coming read-back."""
+        """The work of the run so far, including lost turns and the coming read-back."""
         return self._run.world.event_log.work + self._extra_work
 
     def write_old_keys(self, avoided: Collection[str] = ()) -> None:
@@ -97,6 +99,8 @@ class Traffic:
         if all(map(is_read, self._writers)):
             work *= _READ_ONLY_SHARE
         is_fresh = any(map(list_chosen_keys, self._writers)) and random.random() < _FRESH_KEYS
+        if calls > _MOST_FRESH:
+            is_fresh = False
         read_back = _READ_BACK_COST if is_fresh else 0.0
         gap = self._choose_gap(seconds / calls if is_spread else 0.0)
         work_before, calls_before = self.work, len(self._invoked_at)

@@ -8,6 +8,7 @@ import pytest
 import trio
 
 from killpoint import Call, ClusterMachine, Inject, PropertyFailedError, Scenario, faults, operation, unique
+from killpoint.explore.campaign.fault_free import find_fault_free_failure
 from killpoint.explore.campaign.loop import search
 from killpoint.explore.generate import generate_named
 from killpoint.explore.nemeses.default import is_long
@@ -123,6 +124,18 @@ def test_catch_up_excuses_a_back_off_but_not_an_eviction():
 def test_a_run_is_unknown_if_the_event_limit_cuts_its_catching_up_short(monkeypatch):
     monkeypatch.setattr(catch_up, "_MOST_ENTRIES", 1)
     assert run(OUTAGE.replace(catch_up=True), Mirror).status == "unknown"
+
+
+def test_a_hang_that_needs_only_a_load_is_found_in_a_run_with_faults():
+    async def serve(host):
+        for _ in range(30):
+            (await host.receive()).reply(None)
+        await trio.sleep_forever()
+
+    class Clogged(Mirror):
+        hosts: ClassVar = {"primary": serve, "backup": backup}
+
+    assert find_fault_free_failure(Clogged, 32, run(OUTAGE, Clogged)).failure.name == "NoHang"
 
 
 def test_payloads_count_as_work():
