@@ -159,7 +159,7 @@ class Layout:
 
 
 def _describe_field(leaf: Leaf) -> Hashable:
-    return len(leaf.path), type(leaf.parent), leaf.path[-1:]
+    return len(leaf.path), type(leaf.parent).__qualname__, leaf.path[-1:]
 
 
 def _may_resemble(leaf: Value, placeholder: Placeholder) -> bool:
