@@ -72,7 +72,7 @@ class Result(msgspec.Struct):
         return name in DETAIL_PASSES and self.without[name].size > self.outcome.size
 
 
-DETAIL_PASSES = ("simplify_actions", "simplify_times")
+DETAIL_PASSES = ("shorten_arguments", "simplify_actions", "simplify_times")
 """The passes that never change the load.  They are judged by the rest of the size."""
 
 
