@@ -17,6 +17,7 @@ from ..explore.generate import calibrate
 from ..explore.nemeses.base import BACKGROUND, Nemesis
 from ..explore.nemeses.calls import drop_placeholders
 from ..explore.nemeses.context import Context, fault_mix, find_contract
+from ..explore.nemeses.default import find_share
 from ..explore.nemeses.director.nemesis import hand_overs, play_phases
 from ..explore.nemeses.keys import KeyDrawer
 from ..explore.nemeses.lasting_fault import lasting_fault
@@ -402,6 +403,8 @@ class ClusterMachine(BaseMachine):
 
 
 def _is_long_variant(variant: int) -> bool:
+    if not find_share(long_runs.name).one_in:  # the default search has none either
+        return False
     return (variant + 1) % _LONG_ONE_IN == 0  # the simplest run has the variant 0, and should stay short
 
 

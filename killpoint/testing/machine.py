@@ -18,6 +18,7 @@ from ..explore.campaign.coverage import make_empty_tally
 from ..explore.catalog import reference_to
 from ..explore.generate import Generated, calibrate, check_nemesis
 from ..explore.nemeses.base import NemesisLike
+from ..explore.nemeses.default import LONG
 from ..explore.support.options import current
 from ..report.campaigns.stats import Tally
 from ..report.formatting import format_count
@@ -181,7 +182,8 @@ class BaseMachine(RuleBasedStateMachine):
         is_first, state.failing = state.failing is None, run
         if not is_first:
             return
-        if state.shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
+        shrinks_itself = state.shrinks_itself or LONG in self._nemeses  # Hypothesis would repeat a whole long run for every attempt
+        if shrinks_itself and isinstance(error, PropertyFailedError) and isinstance(run, Record):
             raise UnshrunkFailure(run)
         if state.before_shrinking is not None:
             state.before_shrinking(run, error)

@@ -80,8 +80,11 @@ def play_long_run(ctx: Context, session: Session, operations: Mapping[str, Opera
     session.allow_catch_up()
     until = session.scenario._duration() or inf
     live = LiveRun(session, ctx.contract, MAX_ACTIONS, until)
-    if not live.is_over:
-        LongRun(ctx, live, Traffic(ctx, live, operations), _draw_budget(ctx), until).play()
+    if live.is_over:
+        return
+    long_run = LongRun(ctx, live, Traffic(ctx, live, operations), _draw_budget(ctx), until)
+    with session.world.drive:  # `LiveRun` processes events without entering it
+        long_run.play()
 
 
 def _draw_budget(ctx: Context) -> float:

@@ -220,6 +220,16 @@ def test_a_history_that_exceeds_a_checkers_budget_is_drawn_again_shorter():
 
 
 @pytest.mark.slow
+def test_a_machine_ends_an_outage_whose_host_has_waiting_messages():
+    for variant in range(3):
+        state = type("Steps", (ClusterMachine,), {"scenario": Log})()
+        state.start()
+        state.run_long(variant)
+        state.teardown()
+        assert run(state.cluster.schedule, Log).digest == state.cluster._record.digest
+
+
+@pytest.mark.slow
 def test_a_machine_runs_long():
     def play(scenario, variant):
         state = type("Steps", (ClusterMachine,), {"scenario": scenario})()
