@@ -9,7 +9,7 @@ from ..explore.campaign.loop import pin_failure
 from ..explore.explain.failure import explain_failure
 from ..explore.findings.finding import format_saved_notice
 from ..explore.findings.regressions import SavedFailure
-from ..explore.nemeses.default import DIRECTED, LONG
+from ..explore.nemeses.default import DIRECTED
 from ..explore.storage.schedule_files import UNSHRUNK, file_name, write_failure
 from ..explore.support.options import ExploreOptions
 from ..report.formatting import clean
@@ -60,7 +60,7 @@ def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) ->
     if not isinstance(run, Record):
         name = file_name(reporter.name, f"{crc32(failure.steps.encode()):08x}")
     else:
-        is_reducible = run.pinned is not None or bool(run.schedule.noise) or DIRECTED in run.nemeses or LONG in run.nemeses
+        is_reducible = run.pinned is not None or bool(run.schedule.noise) or DIRECTED in run.nemeses
         run = pin_failure(run, reporter.scenario)
         if shrinks and is_reducible and isinstance(error, PropertyFailedError):
             finding = reporter.shrink(run, file_notes=notes)

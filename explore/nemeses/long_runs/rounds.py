@@ -6,7 +6,7 @@ round may take nearly the whole budget.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import partial
 
 from msgspec.structs import replace
@@ -81,7 +81,7 @@ class LongRun:
         if self._toss():
             self._inject_prelude()
         loaded, idle = partial(self._hold_outage, is_loaded=True), partial(self._hold_outage, is_loaded=False)
-        rounds = self._random.sample([self._age, loaded, loaded, idle], 4)
+        rounds: list[Callable[[float], Sequence[str]]] = self._random.sample([self._age, loaded, loaded, idle], 4)
         rounds.insert(self._random.randint(1, len(rounds)), self._rest)
         last_work = traffic.work + self._work
         for play_round in rounds:
