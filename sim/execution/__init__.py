@@ -32,7 +32,7 @@ from .settings import MARKER_SETTINGS, describe_place, list_misplaced
 from .shared_arguments import can_share, share_arguments
 from .shared_state import shared_state_of
 from .stuck import CycleWatch, describe_call, report_busy, report_stuck
-from .unique_values import count_unused, find_unique, has_unique, map_unique, number_in_order, renew_unique
+from .unique_values import count_unused, has_unique, map_unique, number_in_order, renew_unique
 from .validation import first_scenario_problem, list_properties_in, list_spelling_warnings
 
 __all__ = ["ClientSendTrace", "CycleWatch", "await_programs", "describe_call", "find_returned", "find_silence", "find_stateful_packages"]
@@ -51,5 +51,5 @@ __all__ += [
 __all__ += ["fill", "fill_keys", "find_keys", "find_layout", "has_unique", "list_leaves", "list_parts", "list_placeholders"]
 __all__ += ["list_read_back", "map_unique", "matches", "renew_unique", "replace_keys", "replace_parts", "takes_keys"]
 __all__ += ["can_last", "find_patience", "list_promises"]
-__all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "find_unique", "number_in_order", "prepare_hosts", "restrict_noise"]
+__all__ += ["POOL", "allows_fault", "argument_pool", "count_unused", "number_in_order", "prepare_hosts", "restrict_noise"]
 __all__ += ["name_arguments"]

@@ -13,12 +13,7 @@ from ..schedule import Action, Call, Trigger
 from .nested_values import map_leaves
 from .placeholders import fill_keys, find_layout
 
-__all__ = ["count_unused", "find_unique", "has_unique", "map_unique", "number_in_order", "renew_unique"]
-
-
-def find_unique(spec: OperationSpec) -> dict[str, Unique]:
-    """Return the operation's `unique` arguments by name."""
-    return {name: description for name, description in spec.arguments.items() if isinstance(description, Unique)}
+__all__ = ["count_unused", "has_unique", "map_unique", "number_in_order", "renew_unique"]
 
 
 def has_unique(spec: OperationSpec) -> bool:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from ....properties.history import OK, Outcome, Value
-from ....sim.execution import find_unique, is_pool, is_read, list_chosen_keys, list_readers
+from ....sim.execution import has_unique, is_pool, is_read, list_chosen_keys, list_readers
 from ....sim.scenario import Effect, OperationSpec
 from ....sim.schedule import Call
 from ..context import Context
@@ -129,7 +129,7 @@ def divide_operations(operations: Mapping[str, OperationSpec]) -> tuple[list[Ope
     keyed_readers = list_readers(operations)
     reads = [spec for spec in drawn if is_read(spec) or spec in keyed_readers]
     if not reads:  # such as a queue, whose `take` shows what `put` has left
-        reads = [spec for spec in drawn if not find_unique(spec) and spec.effect is not Effect.WRITE]
+        reads = [spec for spec in drawn if not has_unique(spec) and spec.effect is not Effect.WRITE]
     writes = [spec for spec in drawn if spec not in reads]
     if not writes:
         return drawn, []
