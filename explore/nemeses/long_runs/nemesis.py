@@ -8,7 +8,7 @@ from math import inf
 
 from msgspec.structs import replace
 
-from ....properties import Linearizable, NoCrash
+from ....properties import Agreement, Isolation, Lease, Linearizable, Monotonic, NoCrash, NoDuplicates, UniqueIds
 from ....properties.history import Incident
 from ....properties.verdict import Status
 from ....sim.record import Record
@@ -36,6 +36,9 @@ _LEAST_WORK = 16_000
 """The least budget without apps and servers: a single host serves over 1,000 calls with it."""
 _MOST_WORK = 700_000
 """The largest budget.  It leaves room below the event limit for catching up and for probes."""
+
+_SAFETY = (Agreement, Isolation, Lease, Linearizable, Monotonic, NoCrash, NoDuplicates, UniqueIds)
+"""The properties that hold at every moment.  Any other may judge the final state, which can be incomplete while hosts catch up."""
 
 _UNLIMITED = 0.15
 """The share of runs without a fault budget.  It is small because most need the liveness properties."""
@@ -115,5 +118,5 @@ def _confirm(record: Record, scenario: type[Scenario]) -> Record:
 def _is_inexcusable(record: Record, scenario: type[Scenario]) -> bool:
     """Return True if a run has violated a property that must hold even while hosts catch up."""
     properties = [NoCrash(), *scenario.mutant(record.schedule.mutant).properties]
-    names = [each.name for each in properties if isinstance(each, NoCrash | Linearizable)]
+    names = [each.name for each in properties if isinstance(each, _SAFETY)]
     return record.failure is not None and record.failure.name in names
