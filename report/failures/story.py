@@ -50,6 +50,20 @@ class StoryRow(Struct, frozen=True):
     """The trace events that the row stands for."""
     is_statement: bool = False
     """Whether the row is also in the table of statements."""
+    summary: str = ""
+    """The one thing that a short report says about the moment, or "" if that is `text`."""
+    rank: int = 0
+    """The place of the row by importance, from 0.  A short report has the rows of the lowest ranks."""
+    others: tuple[str, ...] = ()
+    """The other hosts that did the same, at this time or later."""
+
+    def summarize(self) -> str:
+        """Return the most important part of `describe`."""
+        return self.summary or self.text
+
+    def name_hosts(self) -> str:
+        """Return the host and the number of others that did the same, as in `n1 +23`."""
+        return f"{self.host} +{len(self.others)}" if self.others else self.host
 
     def describe(self) -> str:
         """Return the reaction and the change as one phrase."""
