@@ -1,7 +1,7 @@
 """Format values, messages and events.  Diagrams, tables and listings all use these functions, so they agree.
 
 A run can produce any data, such as control characters, lone surrogates or a megabyte of bytes.  Every string returned here is one line of
-valid UTF-8 with a bounded length.  The caller escapes it for HTML.
+valid UTF-8 with a bounded length and masked secrets.  The caller escapes it for HTML.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import cast
 
+from ..properties._support.masking import mask, note_variable
 from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, render
 from ..sim.recording.trace import TraceEvent
@@ -40,6 +41,8 @@ __all__ = [
 
 NAMELESS = ("str", "bytes", "int", "float", "bool", "NoneType", "tuple")
 """Type names that are too general to identify a message."""
+_LONGEST_SECRET = 4096
+"""How far beyond a cut a text is searched for secrets.  Searching all of a large value would be slow."""
 _OBSERVED_ORDER = ("role", "term", "phase")
 _EFFECTS = {"nothing": "did nothing", "over-budget": "did nothing: over budget", "never-reached": "never reached its injection point"}
 _EFFECTS_AT_LENGTH = {
@@ -84,7 +87,9 @@ def format_speed(schedules: int, seconds: float) -> str:
 
 
 def clean(text: str, limit: int = 400) -> str:
-    """Return `text` as one printable line.  Cut its middle if it exceeds `limit`, then escape control characters and lone surrogates."""
+    """Return `text` as one printable line.  Mask its secrets, cut its middle if it exceeds `limit`, and escape unprintable characters."""
+    reach = limit + _LONGEST_SECRET
+    text = mask(text if len(text) <= 2 * reach else f"{text[:reach]} ... {text[-reach:]}")
     if len(text) > limit:
         text = text[: limit - 20] + " ... " + text[-15:]
     return escape_unprintable(text)
@@ -118,7 +123,7 @@ def message_name(body: Value) -> str:
     """Return a short name for a message: the class of a struct, the first word of a tuple or string, or else its type."""
     head = body[0] if isinstance(body, tuple) and body else body
     if isinstance(head, str):
-        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", head)
+        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", mask(head[:_LONGEST_SECRET]))
         return word[0] if word else type(body).__name__
     name = type(head).__name__
     return type(body).__name__ if name in NAMELESS else name
@@ -159,7 +164,9 @@ def event_text(event: TraceEvent) -> str:
 
 def _pairs(detail: Mapping[str, Value]) -> str:
     keys = [key for key in _OBSERVED_ORDER if key in detail] + [key for key in detail if key not in _OBSERVED_ORDER]
-    return " ".join(f"{key}={value_text(detail[key], 120)}" for key in keys)
+    for key in keys:
+        note_variable(key, detail[key])
+    return mask(" ".join(f"{key}={value_text(detail[key], 120)}" for key in keys))
 
 
 def _body(detail: Mapping[str, Value]) -> str:

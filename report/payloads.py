@@ -16,6 +16,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from ..properties._support.masking import mask_bytes, note_text
 from ..properties.history import Value
 
 __all__ = ["Payload", "read_payload"]
@@ -54,15 +55,24 @@ class Payload(NamedTuple):
     complete: bool
 
 
-@lru_cache(maxsize=4096)
 def read_payload(data: bytes) -> Payload:
     """Return the most likely meaning of `data`, which may be only the start of a message."""
+    payload = _decode(data)
+    if payload is not None:
+        return payload
+    shown = mask_bytes(data)
+    more = " ..." if len(shown) > _SHOWN_BYTES else ""
+    return Payload("", shown[:_SHOWN_BYTES].hex(" ") + more, (("", data),), complete=False)
+
+
+@lru_cache(maxsize=4096)
+def _decode(data: bytes) -> Payload | None:
+    note_text(data.decode(errors="replace"))  # a header's token may appear alone in a variable or a log
     for body in _strip_prefixes(data):
         payload = _read_structured(body) or _read_text(body)
         if payload is not None:
             return payload
-    more = " ..." if len(data) > _SHOWN_BYTES else ""
-    return Payload("", data[:_SHOWN_BYTES].hex(" ") + more, (("", data),), complete=False)
+    return None
 
 
 def _strip_prefixes(data: bytes) -> Iterator[bytes]:

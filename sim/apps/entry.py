@@ -16,6 +16,7 @@ from pathlib import Path, PurePosixPath
 from typing import Any, NamedTuple, Protocol
 from weakref import WeakKeyDictionary
 
+from ...properties._support.masking import note_arguments, note_settings
 from ..base.restart_policy import parse_restart_policy
 from ..interpose import current as running
 from ..interpose.filesystem.host_files import files_of
@@ -109,6 +110,9 @@ def app(
     with as_real_thread(), running.outside():  # the caller may be a host's program
         env_files = _resolve_env_files(env_file, folder)
         variables = read_env_files(env_files, _check_env(env or {}))
+        for name, value in variables.items():
+            note_settings({name: value}, from_file=name not in (env or {}))
+        note_arguments(args)
     command = Command(resolved, tuple(args), variables, checked, frozenset(reload), folder, tuple(hide), preload, policy, env_files)
     if not process:
         return App(command)

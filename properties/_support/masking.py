@@ -1,0 +1,249 @@
+"""Replace secrets with labels, for every output.
+
+A secret is recognized where it has its name or its form, and is then remembered, so that it is also masked where it stands alone.  A label
+depends only on the secret, so all processes and reports agree on it.  Mask a value before cutting it.
+
+Only text for readers is masked: no run or verdict may depend on the result.  A monitor formats values on a host's stack, so `mask` calls no
+Python code of the standard library, at which threads could switch.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from binascii import b2a_base64
+from collections.abc import Iterator, Mapping, Sequence
+from hashlib import sha256
+from itertools import pairwise
+from json.encoder import encode_basestring_ascii
+from typing import Any, NamedTuple
+
+from .secret_patterns import MASK, find_in_text, find_in_value, find_random_words, is_distinctive, is_secret_setting
+
+__all__ = ["mask", "mask_bytes", "mask_document", "note_arguments", "note_settings", "note_text", "note_variable", "show_secrets"]
+
+VARIABLE = "KILLPOINT_SHOW_SECRETS"
+
+_LABEL_DIGITS = 4
+"""Enough to distinguish the secrets of a report, and too few to identify a random one."""
+_SHORTEST = 6
+"""A shorter secret, or part of one, would match ordinary text."""
+_LONG_PART = 24
+"""The start of a secret is masked from this length on, even without an ellipsis after it."""
+_MOST_SEEN = 1024
+"""The limit on the spellings remembered from runs, each of which may generate new tokens."""
+_PLACEHOLDERS = ("password", "postgres", "secret", "default", "example", "testing")
+"""Passwords of test set-ups that are ordinary words in reports."""
+_ELLIPSES = ("...", "\u2026", " ...", " \u2026", "... ", "\u2026 ")
+_ELLIPSIS = re.compile(r" ?(?:\.\.\.|\u2026)")
+_RESERVED = re.compile(rb"[^\w.~-]")
+_PERCENT = re.compile(rb"%([0-9A-Fa-f]{2})")
+
+
+class _Secrets:
+    """The labels of the known secrets, by each of their spellings."""
+
+    def __init__(self) -> None:
+        self.are_shown = os.environ.get(VARIABLE) == "1"
+        self.configured: dict[str, str] = {}
+        self.seen: dict[str, str] = {}
+
+
+class _Match(NamedTuple):
+    start: int
+    end: int
+    label: str
+
+
+_secrets = _Secrets()
+
+
+def show_secrets(show: bool = True) -> None:  # noqa: FBT001, FBT002
+    """Show passwords, keys and tokens in the reports of this process and its workers.  Call it before you load or start a run.
+
+    Args:
+        show: False masks them again.
+    """
+    _secrets.are_shown = show
+    if show:
+        os.environ[VARIABLE] = "1"
+    else:
+        os.environ.pop(VARIABLE, None)
+
+
+def note_settings(settings: Mapping[str, object], *, from_file: bool = False) -> None:
+    """Remember the secrets among environment variables or a server's settings.  In a file, every random word counts as one."""
+    for name, value in settings.items():
+        if not isinstance(value, str):
+            continue
+        found = [value[start:end] for start, end in find_in_text(value)]
+        if is_secret_setting(name, value):
+            found += [value[start:end] for start, end in find_in_value("secret", value)]
+            found += filter(is_distinctive, value.replace(",", "\n").splitlines() if "," in value or "\n" in value else ())
+        elif from_file:
+            found += find_random_words(value)
+        for secret in found:
+            is_user_name = f"://{secret}:" in value
+            if len(secret) >= _SHORTEST and secret not in _PLACEHOLDERS and not is_user_name:
+                _remember(secret, _secrets.configured)
+
+
+def note_arguments(arguments: Sequence[str]) -> None:
+    """Remember the secrets on a command line."""
+    for previous, argument in pairwise(["", *arguments]):
+        if argument.startswith("--"):
+            name, _, value = argument.partition("=")
+            note_settings({name: value})
+        else:
+            note_settings({previous if previous.startswith("--") else "": argument})
+
+
+def note_variable(name: object, value: object) -> None:
+    """Remember the value of a variable, attribute or dictionary entry if its name marks it as secret."""
+    if type(value) is bytes:
+        value = _decode(value)
+    if type(name) is str and type(value) is str:
+        for start, end in find_in_value(name, value):
+            _note_seen(value[start:end])
+
+
+def note_text(text: str) -> None:
+    """Remember the secrets in text that may not be shown itself, such as the headers of a request."""
+    for start, end in find_in_text(text):
+        _note_seen(text[start:end])
+
+
+def mask(text: str, name: str = "") -> str:
+    """Replace each secret in `text` with its label.  `name` is the variable or field that holds the text.  Labels stay as they are."""
+    if _secrets.are_shown:
+        return text
+    spans = list(find_in_text(text))
+    if name:
+        spans += find_in_value(name, text)
+    matches = []
+    for start, end in spans:
+        _note_seen(text[start:end])
+        matches.append(_Match(start, end, _choose_label(text[start:end])))
+    matches += _find_known(text)
+    if not matches:
+        return text
+    parts = []
+    position = 0
+    for match in sorted(matches, key=lambda match: (match.start, -match.end)):
+        if match.start >= position:
+            parts += [text[position : match.start], match.label]
+        position = max(position, match.end)
+    return "".join(parts) + text[position:]
+
+
+def mask_bytes(data: bytes, name: str = "") -> bytes:
+    """Replace each secret in `data` with its label, and keep all other bytes."""
+    return mask(_decode(data), name).encode(errors="surrogateescape")
+
+
+def mask_document(document: Any) -> Any:
+    """Mask a whole output: a string, or lists, tuples and dictionaries of any values.  A secret may stand alone before it is named."""
+    if _secrets.are_shown:
+        return document
+    note_settings(os.environ)  # the tested code may have loaded a file into it
+    known = dict(_secrets.seen)
+    masked = _mask_value(document)
+    return masked if known == _secrets.seen else _mask_value(document)
+
+
+def _mask_value(value: object, name: str = "") -> object:
+    if isinstance(value, str):
+        return mask(value, name)
+    if isinstance(value, bytes):
+        return mask_bytes(value, name)
+    if isinstance(value, dict):
+        return {_mask_value(key): _mask_value(item, key if isinstance(key, str) else "") for key, item in value.items()}
+    if isinstance(value, list):
+        return [_mask_value(item) for item in value]
+    if isinstance(value, tuple):
+        return tuple(map(_mask_value, value))
+    return value
+
+
+def _note_seen(secret: str) -> None:
+    if not is_distinctive(secret) or _ELLIPSIS.search(secret):
+        return
+    _remember(secret, _secrets.seen)
+    for oldest in list(_secrets.seen)[:-_MOST_SEEN]:
+        _secrets.seen.pop(oldest, None)
+
+
+def _remember(secret: str, labels: dict[str, str]) -> None:
+    if secret in labels or secret in _secrets.configured:
+        return
+    label = _choose_label(secret)
+    for spelling in _list_spellings(secret):
+        if len(spelling) >= _SHORTEST:
+            labels.setdefault(spelling, label)
+
+
+def _list_spellings(secret: str) -> list[str]:
+    """Return a secret as it appears in text, in Python and JSON literals, in URLs, in base64 and in hexadecimal."""
+    data = _encode(secret)
+    return [
+        secret,
+        repr(secret)[1:-1],
+        repr(data)[2:-1],
+        encode_basestring_ascii(secret)[1:-1],
+        _decode(_RESERVED.sub(lambda found: b"%%%02X" % found[0][0], data)),
+        _decode(_unquote(data)),
+        b2a_base64(data).decode().rstrip("=\n"),
+        data.hex(),
+    ]
+
+
+def _choose_label(secret: str) -> str:
+    """Return the label of a secret.  A secret that was cut gets the label of the whole, or no digits if that is unknown."""
+    if known := _secrets.configured.get(secret) or _secrets.seen.get(secret):
+        return known
+    if _ELLIPSIS.search(secret):
+        longest = max(_find_known(secret), key=lambda match: match.end - match.start, default=None)
+        return longest.label if longest else MASK
+    return MASK + sha256(b"killpoint label " + _unquote(_encode(secret))).hexdigest()[:_LABEL_DIGITS]
+
+
+def _find_known(text: str) -> Iterator[_Match]:
+    """Yield the known secrets in `text`, and the parts that remain where other code, such as pytest, has cut one."""
+    if len(text) < _SHORTEST:
+        return
+    is_cut = "..." in text or "\u2026" in text
+    for secret, label in [*_secrets.configured.items(), *_secrets.seen.items()]:
+        if secret[:_SHORTEST] in text:
+            for start, end in _find_starts(secret, text):
+                yield _Match(start, end, label)
+        if is_cut and secret[-_SHORTEST:] in text:
+            for start, end in _find_starts(secret[::-1], text[::-1]):
+                yield _Match(len(text) - end, len(text) - start, label)
+
+
+def _find_starts(secret: str, text: str) -> Iterator[tuple[int, int]]:
+    """Yield the spans that hold a secret, or its start up to a cut."""
+    start = text.find(secret[:_SHORTEST])
+    while start >= 0:
+        end = start
+        while end - start < len(secret) and text.startswith(secret[end - start], end):
+            end += 1
+        is_secret = end - start >= min(len(secret), _LONG_PART) or text.startswith(_ELLIPSES, end)
+        if is_secret:
+            yield start, end
+        start = text.find(secret[:_SHORTEST], end if is_secret else start + 1)
+
+
+def _unquote(data: bytes) -> bytes:
+    return _PERCENT.sub(lambda found: bytes([int(found[1], 16)]), data)
+
+
+def _decode(data: bytes) -> str:
+    return data.decode(errors="surrogateescape")
+
+
+def _encode(text: str) -> bytes:
+    try:
+        return text.encode(errors="surrogateescape")
+    except UnicodeEncodeError:  # a surrogate that does not stand for a byte
+        return text.encode(errors="surrogatepass")

@@ -1,0 +1,169 @@
+"""Recognize secrets by their names and their forms.  `masking.py` remembers and replaces them."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from functools import lru_cache
+
+__all__ = ["MASK", "Span", "find_in_text", "find_in_value", "find_random_words", "is_distinctive", "is_secret_setting"]
+
+Span = tuple[int, int]
+
+MASK = "***"
+"""The start of every label."""
+
+_SHORTEST_TOKEN = 12
+"""A shorter value of a name such as `token` is taken for protocol state."""
+
+_SECRET_NAME = re.compile(
+    r"""(?: pass(?:word|wd|phrase)(?:_hash)? | requirepass | masterauth | (?:db|smtp|mail|user|admin)_pass | secret | credentials?
+          | authorization | (?:api|access|secret|private|signing|encryption|master|license|hmac|auth)_?key
+          | (?:api|access|auth|refresh|bearer|session|csrf)_?token
+        )\d?$""",
+    re.VERBOSE,
+)
+_TOKEN_NAME = re.compile(r"(?:token|auth|pwd|sessionid|session_key)$")
+_SETTING_NAME = re.compile(r"(?:^|_)(?:keys?|tokens?|secrets?|passwords?|pass|pw|(?<=_)pwd|auth|salt|pepper)(?:_|$)")
+_ORDINARY_NAME = re.compile(
+    r"""(?:^|_)(?:fenc(?:e|ing)|lock|lease|leader|idempotency|cache|partition|routing|shard|sort|primary|queue|public|page)_(?:key|token)
+      | _(?:file|path|dir|sock|url|uri|host|port|name|user|username|header|prefix|type|mode|method|backend|algorithm|ttl|timeout)$""",
+    re.VERBOSE,
+)
+_WORD_START = re.compile(r"(?<=[a-z])(?=[A-Z])|-")
+_COUNTER = re.compile(r"[A-Za-z]*[\d:._-]*")
+"""A word, a number or both, as in the fencing token `worker-1:17`."""
+_NO_VALUE = re.compile(r"(?:None|null|True|true|False|false|\$\d+|%s|%\(\w+\)s|\?|\$?\{[^{}:]*\}|<[\w ]+>|\.\.\.|\**\u2026?)\Z|\*\*\*")
+_SCHEME = re.compile(r"(?:Bearer|Basic|Token|Digest|ApiKey)(?: +|$)", re.IGNORECASE)
+_COOKIE = re.compile(r"(?<![\w-])(?!(?:path|domain|expires|max-age|samesite)=)[\w-]++=([^\s;,]{8,})", re.IGNORECASE)
+
+_HINT = re.compile(r"pass|pwd|secret|credential|auth|key|token|session|cookie")
+_NAME = re.compile(rf"(?<![\w-])(?=[\w-]{{0,60}}?(?:{_HINT.pattern}))[\w-]++", re.IGNORECASE)
+_SEPARATOR = re.compile(r"""\\?["']?\]?[ ]*+(?P<sign>==?|:)[ ]*+|["'](?P<comma>,)[ ]?|(?:["']\])?\s++(?:None[ ]->[ ])?""")
+_QUOTED = re.compile(
+    r"""  ''([^'\s][^']*+)''                 # in a connection string inside an SQL string
+        | [bE]?'((?:[^'\\\n]|\\.|'')*+)'?    # the closing quote may be cut off
+        | b?"((?:[^"\\\n]|\\.)*+)"?
+        | \\"([^"\\\n]*+)                    # in JSON inside JSON
+        | \$\w{0,63}\$(.*?)(?:\$\w{0,63}\$|\Z)
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+_BARE = re.compile(r"""[^\s'",;()&\\\[\]{}<]++(?![(\['"])""")
+_HEADER_VALUE = re.compile(r"""(?:(?:Bearer|Basic|Token|ApiKey) )?[^\s'"\\]+(?:(?<=;) [^\s'"\\]+)*""", re.IGNORECASE)
+_EXPRESSION = re.compile(r"[A-Za-z_.]+")
+_CHANGE = " -> "
+
+_FORM_HINT = re.compile(r"://|earer |Basic |eyJ|-----|k[_-]|gh[opsu]_|_pat_|glpat|whsec|xox|AKIA")
+_FORMS = re.compile(
+    r"""  ://[^\s:/@'"]{0,64}:(?!\d+/)([^\s@'"]{1,256}(?:@[^\s@'"/,]{1,64})*)@
+        | [Bb]earer[ ](?![a-z]{1,14}\b(?![-.]\w))([\w.~+/-]{4,}=*)
+        | Basic[ ](?![A-Z]?[a-z]+\b)([A-Za-z0-9+/]{8,}=*)
+        | (?<![\w-])(eyJ[\w-]{8,}+\.[\w-]{2,}+\.[\w-]*)
+        | -----BEGIN[ A-Z]{1,20}PRIVATE[ ]KEY-----(?:\s|\\n)*+([^-'"]+)
+        | (?<![\w-])((?:[sr]k_(?:live|test)_|sk-|gh[opsu]_|github_pat_|glpat-|whsec_|xox[abps]-|AKIA)[\w-]{10,})
+    """,
+    re.VERBOSE,
+)
+_LONG_WORD = re.compile(r"[\w+=-]{16,}")
+_DIGIT_IN_WORD = re.compile(r"\d[A-Za-z]")
+_RANDOM_DIGITS = 3
+"""A word in which a letter follows a digit this often is taken for random."""
+
+
+def is_distinctive(value: str) -> bool:
+    """Return True if a value is unlikely to be an ordinary word, number or name."""
+    is_word = _EXPRESSION.fullmatch(value) is not None or value.isdigit()
+    return len(value) >= (16 if is_word else 7)
+
+
+def is_secret_setting(name: str, value: str) -> bool:
+    """Return True if an environment variable or option holds a secret.  Unlike in a program's data, a `KEY` usually does."""
+    name = _normalize(name)
+    if _SECRET_NAME.search(name):
+        return True
+    return _SETTING_NAME.search(name) is not None and not _ORDINARY_NAME.search(name) and is_distinctive(value)
+
+
+def find_random_words(text: str) -> list[str]:
+    """Return the words that look generated, such as the last part of a webhook's URL."""
+    return [word for word in _LONG_WORD.findall(text) if len(_DIGIT_IN_WORD.findall(word)) >= _RANDOM_DIGITS]
+
+
+def find_in_value(name: str, value: str) -> list[Span]:
+    """Return the parts of a value that its name marks as secret."""
+    name = _normalize(name)
+    if name.endswith("cookie"):
+        return [found.span(1) for found in _COOKIE.finditer(value) if not _NO_VALUE.match(found[1])]
+    if not _SECRET_NAME.search(name) and not _is_token(name, value):
+        return []
+    scheme = _SCHEME.match(value)
+    start = scheme.end() if scheme else 0
+    return [] if _NO_VALUE.match(value, start) else [(start, len(value))]
+
+
+def find_in_text(text: str) -> Iterator[Span]:
+    """Yield the secrets that follow their names or have a known form.  The spans may overlap."""
+    if _FORM_HINT.search(text):
+        for found in _FORMS.finditer(text):
+            start, end = _get_content(found)
+            if not _NO_VALUE.match(text, start, end):
+                yield start, end
+    if not _HINT.search(text.lower()):
+        return
+    for name in _NAME.finditer(text):
+        for start, end in _find_values(text, name):
+            for first, last in find_in_value(name[0], text[start:end]):
+                yield start + first, start + last
+
+
+def _find_values(text: str, name: re.Match[str]) -> Iterator[Span]:
+    """Yield the literal value after a name, or both values of a change.  An expression in a source line is not a value."""
+    separator = _SEPARATOR.match(text, name.end())
+    if separator is None:
+        return
+    quoted = _QUOTED.match(text, separator.end())
+    if quoted is None:
+        if bare := _match_bare_value(text, name, separator):
+            yield bare.span()
+        return
+    start, end = _get_content(quoted)
+    if text.startswith((" +", ", ", ")"), start):  # the quote closes a string, as in `"password=" + password`
+        return
+    if separator["comma"] and not is_distinctive(text[start:end]):  # a list of names, rather than a name and its value
+        return
+    yield start, end
+    if text.startswith(_CHANGE, quoted.end()) and (new := _QUOTED.match(text, quoted.end() + len(_CHANGE))):
+        yield _get_content(new)
+
+
+def _match_bare_value(text: str, name: re.Match[str], separator: re.Match[str]) -> re.Match[str] | None:
+    if separator[0] == ": " and name[0].lower().endswith(("authorization", "cookie")):
+        header = _HEADER_VALUE.match(text, separator.end())
+        return header if header and is_distinctive(header[0]) else None
+    value = _BARE.match(text, separator.end())
+    if value is None:
+        return None
+    is_argument = text.endswith(("(", ", "), 0, name.start())
+    if separator[0] == "=" and not is_argument:
+        return value
+    if not separator["sign"] and not name[0].startswith("--"):
+        return None
+    return value if is_distinctive(value[0]) and not _EXPRESSION.fullmatch(value[0]) else None
+
+
+def _get_content(found: re.Match[str]) -> Span:
+    """Return the span of the only group that has matched."""
+    return found.span(found.lastindex or 0)
+
+
+def _is_token(name: str, value: str) -> bool:
+    if not _TOKEN_NAME.search(name) or _ORDINARY_NAME.search(name):
+        return False
+    return len(value) >= _SHORTEST_TOKEN and not _COUNTER.fullmatch(value) and not value.startswith("/")
+
+
+@lru_cache(maxsize=1024)
+def _normalize(name: str) -> str:
+    """Convert `X-Api-Key`, `apiKey` or `config['API_KEY']` to a name that ends with `api_key`."""
+    return _WORD_START.sub("_", name.rstrip("'\"]")).lower()
