@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from .explore.catalog import UnknownScenarioError
     from .explore.drills import Drill, ends, observes
     from .loading import load
+    from .properties._support.masking import show_secrets
     from .recorder import Recorder
     from .run import Run
     from .sim import faults
@@ -91,6 +92,7 @@ __all__ = [
     "sample",
     "servers",
     "set_up",
+    "show_secrets",
     "strategies",
     "transactions",
     "unique",
@@ -105,6 +107,7 @@ _HOMES = {
     "visualize": ("Picture", "draw"),
     "recorder": ("Recorder",),
     "loading": ("load",),
+    "properties._support.masking": ("show_secrets",),
     "run": ("Run",),
     "sim.apps.entry": ("app",),
     "sim.budget": ("affords",),

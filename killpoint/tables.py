@@ -6,6 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from html import escape
 from typing import TYPE_CHECKING, Any, ClassVar, TypeVar, overload
 
+from .properties._support.masking import mask
 from .properties.history import Value, render
 from .report.formatting import clean
 
@@ -77,7 +78,8 @@ class Table(Sequence[Mapping[str, Value]]):
 
     def _cells(self) -> list[list[str]]:
         return [
-            ["" if value is None and name not in self._answers(row) else _cell(value) for name, value in row.items()] for row in self._rows
+            ["" if value is None and name not in self._answers(row) else mask(_cell(value), name) for name, value in row.items()]
+            for row in self._rows
         ]
 
     def _repr_html_(self) -> str:

@@ -31,6 +31,8 @@ from typing import TypeAlias, overload
 
 import msgspec
 
+from ._support.masking import mask, mask_bytes
+
 __all__ = [
     "FAIL",
     "INFO",
@@ -239,9 +241,11 @@ def render(value: Value, depth: int = 0) -> str:
             shown.insert(6, f"... {len(value) - 8} more ...")
         return "(" + ", ".join(shown) + ("," if len(value) == 1 else "") + ")"
     if isinstance(value, bytes) and len(value) > 8:
-        return value[:4].hex() + "..."
+        masked = mask_bytes(value)
+        return repr(masked) if len(masked) <= 8 else masked[:4].hex() + "..."
     if isinstance(value, str) and len(value) > 60:
-        return repr(value[:28] + "..." + value[-28:])
+        text = mask(value)  # outputs could not recognize a secret after the cut
+        return repr(text if len(text) <= 60 else text[:28] + "..." + text[-28:])
     text = safe_repr(value)
     return f"{text[:28]}...{text[-28:]}" if isinstance(value, int) and len(text) > LONGEST_NUMBER else text
 

@@ -18,6 +18,7 @@ from typing import Any, Protocol, runtime_checkable
 
 import msgspec
 
+from ._support.masking import mask
 from .history import EVENTS, Event, History, Observe, normalize_event
 
 __all__ = [
@@ -89,7 +90,7 @@ class Verdict(msgspec.Struct, frozen=True):
         """Format the verdict as the command line prints it: one sentence, followed by the evidence lines."""
         reason = f": {self.reason.rstrip('.')}" if self.reason else ""
         lines = self.evidence.lines if self.evidence is not None else ()
-        return "\n    ".join([f"{self.name} {STATUS_PHRASES[self.status]}{reason}.", *lines])
+        return mask("\n    ".join([f"{self.name} {STATUS_PHRASES[self.status]}{reason}.", *lines]))
 
     def __bool__(self) -> bool:
         """Raise an error, because otherwise `assert verdict` would pass for every verdict.

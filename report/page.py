@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from ..properties._support.masking import mask, mask_document
 from .formatting import clean, short
 
 if TYPE_CHECKING:
@@ -41,6 +42,7 @@ def _environment() -> Environment:
     environment = jinja2.Environment(
         loader=jinja2.FunctionLoader(lambda name: files(__package__).joinpath("templates", name).read_text(encoding="utf-8")),
         autoescape=True,
+        finalize=lambda value: mask(value) if type(value) is str else value,  # markup is a subclass
         undefined=jinja2.StrictUndefined,
         trim_blocks=True,
         lstrip_blocks=True,
@@ -52,13 +54,13 @@ def _environment() -> Environment:
 
 
 def escape_html(text: str) -> str:
-    """Escape a string for use in an HTML element or attribute."""
-    return escape(text, quote=True)
+    """Mask the secrets in a string, and escape it for use in an HTML element or attribute."""
+    return escape(mask(text), quote=True)
 
 
 def document(title: str, style: str, body: str, data: msgspec.Struct, scripts: Sequence[str]) -> str:
     """Return a complete page: the common style sheet and `style`, the HTML `body`, `data` as JSON, and the `scripts` that draw it."""
-    table = msgspec.json.encode(data).decode("utf-8").replace("<", _LESS)
+    table = msgspec.json.encode(mask_document(msgspec.to_builtins(data))).decode("utf-8").replace("<", _LESS)
     return "".join(
         (
             '<!doctype html><html lang="en"><head><meta charset="utf-8">',

@@ -7,6 +7,7 @@ from itertools import count
 from random import Random
 from types import CellType, FunctionType, ModuleType
 
+from ...properties._support.masking import mask
 from ...sim.state import (
     MISSING,
     SCALARS,
@@ -100,7 +101,7 @@ def _describe(change: Change) -> tuple[str, str]:
 def _show(value: object) -> str:
     if value is MISSING:
         return "absent"
-    return repr(value)[:80] if type(value) in SCALARS else f"a {type(value).__name__}"
+    return mask(repr(value))[:80] if type(value) in SCALARS else f"a {type(value).__name__}"
 
 
 def _find_generators(holders: list[Holder]) -> Iterator[tuple[str, Random]]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from ...properties._support.masking import mask
 from .compare import DeterminismReport, Divergence
 from .job import Event
 
@@ -65,4 +66,4 @@ def _describe_divergence(subject: str, found: Divergence) -> list[str]:
 def _describe_event(event: Event | None) -> str:
     if event is None:
         return "(the run had ended)"
-    return f"{event.index:>6}  {event.time:.6f} s  {event.host:<4} {event.kind:<9} {event.detail[:160]}"
+    return f"{event.index:>6}  {event.time:.6f} s  {event.host:<4} {event.kind:<9} {mask(event.detail)[:160]}"

@@ -10,6 +10,7 @@ from pathlib import Path
 from types import MappingProxyType
 
 from ...properties._support.atomic_write import write_atomically
+from ...properties._support.masking import mask
 from ...sim import codec
 from ...sim.processes import find_process_hosts
 from ...sim.record import Record
@@ -90,7 +91,7 @@ def next_step(filed: codec.Filed, record: Record) -> int:
 def encode_run(record: Record, scenario: type[Scenario], notes: Mapping[str, str] = MappingProxyType({})) -> str:
     """Return the content of a run's schedule file: the schedule, any failure, the injected faults, and the digest of the code."""
     verdict = record.failure
-    failure = None if verdict is None else codec.Failure(*verdict.signature, verdict.reason, record.digest)
+    failure = None if verdict is None else codec.Failure(*verdict.signature, mask(verdict.reason), record.digest)
     code = scenario.mutant(record.schedule.mutant).code_digest()
     return codec.encode(record.schedule, failure=failure, code=code, notes={**strike_notes(record), **notes})
 

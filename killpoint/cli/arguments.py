@@ -64,6 +64,8 @@ def build_parser() -> argparse.ArgumentParser:
     for name, command in commands.choices.items():
         if name not in ("shrink", "convert"):
             command.add_argument("--json", action="store_true", help="print the result as JSON")
+        if name not in ("convert", "scenarios", "mutants", "faults", "nemeses"):
+            command.add_argument("--show-secrets", action="store_true", help="do not mask passwords, keys and tokens")
     for name in ("explore", "run", "drill", "crashes", "replay", "diff", "shrink", "determinism"):
         commands.choices[name].add_argument(
             "--escapes",

@@ -21,6 +21,7 @@ from ..explore.drills.plan import planned
 from ..explore.drills.runner import Ended, StoppedError, conduct, simulated
 from ..explore.storage.schedule_files import sanitize_name
 from ..properties._support.atomic_write import write_atomically
+from ..properties._support.masking import mask, mask_document
 from ..properties.readers.jsonl import write_history
 from ..properties.verdict import Status
 from ..real.run import FolderError, run_for_real
@@ -173,10 +174,10 @@ class _Drills:
         schedule = folder / f"{name}.schedule.json"
         replay = shlex.join(["killpoint", "drill", str(schedule), ended.drill.name])
         report = msgspec.structs.replace(ended.report, replay=replay)
-        journal = drill_journal(report, self.begun[ended.drill.name])
+        journal = mask_document(msgspec.to_builtins(drill_journal(report, self.begun[ended.drill.name]), enc_hook=repr))
         codec.write(schedule, ended.schedule, code=report.code)
-        write_atomically(folder / f"{name}.json", [msgspec.json.format(msgspec.json.encode(journal, enc_hook=repr), indent=1) + b"\n"])
-        write_atomically(folder / f"{name}.md", [drill_markdown(report).encode()])
+        write_atomically(folder / f"{name}.json", [msgspec.json.format(msgspec.json.encode(journal), indent=1) + b"\n"])
+        write_atomically(folder / f"{name}.md", [mask(drill_markdown(report)).encode()])
         write_atomically(folder / f"{name}.html", [drill_page(report).encode()])
         return msgspec.structs.replace(ended, report=report)
 
@@ -187,7 +188,7 @@ class _Drills:
     def _write_summary(self, folder: Path) -> None:
         pages = {one.drill.name: f"{_file_name(one.drill.name)}.md" for one in self.ended if one.report is not None}
         words = self.command(self.drills[0]).replace(f" {shlex.quote(self.drills[0].name)}", "", 1)
-        write_atomically(folder / "summary.md", [summary_markdown(self.reference, self._rows(), pages, words).encode()])
+        write_atomically(folder / "summary.md", [mask(summary_markdown(self.reference, self._rows(), pages, words)).encode()])
 
     def _print_results(self) -> None:
         options = self.options

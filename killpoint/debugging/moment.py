@@ -19,6 +19,7 @@ from typing import Any
 import msgspec
 
 from ..explore.support.user_modules import short_path
+from ..properties._support.masking import mask, mask_bytes, note_variable
 from ..properties.history import Value, render
 from ..report.formatting import clean, instant
 from ..sim.base.frames import is_program
@@ -242,9 +243,11 @@ def _capture_variables(local: Mapping[str, object]) -> _Variables:
     """Describe the locals and, breadth first, the values inside them."""
     variables = _Variables()
     for name, value in local.items():
-        variables[clean(name)] = _describe(value)
+        note_variable(name, value)
+    for name, value in local.items():
+        variables[clean(name)] = _describe(value, name)
         if _is_own(value) and type(value).__repr__ is object.__repr__:
-            variables.update((clean(f"{name}.{attribute}"), _describe(inner)) for attribute, inner in _attributes(value))
+            variables.update((clean(f"{name}.{attribute}"), _describe(inner, attribute)) for attribute, inner in _attributes(value))
     queue: deque[tuple[str, object, tuple[object, ...]]] = deque((clean(name), value, ()) for name, value in local.items())
     while queue:
         name, value, owners = queue.popleft()
@@ -254,7 +257,7 @@ def _capture_variables(local: Mapping[str, object]) -> _Variables:
             if len(variables.nested) >= _MOST_NESTED:
                 return variables
             path = clean(name + suffix)
-            variables.nested[path] = _describe(inner)
+            variables.nested[path] = _describe(inner, suffix)
             variables.members.setdefault(name, []).append(path)
             queue.append((path, inner, (*owners, value)))
     return variables
@@ -300,11 +303,18 @@ class _Repr(reprlib.Repr):
         self.maxlist = self.maxtuple = self.maxset = self.maxfrozenset = self.maxdeque = self.maxdict = 12
         self.maxstring = self.maxlong = 80
 
+    def repr_str(self, value: str, level: int) -> str:
+        return super().repr_str(mask(value), level)
+
     def repr_instance(self, value: object, level: int) -> str:  # noqa: ARG002  # the signature is reprlib's
         return f"<{type(value).__name__}>" if type(value).__repr__ is object.__repr__ else _ADDRESS.sub("", repr(value))
 
 
-def _describe(value: object) -> str:
+def _describe(value: object, name: str = "") -> str:
+    if type(value) is str:
+        value = mask(value, name)
+    elif type(value) is bytes:
+        value = mask_bytes(value, name)
     try:
         return clean(_Repr().repr(value), _LONGEST)
     except Exception as error:  # noqa: BLE001  # raised by the program's own `__repr__`

@@ -27,7 +27,7 @@ if TYPE_CHECKING:
     from _pytest._code.code import TerminalRepr
     from _pytest.terminal import TerminalReporter
 
-pytest_plugins = [f"{__name__}.{name}" for name in ("marker", "post_mortem", "timeouts")]
+pytest_plugins = [f"{__name__}.{name}" for name in ("marker", "masked_reports", "post_mortem", "timeouts")]
 
 __tracebackhide__ = True  # the wrappers below surround the tests and fixtures of every project
 

@@ -7,6 +7,8 @@ import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from ..properties._support.masking import mask_document
+
 if TYPE_CHECKING:
     from ..sim.record import Record
     from ..sim.scenario import Scenario
@@ -38,7 +40,7 @@ class PropertyFailedError(AssertionError):
     def __init__(
         self, lines: list[str], path: Path, replay: str, scenario: type[Scenario] | None = None, record: Record | None = None
     ) -> None:
-        super().__init__("\n".join(lines))
+        super().__init__(mask_document("\n".join(lines)))
         self.path = path
         self.replay = replay
         self.scenario = scenario

@@ -58,7 +58,7 @@ class _Match(NamedTuple):
 _secrets = _Secrets()
 
 
-def show_secrets(show: bool = True) -> None:  # noqa: FBT001, FBT002
+def show_secrets(show: bool = True) -> None:
     """Show passwords, keys and tokens in the reports of this process and its workers.  Call it before you load or start a run.
 
     Args:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from .._support.masking import mask
 from ..history import Event, Incident, Observe, Value, render
 from .selectors import SHOWN
 
@@ -67,4 +68,4 @@ def _describe_outage_cause(event: Incident) -> str:
 
 
 def _format_value(value: Value) -> str:
-    return value[:LONGEST] if isinstance(value, str) else render(value)
+    return mask(value)[:LONGEST] if isinstance(value, str) else render(value)

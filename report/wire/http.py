@@ -8,8 +8,9 @@ from dataclasses import dataclass, field
 from math import inf
 from urllib.parse import unquote
 
+from ...properties._support.masking import mask
 from ...sim.recording.trace import TRACED_BYTES, ServerSegment, TracedSegment, TraceEvent
-from .text import abbreviate, hide_passwords, reveal_value
+from .text import abbreviate, reveal_value
 
 __all__ = ["HttpRequest", "read_http_requests"]
 
@@ -39,7 +40,7 @@ class _Message:
         if match is None:
             return ""
         body = self.data.partition(b"\r\n\r\n")[2].decode(errors="replace")
-        return hide_passwords(unquote(hide_passwords(" ".join([match[1].decode(errors="replace"), *body.split()]))))
+        return mask(unquote(mask(" ".join([match[1].decode(errors="replace"), *body.split()]))))
 
 
 @dataclass(eq=False)

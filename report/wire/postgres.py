@@ -16,10 +16,11 @@ from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Literal, NamedTuple
 
+from ...properties._support.masking import mask
 from .exchanges import Decoder, Exchange
 from .postgres_values import format_value
 from .sql import controls_transaction, find_tables, find_verb, format_sql, is_setup, name_query, shorten_sql, sleeps
-from .text import HIDDEN, abbreviate, format_bytes, hide_passwords
+from .text import HIDDEN, abbreviate, format_bytes
 
 __all__ = ["PostgresDecoder"]
 
@@ -300,7 +301,7 @@ class PostgresDecoder(Decoder):
             fields.take(4)
             channel, payload = fields.string(), fields.string()
             exchange.name, exchange.setup = "notification", False
-            exchange.result = abbreviate(hide_passwords(f"notification on {channel}: {payload!r}"))
+            exchange.result = abbreviate(mask(f"notification on {channel}: {payload!r}"))
         elif kind == "E":
             exchange.name, exchange.holds_locks = "disconnection", self._in_transaction or self._has_session_locks
             self._record_error(exchange, fields)
@@ -402,7 +403,7 @@ class PostgresDecoder(Decoder):
         exchange.error = parts.get(b"C") or "XX000"
         severity = parts.get(b"V") or parts.get(b"S", "ERROR")
         # A syntax error quotes a part of the statement.
-        message = "" if HIDDEN in exchange.text else hide_passwords(parts.get(b"M", ""))
+        message = "" if HIDDEN in exchange.text else mask(parts.get(b"M", ""))
         exchange.result = abbreviate(f"{severity} {exchange.error} {message}".rstrip())
         exchange.setup, exchange.releases = False, True
         self._rows, self._row_count = [], 0

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from decimal import Decimal
 from uuid import UUID
 
+from ...properties._support.masking import mask_bytes
 from .text import abbreviate, format_bytes
 
 __all__ = ["format_value"]
@@ -48,7 +49,7 @@ def _format_binary(data: bytes, oid: int) -> str:
         if oid in _BINARY_FORMATS:
             return _BINARY_FORMATS[oid](data)
     if oid == _BYTEA or b"\0" in data:
-        return _quote(abbreviate(f"\\x{data[:64].hex()}", 40))
+        return _quote(abbreviate(f"\\x{mask_bytes(data)[:64].hex()}", 40))
     return _quote(format_bytes(data))
 
 

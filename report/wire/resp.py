@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from typing import NamedTuple
 
-from .text import format_bytes, hide_passwords
+from ...properties._support.masking import mask
+from .text import format_bytes
 
 __all__ = ["RespValue", "format_reply", "format_word", "parse_value", "split_inline"]
 
@@ -111,7 +112,7 @@ def format_reply(value: RespValue, depth: int = 0) -> str:
     if value.type in "$=":
         return f"'{format_bytes(value.data[4:] if value.type == '=' else value.data)}'"
     if value.type not in "*~>%":
-        return hide_passwords(value.data[:200].decode(errors="replace"))
+        return mask(value.data.decode(errors="replace"))[:200]
     shown = [format_reply(item, depth + 1) for item in value.items[:_SHOWN_ITEMS] if depth < _SHOWN_DEPTH]
     more = [f"\u2026 {len(value.items) - len(shown):,} more"] if len(value.items) > len(shown) else []
     if value.type == "%":

@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from .text import BRIEF_WIDTH, abbreviate, hide_passwords
+from ...properties._support.masking import mask
+from .text import BRIEF_WIDTH, abbreviate
 
 __all__ = ["controls_transaction", "find_tables", "find_verb", "format_sql", "is_setup", "name_query", "shorten_sql", "sleeps"]
 
@@ -49,7 +50,7 @@ def format_sql(sql: str, parameters: Sequence[str] = ()) -> str:
             return parameters[int(token["parameter"]) - 1]
         return token[0]
 
-    return abbreviate(hide_passwords(_TOKEN.sub(replace, sql)).strip("; "))
+    return abbreviate(mask(_TOKEN.sub(replace, sql)).strip("; "))
 
 
 def shorten_sql(sql: str) -> str:

@@ -6,6 +6,8 @@ import re
 from base64 import b64decode
 from collections.abc import Iterable
 
+from ...properties._support.masking import mask, mask_bytes
+
 __all__ = [
     "BRIEF_WIDTH",
     "HIDDEN",
@@ -15,12 +17,11 @@ __all__ = [
     "decode_base64_json",
     "extract_content",
     "format_bytes",
-    "hide_passwords",
     "reveal_value",
 ]
 
 HIDDEN = "***"
-"""The text that replaces a password."""
+"""The text that replaces the password of a login.  The labels of other secrets start with it."""
 BRIEF_WIDTH = 76
 """The most characters of a statement in a table."""
 NAME_WIDTH, TEXT_WIDTH = 32, 100
@@ -28,20 +29,6 @@ NAME_WIDTH, TEXT_WIDTH = 32, 100
 
 _LONGEST_TEXT, _LONGEST_VALUE = 2000, 80
 _SHOWN_BYTES = 12
-_PASSWORD = re.compile(
-    r"""
-    (password (?: "?\s*+[=:]\s*+ | \s++ ))
-    (?: ''[^']++''                    # in a connection string inside an SQL string
-      | E'(?:[^'\\]|\\.|'')*+'?
-      | '(?:[^']|'')*+'?
-      | (?<=[:\s])"(?:[^"\\]|\\.)*+"?
-      | \$(?P<tag>\w{0,63})\$ .*? (?:\$(?P=tag)\$|\Z)
-      | (?<==)[^\s'",;)&]++
-    )
-    """,
-    re.IGNORECASE | re.DOTALL | re.VERBOSE,
-)
-_URL_PASSWORD = re.compile(r"(://[^\s:/@']{0,64}:)[^\s@']{1,256}@")
 _BASE64_JSON = re.compile(r"(?<![\w+/])(?:ey|W[1-3wyz])[A-Za-z0-9+/]{2,}+={0,2}(?![\w.])")
 """Base64 that begins with a brace or bracket.  A dot follows the parts of a JSON web token, which stays encoded."""
 _NAMED_NUMBER = re.compile(r'": ?-?\d+')
@@ -73,11 +60,6 @@ def extract_content(values: Iterable[bytes]) -> str:
             text = decode_base64_json(_NAMED_NUMBER.sub('":', text))
         parts.append(text)
     return " ".join(parts)
-
-
-def hide_passwords(text: str) -> str:
-    """Hide the value in `PASSWORD '...'`, `password=...` and `"password": "..."`, and the password of a URL."""
-    return _URL_PASSWORD.sub(rf"\1{HIDDEN}@", _PASSWORD.sub(rf"\1{HIDDEN}", text))
 
 
 def abbreviate(text: str, limit: int = _LONGEST_TEXT) -> str:
@@ -114,7 +96,7 @@ def _cut_around(text: str, start: int, end: int, limit: int) -> str:
 def format_bytes(data: bytes) -> str:
     """Return a value as short text without passwords, or in hexadecimal if it is not UTF-8.  JSON in base64 is decoded."""
     try:
-        return abbreviate(hide_passwords(decode_base64_json(data.decode())), _LONGEST_VALUE)
+        return abbreviate(mask(decode_base64_json(data.decode())), _LONGEST_VALUE)
     except UnicodeDecodeError:
         more = f"\u2026 ({len(data):,} bytes)" if len(data) > _SHOWN_BYTES else ""
-        return f"\\x{data[:_SHOWN_BYTES].hex()}{more}"
+        return f"\\x{mask_bytes(data)[:_SHOWN_BYTES].hex()}{more}"

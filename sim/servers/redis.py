@@ -9,6 +9,7 @@ from functools import cache
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from ...properties._support.masking import note_settings
 from ..processes.errors import ServerError
 from ..processes.folders import Snapshot
 from ..processes.fork_server import build_preload
@@ -49,6 +50,7 @@ class Redis(ServerProgram):
     )
 
     def __init__(self, port: int, settings: Mapping[str, Setting], replica_of: str | None = None) -> None:
+        note_settings(settings)
         texts = {name.lower().replace("_", "-"): format_setting(name, value, ("no", "yes")) for name, value in settings.items()}
         super().__init__(port, texts)
         for name, text in texts.items():

@@ -6,6 +6,7 @@ import ast
 import linecache
 from types import CodeType
 
+from ....properties._support.masking import mask, mask_bytes
 from ....sim.cpython.bytecode import Instruction
 from .timeline import WHOLE, Access
 from .variables import ObjectKey
@@ -54,7 +55,9 @@ def _format_key(key: object) -> str:
         return f"({', '.join(map(_format_key, key[1:]))})"
     if isinstance(key, int) and key.bit_length() > 128:
         return "..."
-    return repr(key[:40] if isinstance(key, str | bytes) else key)
+    if isinstance(key, str):
+        return repr(mask(key)[:40])
+    return repr(mask_bytes(key)[:40] if isinstance(key, bytes) else key)
 
 
 def _parse_target(code: CodeType, instruction: Instruction) -> ast.expr | None:

@@ -1,0 +1,76 @@
+"""Mask secrets in the reports of Killpoint's tests, before the terminal, JUnit XML and xdist get them.  PYTEST_DONT_REWRITE"""
+
+from __future__ import annotations
+
+from collections.abc import Generator, Iterator
+from dataclasses import is_dataclass
+from types import FunctionType, ModuleType
+from typing import Any
+
+import pytest
+
+from .marker import MARKED
+
+_TEXT_FIELDS = ("lines", "message", "args", "extraline", "errorstring")
+"""The attributes in which pytest's tracebacks keep source lines, messages, arguments and local variables."""
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    """Add the option that turns masking off."""
+    parser.getgroup("killpoint").addoption("--killpoint-show-secrets", action="store_true", help="do not mask passwords, keys and tokens")
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Apply the option."""
+    if config.getoption("killpoint_show_secrets"):
+        from ..properties._support.masking import show_secrets  # noqa: PLC0415  # heavy
+
+        show_secrets()
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)  # outermost, so that other plugins have completed the report
+def pytest_runtest_makereport(item: pytest.Item, call: pytest.CallInfo[None]) -> Generator[None, pytest.TestReport, pytest.TestReport]:
+    """Mask the failure, the captured output and the properties of a test that uses Killpoint."""
+    report = yield
+    has_text = report.longrepr or report.sections or report.user_properties
+    if not has_text or not _uses_killpoint(item, call):
+        return report
+    from ..properties._support.masking import mask_document  # noqa: PLC0415  # heavy
+
+    places = [(report, name) for name in ("longrepr", "sections", "user_properties")] + list(_list_text_fields(report.longrepr))
+    texts = mask_document([getattr(owner, name) for owner, name in places])
+    for (owner, name), text in zip(places, texts, strict=True):
+        setattr(owner, name, text)
+    return report
+
+
+def _uses_killpoint(item: pytest.Item, call: pytest.CallInfo[None]) -> bool:
+    """Return True if a test is explored, or if its exception, a fixture or a name in its module is from Killpoint."""
+    if MARKED in item.stash or item.get_closest_marker("invariants"):
+        return True
+    module_names = getattr(getattr(item, "module", None), "__dict__", {})
+    fixtures = getattr(item, "funcargs", None) or {}
+    error = call.excinfo.value if call.excinfo is not None else None
+    return any(map(_is_ours, [error, *fixtures.values(), *module_names.values()]))
+
+
+def _is_ours(value: Any) -> bool:
+    kind = type(value)  # `isinstance` would evaluate lazy objects
+    if kind is ModuleType:
+        module = getattr(value, "__name__", "")
+    else:
+        module = getattr(value if issubclass(kind, type | FunctionType) else kind, "__module__", "")
+    return str(module).partition(".")[0] == "killpoint"
+
+
+def _list_text_fields(part: object) -> Iterator[tuple[Any, str]]:
+    """Yield each object and attribute with text in a traceback.  Its structure stays, because other plugins read it."""
+    if isinstance(part, list | tuple):
+        for inner in part:
+            yield from _list_text_fields(inner)
+    elif is_dataclass(part):
+        for name, inner in getattr(part, "__dict__", {}).items():
+            if name in _TEXT_FIELDS:
+                yield part, name
+            else:
+                yield from _list_text_fields(inner)
