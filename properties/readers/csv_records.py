@@ -3,7 +3,8 @@
     process,type,f,value,time
     0,invoke,write,3,10
 
-The field names are those of the JSON formats.  The separator is a comma, semicolon, tab or `|`.  Lines above the header are skipped.
+The field names are those of the JSON formats, in any case.  The separator is a comma, semicolon, tab or `|`.
+Lines above the header are skipped.
 
 Cells have no types, so they are parsed by these rules:
 
@@ -30,6 +31,7 @@ import msgspec
 from ..history import History
 from .edn import parse_values
 from .errors import ReadError
+from .events import USUAL
 from .field_roles import role_of
 from .intervals import are_spans, read_spans
 from .json_records import read_records
@@ -65,10 +67,17 @@ def find_header(head: bytes) -> CsvHeader | None:
     for number, line in enumerate(lines[:MOST_ABOVE]):
         for separator in SEPARATORS:
             cells = next(csv.reader([line], delimiter=separator, skipinitialspace=True), [])
-            names = tuple(map(str.strip, cells))
+            names = _lower_standard_names([cell.strip() for cell in cells])
             if _are_operation_columns(names):
                 return CsvHeader(number, separator, names)
     return None
+
+
+def _lower_standard_names(names: list[str]) -> tuple[str, ...]:
+    """Turn `Type` or `INDEX` into the standard name, unless two columns would then have the same name."""
+    lowered = [name.lower() for name in names]
+    standard = {name for name in USUAL if lowered.count(name) == 1}
+    return tuple(name.lower() if name.lower() in standard else name for name in names)
 
 
 def _are_operation_columns(names: tuple[str, ...]) -> bool:
@@ -149,6 +158,7 @@ def read_table(
         ReadError: A row is not an operation, or is inconsistent with earlier rows.
     """
     table = CsvTable(file, header, path)
+    ignored = [name.lower() if name not in header.names and name.lower() in USUAL else name for name in ignored]
     if are_spans(table.first):
         return read_spans(table, path, ignored=ignored, halt=halt)
     return read_records(table, table.first, path, gaps=gaps, ignored=ignored, halt=halt)

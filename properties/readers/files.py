@@ -51,7 +51,7 @@ HEADER = '{"format":"killpoint-history","version":1}'
 
 NO_HISTORY = (
     "this is not a history: expected a Jepsen log, EDN or JSON (maps with :process, :type, :f and :value), "
-    f"or JSON Lines that begin with {HEADER}"
+    f"a table with those columns, or JSON Lines that begin with {HEADER}"
 )
 
 

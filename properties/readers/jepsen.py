@@ -22,7 +22,7 @@ from .errors import ReadError
 from .events import EventTranslator
 from .field_names import SNIFF_BYTES, UnknownEdnFields, refuse_other_keys, refuse_other_names
 from .field_roles import invalid_time_message
-from .records import ARGUMENT, DETAIL, HOST, NEMESIS, NO_OPERATION, PROCESS, RESULT, Recording
+from .records import ARGUMENT, DETAIL, HOST, NEMESIS, NO_OPERATION, PROCESS, RESULT, TIME_UNIT, Recording
 from .rows import NO_ROWS, Rows
 from .values import merge_error
 
@@ -217,6 +217,10 @@ def add_operation_map(form: Mapping[Value, Value], recording: Recording) -> None
         raise ValueError(invalid_time_message("time", time))
     if type(index) is not int and index is not None:
         raise ValueError(f"the :index of an operation is a whole number, and not {render(index)}")
+    if TIME_UNIT in form:
+        if form[TIME_UNIT] != "ns":
+            raise ValueError(f'the :{TIME_UNIT} of an operation is "ns", and not {render(form[TIME_UNIT])}')
+        recording.in_nanoseconds = True
     exception = form.get("exception")
     if exception is not None:
         error = merge_error(error, exception)

@@ -34,7 +34,7 @@ from .timestamps import FIRST_YEAR, close_intervals, compare_with_order, unit_of
 from .values import KEYED, argument_of, has_partial_result, result_of
 
 __all__ = [
-    "ARGUMENT", "DETAIL", "HOST", "NANOSECONDS", "NEMESIS", "NO_OPERATION", "OWN", "PROCESS", "RESULT", "Recording",
+    "ARGUMENT", "DETAIL", "HOST", "NANOSECONDS", "NEMESIS", "NO_OPERATION", "OWN", "PROCESS", "RESULT", "TIME_UNIT", "Recording",
 ]  # fmt: skip
 
 NEMESIS = "nemesis"
@@ -42,6 +42,8 @@ OWN = "killpoint/"
 PROCESS, ARGUMENT, RESULT, HOST, DETAIL = (OWN + name for name in ("process", "argument", "result", "host", "detail"))
 """Killpoint's extra fields: a non-numeric process name, an argument or result that differs from `value`, and an incident's host and detail.
 """
+TIME_UNIT = OWN + "time-unit"
+"""The extra field that declares all times of a file to be nanoseconds.  Its only value is `ns`."""
 
 NO_OPERATION = "there is no operation of a client in this file"
 
@@ -73,6 +75,8 @@ class Recording:
         self._numbered = False
         self.dated = False
         """Whether a `Clock` is converting times to nanoseconds.  Records with times must then be added one by one."""
+        self.in_nanoseconds = False
+        """Whether the file has declared its `TIME_UNIT`, so that none is inferred."""
         self.closed = True
         """Whether events with the same timestamp count as concurrent."""
         self._names: dict[str, str] = {}
@@ -362,7 +366,7 @@ class Recording:
     def _convert_times_to_nanoseconds(self) -> None:
         """Infer the unit of integer timestamps and convert them to nanoseconds."""
         times = self._columns.times
-        if self.dated or not times or TIMELESS < times[0] < FIRST_YEAR:
+        if self.dated or self.in_nanoseconds or not times or TIMELESS < times[0] < FIRST_YEAR:
             return
         known = [time for time in times if time > TIMELESS]
         unit = unit_of(int(min(known)), int(max(known)), len(known)) if known else 1

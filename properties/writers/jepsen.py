@@ -24,7 +24,7 @@ import msgspec
 from ..history import Complete, History, HistoryError, Incident, Invoke, Outcome, Value, equal_with_types, render
 from ..readers.edn import BYTES
 from ..readers.jsonl import to_json_value
-from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT
+from ..readers.records import ARGUMENT, DETAIL, HOST, NEMESIS, PROCESS, RESULT, TIME_UNIT
 from ..readers.repair_arguments import is_missing
 from ..readers.timestamps import unit_of
 from ..readers.values import argument_of, result_of
@@ -82,10 +82,14 @@ def _build_export(history: History, parts: list[bytes]) -> Export:
         notes.append(f"operations that never ended end with an unknown outcome there ({still_open})")
     if any(_to_nanoseconds(event.time) / NANOSECONDS != event.time for event in history):
         notes.append("times are rounded to nanoseconds")
-    times = [_to_nanoseconds(event.time) for event in history if isinstance(event, Invoke | Complete | Incident)]
-    if times and unit_of(min(times), max(times), len(times) + still_open) > 1:
-        notes.append("Killpoint would read these times back as Unix times: export as jsonl to keep them")
     return Export(parts, tuple(notes))
+
+
+def _resembles_unix_times(history: History) -> bool:
+    """Return True if the reader would infer another unit than nanoseconds for the exported times."""
+    events = chain(history, _build_missing_completions(history))
+    times = [_to_nanoseconds(event.time) for event in events if isinstance(event, Invoke | Complete | Incident)]
+    return unit_of(min(times), max(times), len(times)) > 1
 
 
 def _to_nanoseconds(time: float) -> int:
@@ -136,6 +140,8 @@ def _history_to_rows(history: History) -> Iterator[dict[str, Value]]:
             continue
         if isinstance(event, Invoke | Complete) and event.process != str(numbers[event.process]):
             row[PROCESS] = event.process
+        if index == 0 and _resembles_unix_times(history):
+            row[TIME_UNIT] = "ns"
         yield row
         index += 1
 

@@ -91,9 +91,6 @@ def test_exports_round_trip(form: str) -> None:
         if form != "jsonl":
             history = with_refusals(ended(history))[0]
         back = read(data)
-        if any("Unix times" in note for note in export(history, form).notes):
-            assert back != history, "the note is needless"
-            back = History(msgspec.structs.replace(event, time=original.time) for event, original in zip(back, history, strict=True))
         assert back == history, data
         assert repr(tuple(back)) == repr(tuple(history)), "1 and true are equal in Python"
         assert back.operations == history.operations
@@ -107,11 +104,20 @@ def test_the_result_of_a_call_without_a_key_is_not_read_back_as_its_key(form: st
     assert read(written(history, form)) == history
 
 
-@pytest.mark.parametrize(("end", "noted"), [(2.0, True), (2.001, False)])
-def test_an_export_says_if_its_nanoseconds_look_like_unix_times(end: float, noted: bool) -> None:
-    history = History([Invoke(0, 2.0, "0", 0, "read", None), Complete(1, end, "0", 0, Outcome.OK, 1)])
-    assert any("Unix times" in note for note in export(history, "edn").notes) is noted
-    assert (read(written(history, "edn")) != history) is noted
+@pytest.mark.parametrize("form", ["edn", "elle"])
+@pytest.mark.parametrize(("start", "end", "is_declared"), [(2.0, 2.0, True), (2.0, 2.001, False), (2e6, 2e6 + 1, True)])
+def test_nanoseconds_that_look_like_unix_times_keep_their_unit(form: str, start: float, end: float, is_declared: bool) -> None:
+    history = History([Invoke(0, start, "0", 0, "read", None), Complete(1, end, "0", 0, Outcome.OK, 1)])
+    data = written(history, form)
+    assert (b"time-unit" in data) is is_declared
+    assert read(data) == history
+
+
+@pytest.mark.parametrize("spell", [bytes.title, bytes.upper])
+def test_the_header_of_a_table_may_have_capitals(spell) -> None:
+    header = b"index,process,type,f,value,time\n"
+    rows = b"0,0,invoke,write,Ab,10\n1,0,ok,write,Ab,20\n"
+    assert read(spell(header) + rows) == read(header + rows)
 
 
 @pytest.mark.parametrize("form", ["jsonl", "edn", "elle"])
