@@ -9,8 +9,10 @@ from typing import Any
 import trio
 
 from ...properties.history import FAIL, INFO, OK, Outcome, Value
+from ..base.frames import ADVICE
 from ..base.http_client import HttpCalls, NotSent
 from ..runtime.engine import TIMED_OUT, TimeLimiter
+from ..runtime.host_errors import NETWORK_ERRORS, is_among, unwrap_group
 from ..scenario import Failed, OperationSpec, Scenario, Unknown
 from ..threaded.waiter import calling_thread
 
@@ -20,6 +22,10 @@ Ended = tuple[Outcome, Value, str | None]
 """The outcome of an operation, its result, and the reason if it is not `ok`."""
 
 _ABANDONED: Ended = (INFO, None, "a handler was cancelled")
+
+_CONNECTION_ERRORS = (*NETWORK_ERRORS, "gaierror", "IncompleteRead", "OperationalError", "InterfaceError", "RpcError")
+"""The exceptions with which clients report a lost connection, including those of database drivers and gRPC."""
+_OUTCOME_ADVICE = "if a fault can cause this, catch it in the operation and raise `Unknown`, or `Failed` if the call had no effect"
 
 
 @asynccontextmanager
@@ -52,6 +58,7 @@ async def execute_operation(
             return _ABANDONED
         if _is_outcome(error, timeout_type):
             return _classify(error)
+        _advise_outcome(error)
         raise
     return _ABANDONED if is_abandoned() else (OK, result, None)
 
@@ -85,6 +92,7 @@ def call_operation(scenario: Scenario, spec: OperationSpec, client: Any, argumen
     except Exception as error:
         if _is_outcome(error, TimeoutError):
             return _classify(error)
+        _advise_outcome(error)
         raise
 
 
@@ -104,6 +112,16 @@ def _is_outcome(error: Exception, timeout_type: type[Exception]) -> bool:
     if isinstance(error, ExceptionGroup):
         return all(_is_outcome(member, timeout_type) for member in error.exceptions)
     return isinstance(error, (Failed, Unknown, timeout_type))
+
+
+def _advise_outcome(escaped: Exception) -> None:
+    """Attach advice to a connection error that escapes an operation, or to a library's wrapper of one."""
+    error = unwrap_group(escaped)
+    candidates = [error, error.__cause__]
+    if type(error).__module__ != "builtins":  # a built-in exception in an `except` block is a bug of that block
+        candidates.append(error.__context__)
+    if any(is_among(candidate, _CONNECTION_ERRORS) for candidate in candidates if candidate is not None):
+        vars(error).setdefault(ADVICE, _OUTCOME_ADVICE)
 
 
 def _classify(error: Exception) -> Ended:

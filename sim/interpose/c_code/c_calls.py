@@ -84,7 +84,10 @@ _EXEMPT = re.compile(
 _Function = ctypes.CFUNCTYPE(ctypes.c_ssize_t, *[ctypes.c_ssize_t] * 6, use_errno=True)
 """The type of every hook.  All guarded functions take at most six integers or pointers, which are passed in registers."""
 
-_ADVICE = "use a pure-Python alternative or a stand-in, or give the library bytes instead of a path"
+_ADVICE = (
+    "run the library unmodified in a host with killpoint.app(..., process=True), use a pure-Python alternative, "
+    "or give the library bytes instead of a path"
+)
 _GEVENT_ADVICE = "gevent's event loop is C code, which needs a process host; run the program with killpoint.app(..., process=True)"
 _SQLITE_ADVICE = "call `sqlite3.connect` inside the host's program and without `vfs=`, or run the module through `killpoint.app`"
 

@@ -120,6 +120,7 @@ def test_a_call_of_a_shared_library_stops_the_host_and_has_no_effect(built, tmp_
     native = getattr(ctypes.CDLL(built), function)
     message = assert_stopped(lambda: str(native(bytes(tmp_path / "x"))), f"native: {call}", on_trio=on_trio)
     assert "pure-Python alternative" in message
+    assert "process=True" in message
     assert list(tmp_path.iterdir()) == []
     assert native(bytes(tmp_path / "x")) == 0
 
