@@ -660,7 +660,8 @@ class World:
         """Record an unexpected failure of a host's code.  `NoCrash` reports it as a violation."""
         detail: dict[str, Value] = {"error": error, "message": message, "where": where, "traceback": tuple(lines)}
         # An exit status gives no cause, which the program has usually printed.
-        if error in ("SystemExit", "Exit") and (output := list_last_output(machine.name, self.event_log.history, self.event_log.logs)):
+        is_status = error in ("SystemExit", "Exit", "CalledProcessError")
+        if is_status and (output := list_last_output(machine.name, self.event_log.history, self.event_log.logs)):
             detail["output"] = output
         if advice:
             detail["advice"] = advice

@@ -41,15 +41,19 @@ def check_first_run(scenario: type[Scenario], header: Schedule, seed: int) -> Re
         ScenarioError: No call succeeds, and a host has reported an error.
     """
     owner = scenario.mutant(header.mutant)
-    if not list_apps(owner) or not owner._draws_calls():
+    if not list_apps(owner):
         return None
+    quiet = header.replace(actions=(), noise=Noise(), overrides=())
+    if not owner._draws_calls():
+        record = run(quiet, scenario)
+        return record if _has_crashed(record) else None
     opening = [generate(scenario, seed, number, mutant=header.mutant, where=()) for number in range(RUNS)]
     calls = [action for schedule in opening for action in schedule.actions if isinstance(action, Call)]
     once = _call_each_once(owner, calls)
     for planned in (once, _spread([*calls[:_LATE_CALLS], *once])):
         actions = number_in_order(owner.operations(), tuple(planned))
-        record = run(header.replace(actions=actions, noise=Noise(), overrides=()), scenario)
-        if record.failure is not None and record.failure.signature[1].startswith("crash"):
+        record = run(quiet.replace(actions=actions), scenario)
+        if _has_crashed(record):
             return record
         if header.mutant is not None or not _is_broken(record):  # a planted bug is for the properties to find
             return None
@@ -72,6 +76,10 @@ def _spread(calls: Sequence[Call]) -> list[Call]:
     return [replace(call, at=round(_LATE_SPAN * number / len(calls), 4)) for number, call in enumerate(calls, 1)]
 
 
+def _has_crashed(record: Record) -> bool:
+    return record.failure is not None and record.failure.signature[1].startswith("crash")
+
+
 def _is_broken(record: Record) -> bool:
     """Return True if calls were made, none succeeded, and a host has reported an error."""
     operations = record.history.operations
@@ -91,6 +99,7 @@ def _describe_errors(scenario: type[Scenario], record: Record) -> str:
     lines += [f"{clean(name, 40)} ended with {label_call_error(operation)}" for name, operation in last_calls.items()]
     for host in _list_hosts_with_errors(record):
         lines.append(f"The last output of {clean(host, 40)}:")
-        lines += [f"    {clean(row, 400)}" for row in list_last_output(host, record.history, record.logs)]
+        # The output of every start counts, because the latest one may not have reached its error yet.
+        lines += [f"    {clean(row, 400)}" for row in list_last_output(host, (), record.logs)]
     lines.append("Check the app's arguments and environment.  To search anyway, run `killpoint explore` with --start 1.")
     return "\n".join(lines)

@@ -6,6 +6,7 @@ import pytest
 
 from killpoint import Failed, Scenario, app, faults, operation
 from killpoint.explore.campaign.loop import search
+from killpoint.explore.explain.failed_start import is_failed_start, list_crash_cause
 from killpoint.explore.generate import generate
 from killpoint.explore.nemeses.starts import MAX_CRASHES
 from killpoint.sim.scenario import ScenarioError
@@ -57,7 +58,32 @@ def test_a_crash_in_the_first_run_replays(tmp_path):
     scenario = make_scenario(tmp_path, serves="1 / 0")
     record = search(scenario, seed=0, examples=1)
     assert len(record.schedule.actions) == 1
+    assert not is_failed_start(record, scenario)
     assert run(record.schedule, scenario).failure.signature == record.failure.signature
+
+
+@pytest.mark.parametrize("prefix", ["", "web.1 | "])
+def test_a_launchers_shutdown_does_not_hide_the_exception(tmp_path, prefix):
+    rows = ["Traceback (most recent call last):", '  File "child.py", line 1', "KeyError: 'PORT'", *["stopping"] * 9]
+    start = "; ".join(f"print({prefix + row!r})" for row in rows)
+    with pytest.raises(ScenarioError, match="KeyError: 'PORT'"):
+        search(make_scenario(tmp_path, start, "False"), seed=0, examples=1)
+
+
+@pytest.mark.parametrize("restart", ["no", "always"])
+@pytest.mark.parametrize("source", ["import absent", "open('absent')", "print('absent'); raise SystemExit(2)"])
+def test_an_app_without_clients_fails_its_start_before_any_fault(tmp_path, source, restart):
+    (tmp_path / "worker.py").write_text(source)
+
+    class Worker(Scenario):
+        hosts = {"worker": app(str(tmp_path / "worker.py"), restart=restart)}  # noqa: RUF012
+        faults = faults.kills()
+        run_for = 1.0
+
+    record = search(Worker, seed=0, examples=1)
+    assert not record.schedule.actions
+    assert is_failed_start(record, Worker)
+    assert any("absent" in line for line in list_crash_cause(record))
 
 
 def test_only_real_processes_get_fewer_crashes(tmp_path):
