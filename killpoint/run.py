@@ -42,6 +42,7 @@ from .report.failures.statements import StatementReport, statement_report_html
 from .report.failures.story import Story, StoryRow, fact_lines, story_lines
 from .report.failures.story_graph import build_story_graph
 from .report.failures.story_html import story_html
+from .report.run_secrets import note_run_secrets
 from .report.text import run_lines, timeline_lines, verdict_lines
 from .report.wire import build_statement_report, label_server_traffic
 from .run_tables import Trace, Verdicts, fault_table, operation_table
@@ -172,6 +173,7 @@ class Run:
             with ignoring_breakpoints():
                 record = run(record.schedule, scenario, trace=True)
         assert record.trace is not None
+        note_run_secrets(record)
         self.record = msgspec.structs.replace(record, trace=label_server_traffic(record.trace))
         self.scenario = scenario
         varied = filed is not None and filed.schedule.mutant != record.schedule.mutant

@@ -31,7 +31,7 @@ from typing import TypeAlias, overload
 
 import msgspec
 
-from ._support.masking import mask, mask_bytes
+from ._support.masking import LONGEST_SECRET, mask_bytes, mask_ends
 
 __all__ = [
     "FAIL",
@@ -241,10 +241,10 @@ def render(value: Value, depth: int = 0) -> str:
             shown.insert(6, f"... {len(value) - 8} more ...")
         return "(" + ", ".join(shown) + ("," if len(value) == 1 else "") + ")"
     if isinstance(value, bytes) and len(value) > 8:
-        masked = mask_bytes(value)
+        masked = mask_bytes(value[:LONGEST_SECRET])
         return repr(masked) if len(masked) <= 8 else masked[:4].hex() + "..."
     if isinstance(value, str) and len(value) > 60:
-        text = mask(value)  # outputs could not recognize a secret after the cut
+        text = mask_ends(value, 28)  # outputs could not recognize a secret after the cut
         return repr(text if len(text) <= 60 else text[:28] + "..." + text[-28:])
     text = safe_repr(value)
     return f"{text[:28]}...{text[-28:]}" if isinstance(value, int) and len(text) > LONGEST_NUMBER else text

@@ -10,7 +10,7 @@ import re
 from collections.abc import Mapping
 from typing import cast
 
-from ..properties._support.masking import mask, note_variable
+from ..properties._support.masking import LONGEST_SECRET, mask, mask_ends, note_variable
 from ..properties._support.phrases import escape_unprintable
 from ..properties.history import Value, render
 from ..sim.recording.trace import TraceEvent
@@ -41,8 +41,6 @@ __all__ = [
 
 NAMELESS = ("str", "bytes", "int", "float", "bool", "NoneType", "tuple")
 """Type names that are too general to identify a message."""
-_LONGEST_SECRET = 4096
-"""How far beyond a cut a text is searched for secrets.  Searching all of a large value would be slow."""
 _OBSERVED_ORDER = ("role", "term", "phase")
 _EFFECTS = {"nothing": "did nothing", "over-budget": "did nothing: over budget", "never-reached": "never reached its injection point"}
 _EFFECTS_AT_LENGTH = {
@@ -88,8 +86,7 @@ def format_speed(schedules: int, seconds: float) -> str:
 
 def clean(text: str, limit: int = 400) -> str:
     """Return `text` as one printable line.  Mask its secrets, cut its middle if it exceeds `limit`, and escape unprintable characters."""
-    reach = limit + _LONGEST_SECRET
-    text = mask(text if len(text) <= 2 * reach else f"{text[:reach]} ... {text[-reach:]}")
+    text = mask_ends(text, limit)
     if len(text) > limit:
         text = text[: limit - 20] + " ... " + text[-15:]
     return escape_unprintable(text)
@@ -123,7 +120,7 @@ def message_name(body: Value) -> str:
     """Return a short name for a message: the class of a struct, the first word of a tuple or string, or else its type."""
     head = body[0] if isinstance(body, tuple) and body else body
     if isinstance(head, str):
-        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", mask(head[:_LONGEST_SECRET]))
+        word = re.match(r"[A-Za-z][A-Za-z_-]{0,23}(?![A-Za-z0-9_-])", mask(head[:LONGEST_SECRET]))
         return word[0] if word else type(body).__name__
     name = type(head).__name__
     return type(body).__name__ if name in NAMELESS else name

@@ -42,6 +42,7 @@ from typing import TYPE_CHECKING, Any, ClassVar, Generic, TypeVar, overload
 
 import msgspec
 
+from ..properties._support.masking import mask
 from ..properties.history import Value
 from ..properties.verdict import Property
 from .base.frames import defined_at
@@ -90,6 +91,9 @@ MOST = 10_000
 
 class ScenarioError(ValueError):
     """A scenario is malformed, or a schedule does not fit it.  The message says what to change."""
+
+    def __str__(self) -> str:
+        return mask(super().__str__())
 
 
 class Unique:

@@ -7,7 +7,7 @@ import warnings
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from ..properties._support.masking import mask_document
+from ..properties._support.masking import mask, mask_document
 
 if TYPE_CHECKING:
     from ..sim.record import Record
@@ -77,6 +77,9 @@ class UntestedError(AssertionError):
 
 class ClusterError(AssertionError):
     """A step of a script did not happen: a fault had no effect, no client was free, or a wait timed out."""
+
+    def __str__(self) -> str:
+        return mask(super().__str__())
 
 
 class KillpointWarning(UserWarning):

@@ -20,9 +20,22 @@ from typing import Any, NamedTuple
 
 from .secret_patterns import MASK, find_in_text, find_in_value, find_random_words, is_distinctive, is_secret_setting
 
-__all__ = ["mask", "mask_bytes", "mask_document", "note_arguments", "note_settings", "note_text", "note_variable", "show_secrets"]
+__all__ = [
+    "LONGEST_SECRET",
+    "mask",
+    "mask_bytes",
+    "mask_document",
+    "mask_ends",
+    "note_arguments",
+    "note_settings",
+    "note_text",
+    "note_variable",
+    "show_secrets",
+]
 
 VARIABLE = "KILLPOINT_SHOW_SECRETS"
+LONGEST_SECRET = 4096
+"""How far beyond a cut a value is searched.  Searching all of a large value would be slow."""
 
 _LABEL_DIGITS = 4
 """Enough to distinguish the secrets of a report, and too few to identify a random one."""
@@ -30,6 +43,8 @@ _SHORTEST = 6
 """A shorter secret, or part of one, would match ordinary text."""
 _LONG_PART = 24
 """The start of a secret is masked from this length on, even without an ellipsis after it."""
+_LONG_LINE = 200
+"""A text of this length may have been cut without an ellipsis, as hosts' output is."""
 _MOST_SEEN = 1024
 """The limit on the spellings remembered from runs, each of which may generate new tokens."""
 _PLACEHOLDERS = ("password", "postgres", "secret", "default", "example", "testing")
@@ -136,6 +151,12 @@ def mask(text: str, name: str = "") -> str:
     return "".join(parts) + text[position:]
 
 
+def mask_ends(text: str, kept: int) -> str:
+    """Mask a text of which the caller shows at most `kept` characters at each end.  The middle of a large text is dropped unread."""
+    reach = kept + LONGEST_SECRET
+    return mask(text if len(text) <= 2 * reach else f"{text[:reach]} ... {text[-reach:]}")
+
+
 def mask_bytes(data: bytes, name: str = "") -> bytes:
     """Replace each secret in `data` with its label, and keep all other bytes."""
     return mask(_decode(data), name).encode(errors="surrogateescape")
@@ -228,7 +249,8 @@ def _find_starts(secret: str, text: str) -> Iterator[tuple[int, int]]:
         end = start
         while end - start < len(secret) and text.startswith(secret[end - start], end):
             end += 1
-        is_secret = end - start >= min(len(secret), _LONG_PART) or text.startswith(_ELLIPSES, end)
+        is_cut = text.startswith(_ELLIPSES, end) or _LONG_LINE <= len(text) == end
+        is_secret = is_cut or end - start >= min(len(secret), _LONG_PART)
         if is_secret:
             yield start, end
         start = text.find(secret[:_SHORTEST], end if is_secret else start + 1)

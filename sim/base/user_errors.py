@@ -6,6 +6,7 @@ source line and the cause.
 
 from __future__ import annotations
 
+from ...properties._support.masking import mask
 from ...properties.history import HistoryError
 from .frames import innermost_user_frame, is_checker
 
@@ -14,6 +15,9 @@ __all__ = ["AuthorError", "FaultError", "SimulatorError", "describe_user_error",
 
 class AuthorError(ValueError):
     """A property, fault or fault generator of the scenario failed."""
+
+    def __str__(self) -> str:
+        return mask(super().__str__())
 
 
 class SimulatorError(AuthorError):

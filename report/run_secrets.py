@@ -1,0 +1,31 @@
+"""Find the secrets of a run before it is reported.  A report may show a token alone, and leave out the header that names it."""
+
+from __future__ import annotations
+
+import os
+
+from ..properties._support.masking import note_settings, note_text, note_variable
+from ..properties.history import safe_repr
+from ..sim.record import Record
+from ..sim.recording.trace import TracedSegment
+
+__all__ = ["note_run_secrets"]
+
+_EVENTS, _LENGTH = 1000, 4096
+"""The events and log lines that are searched at each end of a run, and the characters of each value.  Both bound the cost."""
+
+
+def note_run_secrets(record: Record) -> None:
+    """Remember the secrets in the environment, and in a run's messages, calls, observations and logs."""
+    note_settings(os.environ)
+    events = [event for event in record.trace or () if event.kind in ("send", "invoke", "complete", "observe")]
+    for event in [*events[:_EVENTS], *events[_EVENTS:][-_EVENTS:]]:
+        segment = event.detail.get("segment")
+        if isinstance(segment, TracedSegment):
+            note_text(segment.data[:_LENGTH].decode(errors="replace"))
+            continue
+        for name, value in event.detail.items():
+            note_variable(name, value)
+            note_text(safe_repr(value)[:_LENGTH])
+    for line in [*record.logs[:_EVENTS], *record.logs[_EVENTS:][-_EVENTS:]]:
+        note_text(line.text[:_LENGTH])

@@ -1,0 +1,176 @@
+"""Secrets are masked in every output, and ordinary values are not.  All secrets here are made up."""
+
+import base64
+import json
+import os
+import re
+import subprocess
+import sys
+from urllib.parse import quote
+
+import pytest
+
+import killpoint
+from killpoint.properties._support import masking
+from killpoint.properties._support.masking import mask, mask_bytes, mask_document, note_arguments, note_settings
+from killpoint.properties.history import render
+from killpoint.report.formatting import clean, short
+
+SECRET = "zq7-invented-x9w4"
+LABEL = re.compile(r"\*\*\*[0-9a-f]{4}")
+
+
+@pytest.fixture(autouse=True)
+def _forget_secrets(monkeypatch):
+    monkeypatch.setenv(masking.VARIABLE, "0")
+    monkeypatch.setattr(masking, "_secrets", masking._Secrets())
+
+
+@pytest.mark.parametrize(
+    "template",
+    [
+        "redis://:{}@cache:6379/0",
+        "b'GET / HTTP/1.1\\r\\nAuthorization: Bearer {}\\r\\nHost: web'",
+        "X-Api-Key: {}\r\n",
+        "Cookie: theme=dark; sid={}",
+        "[(b'authorization', b'Token {}')]",
+        "GET /a?access_token={}&page=2",
+        '"clientSecret": "{}"',
+        '\\"password\\": \\"{}\\"',
+        "config['API_KEY'] = '{}'",
+        "self.token None -> '{}'",
+        "Login(user='ann', password='{}')",
+        "serve --password {} --port 80",
+    ],
+)
+def test_a_named_secret_gets_the_same_label_everywhere(template):
+    masked = mask(template.format(SECRET))
+    assert LABEL.fullmatch(mask(SECRET))
+    assert masked == template.format(mask(SECRET)) == mask(masked)
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "write(key='k1', token=33) token='worker-1:1700000000' fencing_token='a81f-77c2-9b3e-11'",
+        "DEBUG=1 http://web:8000/users/ann@example.org orders-high-priority lock:orders postgres 8000",
+        'password = request.form["password"]',
+        "connect(user=user, password=password, api_key=self.api_key)",
+        'headers = {"Authorization": "Bearer " + key, "api_key": f"{key}"}',
+        'dsn = "password=" + password + " host=db"',
+        "columns = ('password', 'email')",
+        "password=None; a Bearer token is missing; Basic authentication; bad password: try again",
+        "def check(authorization: str, password: str):",
+        "task-1234567890123 disk-stall-on-leader",
+    ],
+)
+def test_ordinary_values_and_source_lines_stay_readable(text):
+    settings = {"DEBUG": "1", "PORT": "8000", "QUEUE": "orders-high-priority", "LOCK_KEY": "lock:orders", "DB_PASSWORD": "postgres"}
+    note_settings(settings, from_file=True)
+    assert mask(text) == text
+
+
+def test_different_secrets_get_different_labels():
+    assert len(set(LABEL.findall(mask("password 'one' -> 'two'")))) == 2
+
+
+def test_a_setting_is_masked_in_each_spelling():
+    secret = 'p\u00e4ss "w/rd\\7'
+    note_settings({"SHOP_KEY": secret})
+    data = secret.encode()
+    for text in (repr(secret), repr(data), json.dumps(secret), quote(secret, safe=""), base64.b64encode(data).decode(), data.hex()):
+        assert mask(secret) in mask(text)
+    assert mask_bytes(b"\xff" + data) == b"\xff" + mask(secret).encode()
+
+
+def test_options_and_random_words_of_files_are_secrets():
+    note_arguments(["--token", SECRET, "--name", "replica-1"])
+    note_settings({"HOOK": "http://chat/hooks/a1b2c3d4e5f6g7h8"}, from_file=True)
+    assert LABEL.sub("*", mask(f"{SECRET} replica-1 hooks/a1b2c3d4e5f6g7h8")) == "* replica-1 hooks/*"
+
+
+def test_no_cut_leaves_part_of_a_secret():
+    note_settings({"API_KEY": SECRET})
+    for offset in range(80):
+        text = "_" * offset + SECRET + "_" * (80 - offset)
+        assert not re.search("zq|w4|vent", clean(text, 50) + short(text, 40) + render(text))
+    label = mask(SECRET)
+    assert render(SECRET.encode()) == repr(label.encode())
+    assert mask(f"'{SECRET[:7]}...{SECRET[-7:]}'") == f"'{label}...{label}'"
+    assert mask("_" * 391 + SECRET[:9]).endswith(label)
+
+
+def test_a_document_masks_a_secret_that_is_named_only_later():
+    assert mask_document([SECRET, {"password": SECRET, "port": 80}]) == [mask(SECRET), {"password": mask(SECRET), "port": 80}]
+
+
+def test_error_messages_are_masked_until_secrets_are_shown():
+    error = killpoint.ScenarioError(f"cannot reach redis://:{SECRET}@cache")
+    assert SECRET not in str(error)
+    killpoint.show_secrets()
+    assert SECRET in str(error)
+    killpoint.show_secrets(False)
+    assert SECRET not in str(error)
+
+
+SERVER = """
+import os, socket
+key, state = os.environ["SHOP_KEY"], {}
+listener = socket.create_server(("", 8000))
+while True:
+    connection, _ = listener.accept()
+    given = connection.recv(999).split()[-1]
+    state["padded"] = "_" * 60 + key
+    print("got", given, "for", os.environ["DATABASE_URL"])
+    raise RuntimeError(f"{given} is not {key}")
+"""
+SCENARIO = """
+import socket
+from killpoint import Scenario, app, machine, operation
+
+class Shop(Scenario):
+    hosts = {"web": app("server.py", env_file="shop.env")}
+
+    @operation()
+    def read(self, client):
+        with socket.create_connection(("web", 8000)) as connection:
+            connection.sendall(b"GET / HTTP/1.1\\r\\nAuthorization: Bearer zq7-header-1\\r\\n\\r\\n")
+            return connection.recv(99)
+
+TestShop = machine(Shop).TestCase
+
+def test_plain():
+    key = open("shop.env").read().split()[0][9:]
+    print(key)
+    assert key == "other"
+"""
+NOTEBOOK = """
+import sys, killpoint
+run = killpoint.load(sys.argv[1])
+for view in (run, run.explain(), run.timeline(), run.trace, run.verdicts, run.at(0.0)):
+    print(view, view._repr_html_())
+"""
+
+
+@pytest.mark.slow
+def test_no_output_of_a_failure_has_a_secret_unless_asked(tmp_path):
+    (tmp_path / "server.py").write_text(SERVER)
+    (tmp_path / "test_shop.py").write_text(SCENARIO)
+    (tmp_path / "shop.env").write_text(f"SHOP_KEY={SECRET}\nDATABASE_URL=postgresql://shop:zq7-database@db/shop\n")
+
+    def run(*arguments):
+        environment = os.environ | {"PYTEST_ADDOPTS": ""}
+        ended = subprocess.run([sys.executable, *arguments], cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
+        return ended.stdout + ended.stderr
+
+    outputs = [run("-m", "pytest", "-l", "--killpoint-seed=0", "--killpoint-examples=3", "--junitxml=out.xml", "-o", "junit_logging=all")]
+    saved = next((tmp_path / ".killpoint").rglob("*.json"))
+    replay = "-m", "killpoint", "replay", saved
+    outputs += [run(*replay, "--html", "out.html"), run(*replay, "--json"), run("-c", NOTEBOOK + "print('done')", saved)]
+    assert outputs[-1].endswith("done\n"), outputs[-1][-999:]
+    outputs += [(tmp_path / name).read_text() for name in ("out.xml", "out.html")]
+    for output in outputs:
+        assert mask(SECRET, "password") in output
+        assert not re.findall(".{0,80}zq7.{0,20}", output)
+    assert SECRET in run(*replay, "--show-secrets")
+    assert SECRET in run("-m", "pytest", "-k", "plain", "--killpoint-show-secrets")
