@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from types import MappingProxyType
+from typing import Literal, NamedTuple
 
 from ..properties._support.phrases import join_first
 from ..properties.history import History, Operation, Value
@@ -56,13 +57,16 @@ from .verdicts import columns, indent_lines, operation_lines, verdict_lines
 
 __all__ = [
     "RECOVERY_LABEL",
+    "ScheduleRow",
     "action_text",
     "conditions_text",
     "cut_short",
     "describe_action_effects",
+    "explain_process_names",
     "failing_lines",
     "failure_lines",
     "list_decisive_reads",
+    "list_run_rows",
     "noise_text",
     "operation_lines",
     "operations_table",
@@ -138,10 +142,10 @@ _KEPT = {
 def failing_lines(record: Record) -> list[str]:
     """Return each invalid verdict with its evidence.  A property that was listed twice appears once."""
     texts = [tuple(verdict_lines(verdict, record.history)) for verdict in record.verdicts if verdict.status is Status.INVALID]
-    return [line for lines in dict.fromkeys(texts) for line in lines] + _explain_process_names(record)
+    return [line for lines in dict.fromkeys(texts) for line in lines] + explain_process_names(record)
 
 
-def _explain_process_names(record: Record) -> list[str]:
+def explain_process_names(record: Record) -> list[str]:
     """Return a line that explains the first name such as `c1.2` in the evidence, if there is one."""
     named = {number for verdict in record.verdicts if verdict.evidence is not None for number in verdict.evidence.operations}
     for operation in record.history.operations:
@@ -217,17 +221,30 @@ _PATTERN = 2
 """The calls of a load's pattern that fit into its row."""
 
 
+class ScheduleRow(NamedTuple):
+    """A line of a schedule.  Its `cells` are the time, the action, its condition and its effect.  Only an injected fault is a `fault`."""
+
+    time: float
+    cells: tuple[str, ...]
+    kind: Literal["call", "fault", "other"] = "other"
+
+
 def run_lines(record: Record) -> list[str]:
     """Return the schedule of a run, with the effect of each action.  Actions after its end are only counted, unless they are few."""
+    rows, ending = list_run_rows(record)
+    return indent_lines(columns([row.cells for row in rows])) + ending
+
+
+def list_run_rows(record: Record) -> tuple[list[ScheduleRow], list[str]]:
+    """Return the rows of `run_lines`, and any line that counts the actions after the run's end."""
     schedule = record.schedule
     later = sum(action.at > record.ended for action in schedule.actions)
     reads = list_decisive_reads(record)
-    others, servers = describe_action_effects(record), record.statistics.servers
-    if later <= _FEW_LATER:
-        return schedule_lines(schedule, record.strikes, others=others, calmed=record.calmed, reads=reads, servers=servers)
-    reached = schedule.replace(actions=schedule.actions[:-later])
-    lines = schedule_lines(reached, record.strikes, others=others, calmed=record.calmed, servers=servers)
-    return [*lines, *indent_lines([f"(the run ended at {seconds(record.ended)}, before {later:,} more actions)"])]
+    ending = []
+    if later > _FEW_LATER:
+        schedule, reads = schedule.replace(actions=schedule.actions[:-later]), []
+        ending = indent_lines([f"(the run ended at {seconds(record.ended)}, before {later:,} more actions)"])
+    return _list_rows(schedule, record.strikes, describe_action_effects(record), record.calmed, reads, record.statistics.servers), ending
 
 
 def list_decisive_reads(record: Record) -> list[Operation]:
@@ -259,6 +276,10 @@ def schedule_lines(
     `others` maps the position of an action to an effect that is not in `strikes` (see `describe_action_effects`).  `calmed` is the time at
     which all faults were ended (see `Record`).  `reads` are the reads of the read-back to show.  `servers` is as for `override_text`.
     """
+    return indent_lines(columns([row.cells for row in _list_rows(schedule, strikes, others, calmed, reads, servers)]))
+
+
+def _list_rows(schedule: Schedule, strikes: Sequence[Strike], others: Mapping[int, str], calmed: float | None, reads: Iterable[Operation], servers: Collection[str]) -> list[ScheduleRow]:
     results = {place: [what] for place, what in others.items()}
     times = [action.at for action in schedule.actions]
     for strike in strikes:
@@ -269,18 +290,22 @@ def schedule_lines(
             times[strike.action] = round(strike.time, 3)
             waited = False
         results.setdefault(strike.action, []).append(strike_text(strike, at_length=True, when=waited))
-    rows: list[tuple[float, tuple[str, ...]]] = []
+    rows = []
     short = cut_short(schedule, strikes, calmed)
+    struck = {strike.action for strike in strikes if strike.struck}
     for place, action in enumerate(schedule.actions):
         what = action_text(action, at_length=True, cut_short=place in short)
-        rows.append((times[place], (format_action_time(times[place]), *what, "; ".join(results.get(place, ())))))
-    rows += [(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
-    rows += [(read.invoked_at, (seconds(read.invoked_at), read_back_text(read), "in the read-back", "")) for read in reads]
+        cells = format_action_time(times[place]), *what, "; ".join(results.get(place, ()))
+        if isinstance(action, Call):
+            rows.append(ScheduleRow(times[place], cells, "call"))
+        else:
+            rows.append(ScheduleRow(times[place], cells, "fault" if place in struck else "other"))
+    rows += [ScheduleRow(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
+    rows += [ScheduleRow(read.invoked_at, (seconds(read.invoked_at), read_back_text(read), "in the read-back", "")) for read in reads]
     timed = [override for override in schedule.overrides if not isinstance(override, DiskNoise | TaskNoise)]
-    rows += [(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
-    rows.sort(key=lambda row: row[0])
-    rows += [(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides, servers)]
-    return indent_lines(columns([row for _, row in rows]))
+    rows += [ScheduleRow(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
+    rows.sort(key=lambda row: row.time)
+    return rows + [ScheduleRow(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides, servers)]
 
 
 def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | None) -> frozenset[int]:

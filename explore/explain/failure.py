@@ -2,22 +2,26 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 import time
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 from typing import TypeVar
 
 import msgspec
 
 from ...properties.graph_check import GraphCheck
-from ...report.failures.crash_report import CrashReport, crash_report_lines
+from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
+from ...report.failures.fitting import fit_lines, wrap_line
+from ...report.failures.sections import fit_output, fit_races, fit_schedule, fit_violation
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.redelivery import Redelivery, redelivery_lines
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
-from ...report.failures.statements import StatementReport
-from ...report.failures.story import Story, fact_lines, story_lines
+from ...report.failures.statements import StatementReport, statement_report_lines
+from ...report.failures.story import MAIN_ROWS, Story, fact_lines, fit_story, story_lines
 from ...report.formatting import clean
 from ...report.text import failing_lines, output_lines, run_lines
 from ...report.wire import build_statement_report
@@ -33,7 +37,7 @@ from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
 from .story import build_story
 
-__all__ = ["FailureReport", "command_lines", "explain_failure"]
+__all__ = ["FailureReport", "command_lines", "explain_failure", "is_always_verbose"]
 
 _T = TypeVar("_T")
 
@@ -42,6 +46,24 @@ EXT4_LIMIT = 30.0
 
 _WAIT_SHARE = 1 / 3
 """The share of that time for runs with a longer `calm`.  An item that never comes back often uses all of it."""
+
+_HEIGHT = 34
+"""The lines of a short report.  With the commands and the summary of the search, a failure then takes 40."""
+_ROOMS = {"violation": 14, "schedule": 12, "story": 20, "races": 24, "output": 6, "files": 12, "causes": 12, "notes": 10}
+"""The most lines of each section of a short report."""
+_CUTS = (
+    {"output": 3, "files": 5, "violation": 8, "story": MAIN_ROWS + 3, "schedule": 8, "notes": 6, "races": 14},
+    {"files": 2, "violation": 5, "story": MAIN_ROWS, "output": 1, "schedule": 6, "notes": 4, "causes": 7},
+    {"files": 1, "violation": 3, "schedule": 4, "notes": 2, "story": 6, "races": 9, "causes": 4},
+    {"notes": 1, "schedule": 3, "story": 3, "races": 5, "violation": 2},
+)
+"""The sizes to which the sections are cut, in this order, until the report fits."""
+_NO_ACTION = "    (no action is needed)"
+
+
+def is_always_verbose() -> bool:
+    """Return True if `KILLPOINT_VERBOSE` asks for full reports.  It serves scripts and test runners, which have no `-v`."""
+    return os.environ.get("KILLPOINT_VERBOSE", "") not in ("", "0")
 
 
 class FailureReport(msgspec.Struct, frozen=True):
@@ -61,24 +83,76 @@ class FailureReport(msgspec.Struct, frozen=True):
     story: Story | None = None
     redelivery: Redelivery | None = None
 
-    def lines(self, heading: str | None, *, evidence: bool = True) -> list[str]:
+    def lines(self, heading: str | None, *, evidence: bool = True, verbose: bool = False) -> list[str]:
         """Return the evidence, the schedule, the explanations and the notes.
 
         Args:
             heading: Introduces the schedule.  None leaves the schedule out, for a caller that has shown it.
             evidence: False leaves the evidence out, for a caller that shows the program's own exception.
+            verbose: True gives every section in full.  Otherwise the report of a failure is cut to fit a screen.
         """
         record = self.record
+        # A replay in full, which passes no heading, always has the rows, because `--row` takes their numbers.
+        story = None if heading is not None and self._repeats_story() else self.story
+        if record.failure is not None and not (verbose or is_always_verbose()):
+            return self._fit(heading, story, evidence=evidence)
         lines = failing_lines(record) if evidence else []
         if heading is not None:
-            lines += [f"{heading}:", *(run_lines(record) or ["    (no action is needed)"])]
-        # A replay, which passes no heading, always has the rows, because `--row` takes their numbers.
-        story = None if heading is not None and self._repeats_story() else self.story
+            lines += [f"{heading}:", *(run_lines(record) or [_NO_ACTION])]
         lines += story_lines(story, self.statement_report)
         lines += race_report_lines(self.race_report) + graph_lines(self.graph_check)
         if record.failure is not None:
             lines += output_lines(record)
         return lines + self.list_remarks()
+
+    def _fit(self, heading: str | None, story: Story | None, *, evidence: bool) -> list[str]:
+        """Return the short report."""
+        sections = self._list_sections(heading, story)
+        if not evidence:
+            del sections["violation"]
+        parts = {name: fit(_ROOMS[name]) for name, fit in sections.items()}
+        for cuts in _CUTS:
+            for name, least in cuts.items():
+                room = min(len(parts.get(name, ())), _ROOMS[name])
+                while room > least and sum(map(len, parts.values())) > _HEIGHT:
+                    room -= 1
+                    parts[name] = sections[name](room)
+        return [line for lines in parts.values() for line in lines]
+
+    def _list_sections(self, heading: str | None, story: Story | None) -> dict[str, Callable[[int], list[str]]]:
+        """Return the sections of the short report in their order, each as a function of its room."""
+        record, table = self.record, self.statement_report
+        crashes = self.crash_report or CrashReport()
+        files = crash_report_lines(msgspec.structs.replace(crashes, suggestions=()))
+        causes = suggestion_lines(crashes) + fact_lines(self.story) + redelivery_lines(self.redelivery)
+        causes += shared_cause_lines(self.shared_cause)
+        if self.graph_check is not None and self.graph_check.status == "disagreement":
+            causes = graph_lines(self.graph_check) + causes
+        notes = note_lines(record) + ext4_lines(self.ext4)
+        if story is not None:
+            notes += [clean(note, 600) for note in story.notes]
+            notes += table.notes if table else ()
+
+        def fit_actions(room: int) -> list[str]:
+            return [] if heading is None else wrap_line(f"{heading}:") + (fit_schedule(record, room) or [_NO_ACTION])
+
+        return {
+            "violation": partial(fit_violation, record),
+            "schedule": fit_actions,
+            "story": partial(fit_story, story) if story else partial(fit_lines, statement_report_lines(table)),
+            "races": partial(fit_races, self.race_report),
+            "output": partial(fit_output, record),
+            "files": partial(fit_lines, files),
+            "causes": partial(fit_lines, causes),
+            "notes": lambda room: fit_lines(notes, room) + self._wrap_warnings(),
+        }
+
+    def _wrap_warnings(self) -> list[str]:
+        """Return the warnings, which are never left out.  A command stays on one line, so that it can be copied."""
+        lines = []
+        for warning in self.warnings:
+            lines += [warning] if warning.lstrip().startswith("killpoint ") else wrap_line(warning, 2)
+        return lines
 
     def _repeats_story(self) -> bool:
         """Return True if the whole story is a race within one host, which the interleaving shows line by line."""

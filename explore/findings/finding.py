@@ -68,14 +68,14 @@ class Finding(msgspec.Struct, frozen=True):
         """The report of the failure.  After an interruption it has only what the record shows."""
         return self.explanation or FailureReport(self.record)
 
-    def lines(self, replay: str | None = None) -> list[str]:
+    def lines(self, replay: str | None = None, *, verbose: bool = False) -> list[str]:
         """Return the lines of the failure report.  `replay` overrides the default `killpoint replay` command."""
-        lines = self.summary_lines()
+        lines = self.summary_lines(verbose=verbose)
         if self.shrunk.spent or self.shrunk.stopped:
             lines.append(f"Shrink:   killpoint shrink {shlex.quote(str(self.path))}")
         return lines + command_lines(self.path, replay)
 
-    def summary_lines(self, *, evidence: bool = True) -> list[str]:
+    def summary_lines(self, *, evidence: bool = True, verbose: bool = False) -> list[str]:
         """Return the report under a heading with the result of shrinking, without the commands that replay it."""
         record, shrunk = self.record, self.shrunk
         conditions = f"; {conditions_text(record, seed=False)}" if shrunk.before else unusual_conditions_text(record)
@@ -83,7 +83,7 @@ class Finding(msgspec.Struct, frozen=True):
         result = f"{_describe_reduction(shrunk)} ({effort})"
         if self.is_off:
             result = f"Not shrunk: {format_count(shrunk.actions, 'action')} (shrinking is off; set KILLPOINT_SHRINKING above 0)"
-        return self.report.lines(f"{result}, {self.confirmation.words}{conditions}", evidence=evidence)
+        return self.report.lines(f"{result}, {self.confirmation.words}{conditions}", evidence=evidence, verbose=verbose)
 
 
 def _describe_early_end(shrunk: Shrunk) -> str:

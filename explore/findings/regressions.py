@@ -75,11 +75,11 @@ class SavedFailure:
         if self.path.name.endswith(UNSHRUNK):
             self.path.unlink(missing_ok=True)
 
-    def lines(self) -> list[str]:
+    def lines(self, *, verbose: bool = False) -> list[str]:
         """Return the report of a saved failure that still fails, as the command line prints it."""
         size = format_count(len(self.record.schedule.actions), "action")
         heading = f"Has failed before and still fails: {size}; {conditions_text(self.record, seed=False)}"
-        return [*self.report.lines(heading), *command_lines(self.path)]
+        return [*self.report.lines(heading, verbose=verbose), *command_lines(self.path)]
 
     @property
     def heading(self) -> str:

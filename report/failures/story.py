@@ -8,11 +8,14 @@ from pathlib import PurePath
 
 from msgspec import Struct
 
-from ..formatting import clean, format_count, seconds
+from ..formatting import clean, format_count, seconds, short
+from .fitting import WIDTH, wrap_line
 from .statements import StatementReport, statement_report_lines
 
-__all__ = ["SourceLine", "Story", "StoryRow", "fact_lines", "story_heading", "story_lines"]
+__all__ = ["MAIN_ROWS", "SourceLine", "Story", "StoryRow", "fact_lines", "fit_story", "story_heading", "story_lines"]
 
+MAIN_ROWS = 12
+"""The most rows of a short report."""
 _FRAMES = 3
 """The most frames that a row shows."""
 _WIDTH = 140
@@ -91,6 +94,11 @@ class Story(Struct, frozen=True):
     values: tuple[str, ...] = ()
     """The keys and values that a shortened statement must still show, the most important first."""
 
+    def list_main_rows(self, limit: int = MAIN_ROWS) -> list[tuple[int, StoryRow]]:
+        """Return the `limit` most important rows with their numbers, in time order."""
+        ranked = sorted(enumerate(self.rows, 1), key=lambda entry: entry[1].rank)
+        return sorted(ranked[:limit], key=lambda entry: entry[0])
+
 
 def story_heading(story: Story) -> str:
     """Return the title of the rows."""
@@ -115,13 +123,13 @@ def story_lines(story: Story | None, table: StatementReport | None = None) -> li
 def _format_rows(story: Story, tabled: Collection[int] = ()) -> list[str]:
     lines = [f"{story_heading(story)}:"] if story.rows else []
     times = max((len(seconds(row.time)) for row in story.rows), default=0)
-    hosts = max((len(clean(row.host, 40)) for row in story.rows), default=0)
+    hosts = max((len(clean(row.name_hosts(), 40)) for row in story.rows), default=0)
     for number, row in enumerate(story.rows, 1):
         if number in tabled:
             if number - 1 not in tabled:
                 lines.append("      ... statements, in the table below")
             continue
-        start = f"{number:>4}  {seconds(row.time):>{times}}  {clean(row.host, 40):{hosts}}  "
+        start = f"{number:>4}  {seconds(row.time):>{times}}  {clean(row.name_hosts(), 40):{hosts}}  "
         first, *others = re.split("(?<=;) ", clean(row.describe(), 600))
         if row.stack:
             others.append(f"[{clean(row.locate())}]")
@@ -132,6 +140,42 @@ def _format_rows(story: Story, tabled: Collection[int] = ()) -> list[str]:
             else:
                 lines.append(f"{' ' * len(start)}  {part}")
     return lines + [clean(note, 600) for note in story.notes]
+
+
+def fit_story(story: Story | None, room: int) -> list[str]:
+    """Return a heading and the main rows in `room` lines.  Spare lines go to the most important rows that would be cut."""
+    if story is None or not story.rows:
+        return []
+    rows = story.list_main_rows(min(room, MAIN_ROWS))
+    times = max(len(seconds(row.time)) for _, row in rows)
+    hosts = max(len(short(row.name_hosts(), 20)) for _, row in rows)
+    spare = room - len(rows)
+    lines = {}
+    for number, row in sorted(rows, key=lambda entry: entry[1].rank):
+        start = f"{number:>4}  {seconds(row.time):>{times}}  {short(row.name_hosts(), 20):{hosts}}  "
+        lines[number] = _fit_row(start, row, can_wrap=spare > 0)
+        spare -= len(lines[number]) - 1
+    hint = f"{len(rows)} of {len(story.rows)} rows; -v shows all" if len(rows) < len(story.rows) else "-v shows details"
+    return [f"{story_heading(story)} ({hint}):", *(line for number, _ in rows for line in lines[number])]
+
+
+def _fit_row(start: str, row: StoryRow, *, can_wrap: bool) -> list[str]:
+    """Format a row's summary and source line.  Add its reaction and its function where they fit."""
+    text = clean(row.summarize(), 600)
+    place = function = ""
+    if row.stack:
+        place = f" [{short(PurePath(row.stack[0].file).name, 32)}:{row.stack[0].line}]"
+        function = f" [{clean(str(row.stack[0]))}]"
+    with_reaction = f"{clean(row.reaction)}: {text}" if row.reaction else text
+    for line in with_reaction + function, with_reaction + place, text + function, text + place:
+        if len(start + line) <= WIDTH:
+            return [start + line]
+    indent = len(start) + 2
+    lines = wrap_line(start + text, 2 if can_wrap else 1, indent=indent)
+    if can_wrap and len(lines) == 1:
+        lines.append(" " * (indent - 1))
+    source = function if len(lines[-1] + function) <= WIDTH else place
+    return [*lines[:-1], short(lines[-1], WIDTH - len(source)) + source]
 
 
 def fact_lines(story: Story | None) -> list[str]:

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import heapq
-from collections import Counter
+from bisect import bisect_right
+from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cached_property
 from typing import NamedTuple
+
+from msgspec.structs import replace
 
 from ....report.failures.story import SourceLine, StoryRow
 from ....report.messages import Arrow, arrows
@@ -19,7 +22,7 @@ from ..changes import Change, Recording
 from ..changes.recorder import Output
 from .items import Items
 
-__all__ = ["ESSENTIAL", "FAULT", "ITEM", "RARE", "Candidate", "Context", "select_rows"]
+__all__ = ["ESSENTIAL", "FAULT", "ITEM", "RARE", "Candidate", "Context", "fold_hosts", "select_rows"]
 
 ESSENTIAL, FAULT, ITEM, RARE = 1000.0, 60.0, 6.0, 4.0
 """The weights of an event that the verdict names, a fault, the arrival of one of the violation's values, and a unique change."""
@@ -27,6 +30,10 @@ _FLOOR = 0.4
 """The weight below which a row is left out even if there is room."""
 _NEXT_TOPIC = 0.5
 """The factor by which each further topic of a row counts less."""
+_QUOTAS = {"fault": 3, "call": 2, "event": 4}
+"""How many rows of a kind rank before the hosts' steps.  The schedule and the evidence show the others."""
+_MANY_HOSTS = 3
+"""The fewest hosts that share a row.  Two hosts that do the same are often the bug, as two leaders are."""
 
 
 class Candidate(NamedTuple):
@@ -103,7 +110,46 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
         chosen.append(place)
         shown.update(row.events)
         uses.update(topics.keys())
-    return sorted((candidates[place].row for place in sorted(chosen)), key=lambda row: (row.time, row.index))
+    ranks = {place: rank for rank, place in enumerate(_rank_rows(chosen, candidates))}
+    rows = [replace(candidates[place].row, rank=ranks[place]) for place in sorted(chosen)]
+    return sorted(rows, key=lambda row: (row.time, row.index))
+
+
+def _rank_rows(chosen: Sequence[int], candidates: Sequence[Candidate]) -> list[int]:
+    """Return the chosen candidates by importance: in the order of their choice, but with those beyond `_QUOTAS` last."""
+    counts: Counter[str] = Counter()
+    first, last = [], []
+    for place in chosen:
+        kind = candidates[place].row.kind
+        counts[kind] += 1
+        if kind in _QUOTAS and counts[kind] > _QUOTAS[kind]:
+            last.append(place)
+        else:
+            first.append(place)
+    return first + last
+
+
+def fold_hosts(candidates: Sequence[Candidate]) -> list[Candidate]:
+    """Merge the rows in which many hosts do the same into the earliest one.  No row is merged across a fault or a host's repetition."""
+    faults = sorted(row.index for row, _ in candidates if row.kind == "fault")
+    repeats: Counter[Hashable] = Counter()
+    groups: defaultdict[Hashable, list[Candidate]] = defaultdict(list)
+    for candidate in candidates:
+        row = candidate.row
+        deed = bisect_right(faults, row.index), row.reaction, row.text, row.stack
+        repeats[row.host, deed] += 1
+        groups[deed, repeats[row.host, deed]].append(candidate)
+    folded = []
+    for group in groups.values():
+        folded += [_merge(group)] if len(group) >= _MANY_HOSTS else group
+    return folded
+
+
+def _merge(group: Sequence[Candidate]) -> Candidate:
+    first, *others = sorted((row for row, _ in group), key=lambda row: (row.time, row.index))
+    heaviest = max(group, key=lambda candidate: _weigh(candidate, Counter()))
+    events = tuple(index for row in (first, *others) for index in row.events)
+    return Candidate(replace(first, events=events, others=tuple(row.host for row in others)), heaviest.topics)
 
 
 def _is_bare_message(row: StoryRow, events: tuple[int, ...]) -> bool:

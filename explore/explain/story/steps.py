@@ -149,10 +149,13 @@ def _is_filler(detail: Detail, heaviest: float) -> bool:
 def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> StoryRow:
     main = max(shown, key=lambda detail: detail.weight)
     texts = []
+    summary = ""
     for detail in shown:
         text = describe_effect(detail.effect, _list_receivers(step, detail, flights))
         if _is_synced(step, detail.effect):
             text += " and syncs it"
+        if detail is main:
+            summary = text
         repeats = sum(other.topic == detail.topic for other in step.details)
         if isinstance(detail.effect, Change) and repeats > 1:
             text += f", one of {repeats} such changes"
@@ -166,7 +169,7 @@ def _make_row(step: _Step, shown: list[Detail], flights: dict[int, Arrow]) -> St
         reaction = _describe_trigger(step.trigger, flights, is_alone=step.is_alone)
     effect = main.effect
     kind = _KINDS.get(main.kind, main.kind)
-    return StoryRow(effect.time, effect.index, effect.host, kind, reaction, "; ".join(texts), effect.stack, tuple(events))
+    return StoryRow(effect.time, effect.index, effect.host, kind, reaction, "; ".join(texts), effect.stack, tuple(events), summary=summary)
 
 
 def _is_synced(step: _Step, write: Effect) -> bool:

@@ -1,0 +1,142 @@
+"""Format the sections of a short report.  Each function takes the `room` of its section in lines, and marks what it leaves out."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import groupby
+
+import msgspec
+
+from ...properties.history import Incident
+from ...properties.verdict import Status, Verdict
+from ...sim.record import Record
+from ..formatting import clean, format_count, seconds
+from ..text import ScheduleRow, explain_process_names, list_run_rows
+from ..verdicts import columns, indent_lines, verdict_lines
+from .fitting import WIDTH, fit_lines, note_omission, wrap_line, wrap_lines
+from .races import Interleaving, Interruption, RaceReport, RaceStep, race_report_lines
+from .tracebacks import find_own_frame, fold_tracebacks, read_crash_frames
+
+__all__ = ["fit_output", "fit_races", "fit_schedule", "fit_violation"]
+
+_REASON_LINES = 3
+_FEWEST_STEPS = 5
+"""A lost update needs two reads, two writes and the interruption."""
+_SERIOUS = "warning", "error", "critical"
+_LOGS = 500
+"""How many of the last log lines are examined.  A printed traceback has one for each row."""
+
+
+def fit_violation(record: Record, room: int) -> list[str]:
+    """Return the failure with `room` lines of evidence, and a line for each other property that failed."""
+    failure = record.failure
+    if failure is None:
+        return []
+    reason, *evidence = verdict_lines(failure, record.history)
+    evidence = _describe_exception(failure, record) or evidence
+    explained = evidence + explain_process_names(record)
+    if len(wrap_lines(explained)) <= room:
+        evidence = explained
+    others = dict.fromkeys(verdict_lines(verdict)[0] for verdict in record.verdicts if verdict.status is Status.INVALID)
+    others.pop(reason, None)
+    return [*wrap_line(reason, _REASON_LINES), *fit_lines(evidence, room), *fit_lines(list(others), _REASON_LINES)]
+
+
+def _describe_exception(failure: Verdict, record: Record) -> list[str]:
+    """Return the exception of a crash with its own frame, or no lines for another failure."""
+    if failure.evidence is None or not failure.evidence.kind.startswith("crash:"):
+        return []
+    crash = next((event for event in record.history if isinstance(event, Incident) and event.index in failure.evidence.events), None)
+    if crash is None or "output" in crash.detail or not (frames := read_crash_frames(crash.detail)):
+        return []
+    own = find_own_frame(frames)
+    lines = [*failure.evidence.lines[:1], f"    at {own}"]
+    if own is not frames[0]:
+        lines.append(f"    raised in {frames[0].source}")
+    if advice := crash.detail.get("advice"):
+        lines.append(str(advice))
+    return indent_lines(clean(line, 2000) for line in lines)
+
+
+def fit_schedule(record: Record, room: int) -> list[str]:
+    """Return the schedule.  If it is too long, successive calls share a line, and then only the last faults are kept."""
+    rows, ending = list_run_rows(record)
+    room -= len(ending)
+    table = indent_lines(columns([row.cells for row in rows]))
+    if len(table) <= room and all(len(line) <= WIDTH for line in table):
+        return table + ending
+    groups = [[row] for row in rows] if len(rows) <= room else _group_calls(rows)
+    if len(groups) > room:
+        room = max(room - 1, 1)
+        kept = sorted(range(len(groups)), key=lambda place: groups[place][0].kind == "fault")[-room:]
+        groups = [groups[place] for place in sorted(kept)]
+        ending = [note_omission(len(rows) - sum(map(len, groups)), "more line"), *ending]
+    lines = indent_lines(columns([(group[0].cells[0], _describe_group(group)) for group in groups]))
+    return fit_lines(lines, room) + ending
+
+
+def _group_calls(rows: Sequence[ScheduleRow]) -> list[list[ScheduleRow]]:
+    groups = []
+    for kind, group in groupby(rows, key=lambda row: row.kind):
+        groups += [list(group)] if kind == "call" else [[row] for row in group]
+    return groups
+
+
+def _describe_group(rows: Sequence[ScheduleRow]) -> str:
+    if len(rows) > 1:
+        return f"{format_count(len(rows), 'call')}: {', '.join(row.cells[1] for row in rows)}"
+    _, what, when, effect = rows[0].cells
+    return "; ".join(filter(None, (f"{what} {when}".rstrip(), effect)))
+
+
+def fit_races(report: RaceReport | None, room: int) -> list[str]:
+    """Return the interleavings.  Steps without a shared variable are left out first."""
+    if report is None:
+        return []
+    for most in range(max(room, _FEWEST_STEPS), _FEWEST_STEPS - 1, -1):
+        reduced = tuple(_keep_steps(each, most) for each in report.interleavings)
+        lines = race_report_lines(msgspec.structs.replace(report, interleavings=reduced))
+        if len(wrap_lines(lines)) <= room:
+            break
+    return fit_lines(lines, room)
+
+
+def _keep_steps(interleaving: Interleaving, most: int) -> Interleaving:
+    rows = interleaving.rows
+    centres = [place for place, row in enumerate(rows) if isinstance(row, Interruption)] or [len(rows)]
+
+    def rank(place: int) -> tuple[bool, int]:
+        row = rows[place]
+        is_plain = isinstance(row, RaceStep) and not (row.reads or row.writes or row.raises)
+        return is_plain, min(abs(place - centre) for centre in centres)
+
+    chosen = sorted(range(len(rows)), key=rank)[:most]
+    kept: list[RaceStep | Interruption] = []
+    skipped = 0
+    for place, row in enumerate(rows):
+        if isinstance(row, Interruption):
+            kept.append(row)
+        elif place in chosen:
+            kept.append(msgspec.structs.replace(row, skipped=row.skipped + skipped))
+            skipped = 0
+        else:
+            skipped += row.skipped + 1
+    return msgspec.structs.replace(interleaving, rows=tuple(kept))
+
+
+def fit_output(record: Record, room: int) -> list[str]:
+    """Return the last distinct lines that the hosts printed or logged.  Warnings and errors are kept first."""
+    every = list(fold_tracebacks(record.logs[-_LOGS:]))
+    if not every:
+        return []
+    if room < 2:
+        return [f"Output of the hosts: {format_count(len(record.logs), 'line')} (-v shows more)"]
+    latest = {(log.host, log.text): place for place, log in enumerate(every)}
+    kept = sorted(latest.values(), key=lambda place: (every[place].level in _SERIOUS, place))[1 - room :]
+    rows = []
+    for place in sorted(kept):
+        log = every[place]
+        level = "" if log.level == "print" else f"{log.level}: "
+        rows.append((seconds(log.time), clean(log.host, 40), clean(level + log.text)))
+    heading = "Output of the hosts:" if len(kept) >= len(record.logs) else "Output of the hosts (-v shows more):"
+    return [heading, *fit_lines(indent_lines(columns(rows)), room - 1)]
