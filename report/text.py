@@ -227,6 +227,8 @@ class ScheduleRow(NamedTuple):
     time: float
     cells: tuple[str, ...]
     kind: Literal["call", "fault", "other"] = "other"
+    is_obvious: bool = False
+    """Whether the effect only repeats the fault's target."""
 
 
 def run_lines(record: Record) -> list[str]:
@@ -279,7 +281,14 @@ def schedule_lines(
     return indent_lines(columns([row.cells for row in _list_rows(schedule, strikes, others, calmed, reads, servers)]))
 
 
-def _list_rows(schedule: Schedule, strikes: Sequence[Strike], others: Mapping[int, str], calmed: float | None, reads: Iterable[Operation], servers: Collection[str]) -> list[ScheduleRow]:
+def _list_rows(
+    schedule: Schedule,
+    strikes: Sequence[Strike],
+    others: Mapping[int, str],
+    calmed: float | None,
+    reads: Iterable[Operation],
+    servers: Collection[str],
+) -> list[ScheduleRow]:
     results = {place: [what] for place, what in others.items()}
     times = [action.at for action in schedule.actions]
     for strike in strikes:
@@ -292,20 +301,28 @@ def _list_rows(schedule: Schedule, strikes: Sequence[Strike], others: Mapping[in
         results.setdefault(strike.action, []).append(strike_text(strike, at_length=True, when=waited))
     rows = []
     short = cut_short(schedule, strikes, calmed)
-    struck = {strike.action for strike in strikes if strike.struck}
+    struck = {strike.action: strike for strike in strikes if strike.struck}
     for place, action in enumerate(schedule.actions):
         what = action_text(action, at_length=True, cut_short=place in short)
         cells = format_action_time(times[place]), *what, "; ".join(results.get(place, ()))
         if isinstance(action, Call):
             rows.append(ScheduleRow(times[place], cells, "call"))
+        elif isinstance(action, Inject) and place in struck:
+            rows.append(ScheduleRow(times[place], cells, "fault", _is_obvious(struck[place], action)))
         else:
-            rows.append(ScheduleRow(times[place], cells, "fault" if place in struck else "other"))
+            rows.append(ScheduleRow(times[place], cells))
     rows += [ScheduleRow(calmed, (seconds(calmed), RECOVERY_LABEL, "", ""))] if calmed is not None else []
     rows += [ScheduleRow(read.invoked_at, (seconds(read.invoked_at), read_back_text(read), "in the read-back", "")) for read in reads]
     timed = [override for override in schedule.overrides if not isinstance(override, DiskNoise | TaskNoise)]
     rows += [ScheduleRow(override.time, (seconds(override.time), override_text(override), "", "")) for override in timed]
     rows.sort(key=lambda row: row.time)
     return rows + [ScheduleRow(0.0, ("", line, "", "")) for line in _describe_host_overrides(schedule.overrides, servers)]
+
+
+def _is_obvious(strike: Strike, action: Inject) -> bool:
+    if action.boundary is not None or strike.detail or strike.sites or strike.phase:
+        return False
+    return strike.hosts == (action.fault.target,)
 
 
 def cut_short(schedule: Schedule, strikes: Iterable[Strike], calmed: float | None) -> frozenset[int]:

@@ -15,10 +15,10 @@ import msgspec
 from ...properties.graph_check import GraphCheck
 from ...report.failures.crash_report import CrashReport, crash_report_lines, suggestion_lines
 from ...report.failures.fitting import fit_lines, wrap_line
-from ...report.failures.sections import fit_output, fit_races, fit_schedule, fit_violation
 from ...report.failures.notes import note_lines
 from ...report.failures.races import RaceReport, race_report_lines
 from ...report.failures.redelivery import Redelivery, redelivery_lines
+from ...report.failures.sections import fit_output, fit_races, fit_schedule, fit_violation
 from ...report.failures.shared_state import SharedStateCause, shared_cause_lines
 from ...report.failures.statements import StatementReport, statement_report_lines
 from ...report.failures.story import MAIN_ROWS, Story, fact_lines, fit_story, story_lines
@@ -37,7 +37,7 @@ from .redelivery import explain_redelivery
 from .shared_state import explain_shared_state
 from .story import build_story
 
-__all__ = ["FailureReport", "command_lines", "explain_failure", "is_always_verbose"]
+__all__ = ["FailureReport", "command_lines", "explain_failure"]
 
 _T = TypeVar("_T")
 
@@ -59,11 +59,6 @@ _CUTS = (
 )
 """The sizes to which the sections are cut, in this order, until the report fits."""
 _NO_ACTION = "    (no action is needed)"
-
-
-def is_always_verbose() -> bool:
-    """Return True if `KILLPOINT_VERBOSE` asks for full reports.  It serves scripts and test runners, which have no `-v`."""
-    return os.environ.get("KILLPOINT_VERBOSE", "") not in ("", "0")
 
 
 class FailureReport(msgspec.Struct, frozen=True):
@@ -94,7 +89,7 @@ class FailureReport(msgspec.Struct, frozen=True):
         record = self.record
         # A replay in full, which passes no heading, always has the rows, because `--row` takes their numbers.
         story = None if heading is not None and self._repeats_story() else self.story
-        if record.failure is not None and not (verbose or is_always_verbose()):
+        if self.is_short(verbose=verbose):
             return self._fit(heading, story, evidence=evidence)
         lines = failing_lines(record) if evidence else []
         if heading is not None:
@@ -104,6 +99,10 @@ class FailureReport(msgspec.Struct, frozen=True):
         if record.failure is not None:
             lines += output_lines(record)
         return lines + self.list_remarks()
+
+    def is_short(self, *, verbose: bool) -> bool:
+        """Return True if `lines` cuts the report.  `KILLPOINT_VERBOSE` stands for `verbose` in scripts, which have no `-v`."""
+        return self.record.failure is not None and not verbose and os.environ.get("KILLPOINT_VERBOSE", "") in ("", "0")
 
     def _fit(self, heading: str | None, story: Story | None, *, evidence: bool) -> list[str]:
         """Return the short report."""

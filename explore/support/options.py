@@ -46,6 +46,7 @@ class ExploreOptions:
         absolute: Name files by their absolute paths in commands.
         clusters: If a list, each new `Cluster` adds itself, so that the plugin can finish it.
         strict: Fail on every doubt that is not waived.
+        verbose: Report a failure in full.
     """
 
     profile: str = "default"
@@ -69,6 +70,7 @@ class ExploreOptions:
     absolute: bool = False
     clusters: list[Any] | None = None
     strict: bool = False
+    verbose: bool = False
 
     @property
     def schedules(self) -> int:

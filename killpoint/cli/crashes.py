@@ -381,7 +381,7 @@ class _Sweep:
         if tally.left_out:
             lines.append(f"{tally.left_out:,} more were left out, since --most is {self.options.most:,}.")
         for finding in self._findings.values():
-            lines += ["", *finding.lines()]
+            lines += ["", *finding.lines(verbose=self.options.verbose)]
         for violation in tally.violations:
             if (path := self._unshrunk.get(violation.crashes)) is not None:
                 lines += ["", f"{clean(violation.property, 100)} fails: {clean(violation.reason, 1000)}."]

@@ -8,6 +8,7 @@ from pathlib import Path
 
 from ..debugging.debugger import NoStopError, host_breakpoints
 from ..explore.explain.failure import FailureReport
+from ..report.failures.fitting import wrap_lines
 from ..report.formatting import instant
 from ..report.text import conditions_text, run_lines, state_lines, states_at, timeline_lines, verdict_summary_lines
 from ..run import Run, end_of, parse_time, read, reference_from
@@ -52,7 +53,7 @@ def run(options: Namespace) -> int:
     if options.json:
         print_json(_document(replayed, report))
     else:
-        show(_format_report(replayed, report, until, everything=options.all, variant=asks_for_variant(options)))
+        show(_format_report(replayed, report, until, options))
         for what, path in (("diagram", options.html), ("schedule", options.save)):
             show(["", f"The {what} is in {path}"] if path is not None else [])
     if debugs:
@@ -111,22 +112,23 @@ def _debug(replayed: Run, break_at: float | None, host: str | None, row: int | N
             show([f"The debugged run was another run, probably because a command changed a host; digest {debugged.digest}."])
 
 
-def _format_report(replayed: Run, report: FailureReport, asked: float | None, *, everything: bool, variant: bool) -> list[str]:
-    """Return the timeline, the host states at time `asked`, the schedule, the verdicts and the comparison, in that order."""
+def _format_report(replayed: Run, report: FailureReport, asked: float | None, options: Namespace) -> list[str]:
+    """Return the short report of a failure, or else the timeline, the host states at time `asked`, the schedule and the verdicts."""
     record = report.record
+    heading = f"Schedule ({conditions_text(record)})"
+    ending = [_describe_comparison(replayed, variant=asks_for_variant(options)), *filter(None, [replayed.stale])]
+    if report.is_short(verbose=options.verbose or options.all or asked is not None):
+        return report.lines(heading) + wrap_lines(ending)
     until = None if asked is None else end_of(asked)
     lines = []
-    if everything or asked is not None or report.story is None:
-        lines = timeline_lines(replayed.trace, until=until, kinds=None if everything else _DEFAULT_KINDS)
+    if options.all or asked is not None or report.story is None:
+        lines = timeline_lines(replayed.trace, until=until, kinds=None if options.all else _DEFAULT_KINDS)
     if asked is not None and until is not None:
         states = state_lines(states_at(replayed.trace, record.hosts, until))
         lines += ["", f"At {instant(asked)}:", *(f"    {line}" for line in states)]
     if lines:
         lines.append("")
-    lines += [f"Schedule ({conditions_text(record)}):"]
-    lines += [*run_lines(record), ""]
-    lines += verdict_summary_lines(record) + report.lines(None)
-    return [*lines, _describe_comparison(replayed, variant=variant), *filter(None, [replayed.stale])]
+    return [*lines, f"{heading}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True), *ending]
 
 
 def _describe_comparison(replayed: Run, *, variant: bool) -> str:

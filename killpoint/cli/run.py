@@ -54,7 +54,7 @@ def run(options: Namespace) -> int:
     if options.json:
         print_json(_document(record, options.real) | report.to_dict())
     else:
-        show(_format_report(report, options.real, scenario))
+        show(_format_report(report, options.real, scenario, verbose=options.verbose))
         show(["Interrupted: the verdicts cover only the run up to that point."] if interrupted else [])
     if options.html is not None:
         Timeline(record, explain=lambda: report).save(options.html)
@@ -99,7 +99,7 @@ def _run_on_processes(options: Namespace, scenario: type[Scenario], schedule: Sc
     return record, bool(interrupt)
 
 
-def _format_report(report: FailureReport, folder: Path | None, scenario: type[Scenario]) -> list[str]:
+def _format_report(report: FailureReport, folder: Path | None, scenario: type[Scenario], *, verbose: bool) -> list[str]:
     """Return the report: a summary, the schedule with the effect of each fault, and the verdicts."""
     record = report.record
     schedule, counts = record.schedule, record.statistics
@@ -112,8 +112,11 @@ def _format_report(report: FailureReport, folder: Path | None, scenario: type[Sc
     for function in scenario.mutant(schedule.mutant).operations():
         told = ", ".join(f"{ends[function, outcome]} {outcome.value}" for outcome in Outcome if ends[function, outcome])
         lines += [f"    {function}: {told}"] if told else []
-    lines += ["", f"Schedule ({schedule.budget}; seed {schedule.seed}):", *run_lines(record), ""]
-    lines += verdict_summary_lines(record) + report.lines(None)
+    heading = f"Schedule ({schedule.budget}; seed {schedule.seed})"
+    if report.is_short(verbose=verbose or folder is not None):  # a real run cannot be repeated with -v
+        lines += ["", *report.lines(heading)]
+    else:
+        lines += ["", f"{heading}:", *run_lines(record), "", *verdict_summary_lines(record), *report.lines(None, verbose=True)]
     doubts = list(record.doubts)
     if report.shared_cause is None:
         doubts += find_shared_state_doubts(counts.shared_state)

@@ -57,7 +57,7 @@ def run(options: Namespace) -> int:
             )
         except OSError as error:
             raise UsageError(f"the schedule cannot be saved beside {options.file}: {error.strerror}") from None
-    show(finding.lines())
+    show(finding.lines(verbose=options.verbose))
     return FAILED
 
 

@@ -685,7 +685,7 @@ class Cluster:
             if self._saves and is_final_attempt():
                 self.save(path)
                 report = explain_failure(record, self.scenario)
-            lines = [*report.lines("Schedule"), *command_lines(path)]
+            lines = [*report.lines("Schedule", verbose=self._options.verbose), *command_lines(path)]
             raise PropertyFailedError(lines, path, f"killpoint replay {shlex.quote(str(path))}", self.scenario, record)
 
 

@@ -312,7 +312,8 @@ class MarkedSearch:
             is_slow = time.monotonic() - self._started > _SLOW_RUN * self._tally.schedules  # otherwise the report follows at once
             finding = self._reporter.shrink(record, announce=is_slow)
             self._run_and_catch(finding.record.schedule)
-        return self._reporter.make_error(finding.summary_lines(evidence=self.error is None), finding.path, finding.record)
+        lines = finding.summary_lines(evidence=self.error is None, verbose=self._options.verbose)
+        return self._reporter.make_error(lines, finding.path, finding.record)
 
     def _write_notes(self) -> None:
         tally, options = self._tally, self._options

@@ -53,17 +53,19 @@ class Reporter:
     def report_shrunk(self, record: Record) -> PropertyFailedError:
         """Shrink a failing run, and return its report."""
         finding = self.shrink(record)
-        return self.make_error(finding.summary_lines(), finding.path, finding.record)
+        return self.make_error(finding.summary_lines(verbose=self.options.verbose), finding.path, finding.record)
 
     def report_unshrunk(self, record: Record, heading: str, *, evidence: bool = True) -> PropertyFailedError:
         """Save a failing run as it is, and return its report."""
         path = save(record, self.scenario, self.options.folder, self.name)
         heading = f"{heading}: {path}; {conditions_text(record, seed=False)}"
-        return self.make_error(explain_failure(record, self.scenario).lines(heading, evidence=evidence), path, record)
+        return self.make_error(
+            explain_failure(record, self.scenario).lines(heading, evidence=evidence, verbose=self.options.verbose), path, record
+        )
 
     def report_saved(self, saved: SavedFailure, *, evidence: bool = True) -> PropertyFailedError:
         """Return the report of a saved failure that still fails."""
-        return self.make_error(saved.report.lines(saved.heading, evidence=evidence), saved.path, saved.record)
+        return self.make_error(saved.report.lines(saved.heading, evidence=evidence, verbose=self.options.verbose), saved.path, saved.record)
 
     def make_error(self, lines: Sequence[str], path: Path, record: Record) -> PropertyFailedError:
         """Return the exception with the lines of a report and the commands that replay `path`."""

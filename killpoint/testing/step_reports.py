@@ -64,7 +64,10 @@ def report_steps(reporter: Reporter, failure: StepsFailure, *, shrinks: bool) ->
         run = pin_failure(run, reporter.scenario)
         if shrinks and is_reducible and isinstance(error, PropertyFailedError):
             finding = reporter.shrink(run, file_notes=notes)
-            lines = [*_list_reason_and_steps(finding.record, error), *finding.summary_lines(evidence=False)]
+            lines = [
+                *_list_reason_and_steps(finding.record, error),
+                *finding.summary_lines(evidence=False, verbose=reporter.options.verbose),
+            ]
             return reporter.make_error(lines, finding.path, finding.record)
         name = file_name(reporter.name, run)
     path = reporter.options.folder / name
@@ -86,7 +89,8 @@ def _describe(reporter: Reporter, error: BaseException, run: Record | Schedule, 
     """Return the exception to raise.  A user's own one keeps its type and traceback, and gets the schedule and the commands as a note."""
     lines = []
     if isinstance(run, Record):
-        lines = explain_failure(run, reporter.scenario).lines(f"Schedule ({conditions_text(run, seed=False)})", evidence=False)
+        heading = f"Schedule ({conditions_text(run, seed=False)})"
+        lines = explain_failure(run, reporter.scenario).lines(heading, evidence=False, verbose=reporter.options.verbose)
         if isinstance(error, PropertyFailedError):
             return reporter.make_error([*_list_reason_and_steps(run, error), *lines], path, run)
     elif run.actions:

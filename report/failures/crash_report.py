@@ -8,7 +8,17 @@ import msgspec
 
 from ..formatting import clean, format_count
 
-__all__ = ["CrashReport", "CrashSite", "CrashedFile", "DiskCall", "SourceLine", "Suggestion", "crash_report_lines", "place_text"]
+__all__ = [
+    "CrashReport",
+    "CrashSite",
+    "CrashedFile",
+    "DiskCall",
+    "SourceLine",
+    "Suggestion",
+    "crash_report_lines",
+    "place_text",
+    "suggestion_lines",
+]
 
 
 class SourceLine(msgspec.Struct, frozen=True):
@@ -101,10 +111,16 @@ def crash_report_lines(report: CrashReport | None) -> list[str]:
     lines = [f"Crashes that are not shown here: {report.more_crashes:,}."] if report.more_crashes else []
     for crash in report.crashes:
         lines += _site_lines(crash)
+    return [clean(line, 600) for line in (*lines, *suggestion_lines(report), report.note) if line]
+
+
+def suggestion_lines(report: CrashReport) -> list[str]:
+    """Return each confirmed cause and its fix."""
+    lines = []
     several = len({each.host for each in report.crashes} | {each.host for each in report.suggestions}) > 1
     for each in report.suggestions:
         lines += [f"Cause{f' on {each.host}' if several else ''}: {each.problem}.", f"    Fix: {each.fix}."]
-    return [clean(line, 600) for line in (*lines, report.note) if line]
+    return [clean(line, 600) for line in lines]
 
 
 def _site_lines(crash: CrashSite) -> list[str]:

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterable, Sequence
 
+from ...properties._support.masking import mask
 from ..formatting import format_count, short
 
 __all__ = ["WIDTH", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]
@@ -12,13 +13,14 @@ __all__ = ["WIDTH", "fit_lines", "note_omission", "wrap_line", "wrap_lines"]
 WIDTH = 100
 """The columns of a short report.  Only a command or a path is longer, so that it can be copied."""
 
-_BREAKS = re.compile(r"(?<=[.:;]) +"), re.compile(r"(?<=,) +| +(?=\()"), re.compile(" +")
+_BREAKS = re.compile(r"(?<=[.;]) +|(?<=\w:) +"), re.compile(r"(?<=,) +| +(?=\()"), re.compile(" +")
 """The places at which a line may continue on the next one, the best first."""
 _PADDING = re.compile(r"(?<=\S) {3,}")
 
 
 def wrap_line(line: str, most: int | None = None, *, indent: int | None = None, width: int = WIDTH) -> list[str]:
     """Break a line, at a clause if possible.  Cut it after `most` lines.  Further lines start at column `indent`."""
+    line = mask(line)  # a break could separate a secret from its name
     if len(line) <= width:
         return [line]
     if indent is None:
@@ -57,8 +59,11 @@ def fit_lines(lines: Sequence[str], room: int) -> list[str]:
         wrapped = wrap_lines(lines, max(most, 1))
         if len(wrapped) <= max(room, 1):
             return wrapped
+    if room <= 1:
+        hint = f" (-v shows {format_count(len(lines) - 1, 'more line')})"
+        return [short(lines[0], WIDTH - len(hint)) + hint]
     head = room // 2
-    tail = len(lines) - max(room - head - 1, 0)
+    tail = len(lines) - (room - head - 1)
     return [*wrapped[:head], note_omission(tail - head, "more line"), *wrapped[tail:]]
 
 

@@ -78,7 +78,8 @@ def fit_schedule(record: Record, room: int) -> list[str]:
 def _group_calls(rows: Sequence[ScheduleRow]) -> list[list[ScheduleRow]]:
     groups = []
     for kind, group in groupby(rows, key=lambda row: row.kind):
-        groups += [list(group)] if kind == "call" else [[row] for row in group]
+        alike = list(group)
+        groups += [alike] if kind == "call" else [[row] for row in alike]
     return groups
 
 
@@ -86,7 +87,8 @@ def _describe_group(rows: Sequence[ScheduleRow]) -> str:
     if len(rows) > 1:
         return f"{format_count(len(rows), 'call')}: {', '.join(row.cells[1] for row in rows)}"
     _, what, when, effect = rows[0].cells
-    return "; ".join(filter(None, (f"{what} {when}".rstrip(), effect)))
+    action = f"{what} {when}".rstrip()
+    return f"{action}; {effect}" if effect and not rows[0].is_obvious else action
 
 
 def fit_races(report: RaceReport | None, room: int) -> list[str]:

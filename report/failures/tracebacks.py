@@ -9,7 +9,7 @@ from typing import NamedTuple
 import msgspec
 
 from ...sim.base.frames import is_installed, is_program
-from ...sim.recording.outcomes import LogLine
+from ...sim.record import LogLine
 from .story import SourceLine
 
 __all__ = ["Frame", "find_own_frame", "fold_tracebacks", "read_crash_frames"]

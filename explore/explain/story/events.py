@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Iterator
 
+from msgspec.structs import replace
+
 from ....properties.history import render
 from ....report.failures.story import StoryRow
 from ....report.formatting import call_text, event_text, format_count, kept_text, seconds, short, value_text
@@ -53,7 +55,10 @@ def propose_faults(context: Context) -> Iterator[Candidate]:
         events = strike.index, *(effect.index for effect in effects), *([end.index] if end else [])
         host = strike.hosts[0] if len(strike.hosts) == 1 else ""
         row = StoryRow(strike.time, strike.index, host, "fault", text=", ".join(filter(None, parts)), events=events)
-        yield Candidate(row, {"fault": FAULT})
+        if strike.losses:  # the result says more than the plan
+            row = replace(row, summary=", ".join(filter(None, dict.fromkeys([strike.fault, *parts[1:]]))))
+        is_fatal = any(effect.kind in ("kill", "power-loss") for effect in effects)
+        yield Candidate(row, {"fault": FAULT, "death": ITEM} if is_fatal else {"fault": FAULT})
 
 
 def _find_end(effect: TraceEvent, ends: list[TraceEvent]) -> TraceEvent | None:

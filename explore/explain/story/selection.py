@@ -102,7 +102,7 @@ def select_rows(candidates: Sequence[Candidate], limit: int | None) -> list[Stor
             weight = _weigh(candidates[place], uses)
             if weight < _FLOOR:
                 continue
-            if heap and weight < -heap[0][0]:
+            if heap and (-weight, -place) > heap[0]:  # of equal rows, the latest is chosen
                 heapq.heappush(heap, (-weight, -place))
                 continue
         if row.stack and limit is not None:  # the step names the message to which it reacted
