@@ -72,6 +72,8 @@ def build_parser() -> argparse.ArgumentParser:
             choices=("error", "warn"),
             help="when a simulated host reaches the real world, raise an error (default) or allow it and warn",
         )
+    for name in ("run", "crashes", "replay", "shrink"):
+        commands.choices[name].add_argument("--verbose", "-v", action="store_true", help="print a failure in full")
     for name in ("explore", "campaign", "crashes"):
         commands.choices[name].add_argument("--strict", action="store_true", help="exit with 2 on any doubt that is not waived")
     return parser
@@ -111,7 +113,9 @@ def _add_explore_options(command: argparse.ArgumentParser) -> None:
     command.add_argument(
         "--results", type=Path, metavar="FILE", help="continue after failures and store all results in FILE (see `killpoint campaign`)"
     )
-    command.add_argument("--verbose", "-v", action="store_true", help="also print tables of faults, operations and properties")
+    command.add_argument(
+        "--verbose", "-v", action="store_true", help="print a failure in full, and tables of faults, operations and properties"
+    )
     command.add_argument("--out", type=Path, default=Path(".killpoint"), metavar="DIR", help=_OUT)
 
 

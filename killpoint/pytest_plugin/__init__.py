@@ -312,6 +312,7 @@ def _options(item: pytest.Item) -> ExploreOptions:
         require_sometimes=config.getoption("killpoint_require_sometimes"),
         fail_on_unknown=config.getoption("killpoint_fail_on_unknown"),
         strict=config.getoption("killpoint_strict") or config.getini("killpoint_strict"),
+        verbose=config.option.verbose > 0,
         statistics=config.getoption("hypothesis_show_statistics", False),
         replay=config.getoption("killpoint_replay"),
         corpus=_corpus(config),
