@@ -34,6 +34,7 @@ __all__ = [
     "ServiceFinding",
     "Status",
     "Verdict",
+    "flatten_items",
 ]
 __all__ += ["kinds_of", "observations_of", "verdict_of"]
 
@@ -60,6 +61,8 @@ class Evidence(msgspec.Struct, frozen=True):
         operations: The ids of the operations involved, the decisive one last.  Pictures highlight them.
         events: The indices of the events involved, the decisive one last.
         hosts: The hosts involved.
+        items: The values that are lost, repeated or wrong, which the story follows through variables, messages and files.  Without
+            them, it follows the arguments and results of `operations`.
     """
 
     kind: str
@@ -67,6 +70,22 @@ class Evidence(msgspec.Struct, frozen=True):
     operations: tuple[int, ...] = ()
     events: tuple[int, ...] = ()
     hosts: tuple[str, ...] = ()
+    items: tuple[int | str, ...] = ()
+
+
+def flatten_items(values: Iterable[object]) -> tuple[int | str, ...]:
+    """Return the distinct integers and strings in some values and their nested tuples, for `Evidence.items`."""
+    found: dict[int | str, None] = {}
+    pending = list(values)[::-1]
+    while pending:
+        value = pending.pop()
+        if isinstance(value, bytes):
+            value = value.decode(errors="replace")
+        if isinstance(value, tuple):
+            pending += reversed(value)
+        elif type(value) is int or (type(value) is str and value):
+            found[value] = None
+    return tuple(found)
 
 
 class Verdict(msgspec.Struct, frozen=True):

@@ -10,7 +10,7 @@ from contextlib import closing
 
 from ...properties.verdict import Status
 from ...report.failures.redelivery import HeldItem, Redelivery
-from ...report.wire import decode_base64_json
+from ...report.wire import decode_base64_json, list_entries
 from ...sim.record import Record
 from ...sim.runtime.debugging import ignoring_breakpoints
 from ...sim.scenario import Scenario
@@ -18,6 +18,7 @@ from ...sim.schedule import Schedule
 from ...sim.servers.contents import read_contents
 from ...sim.session import Session
 from .story.items import OFFSET, count_words, enlarge_values, is_small, list_lost_items
+from .story.locks import find_stale_locks
 
 __all__ = ["explain_redelivery"]
 
@@ -33,6 +34,8 @@ def explain_redelivery(record: Record, scenario: type[Scenario], stop: Callable[
     if not held:
         return None
     fails_with = scenario.mutant(record.schedule.mutant).calm
+    locks = find_stale_locks(list_entries(record.trace), record.trace) if record.trace else []
+    lock = next((each.name for each in locks if not each.expires), "")
     for calm in _WAITS:
         if calm <= fails_with:
             continue
@@ -44,7 +47,9 @@ def explain_redelivery(record: Record, scenario: type[Scenario], stop: Callable[
         if not list_lost_items(longer):
             break
         fails_with = calm
-    return Redelivery(held, fails_with)
+        if lock:  # one wait shows that nothing cleans it up
+            break
+    return Redelivery(held, fails_with, lock=lock)
 
 
 def _find_held(record: Record, scenario: type[Scenario]) -> tuple[HeldItem, ...]:

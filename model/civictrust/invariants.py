@@ -12,7 +12,7 @@ from typing import ClassVar, NamedTuple
 from ...properties.history import Complete, Event, Incident, Invoke, Observe, Outcome, Value
 from ...properties.invariants.selectors import exemption_reason
 from ...properties.judged import Judged
-from ...properties.verdict import Evidence, Status, Verdict
+from ...properties.verdict import Evidence, Status, Verdict, flatten_items
 
 __all__ = [
     "CORRUPTING",
@@ -82,7 +82,12 @@ class _RevocationMonitor:
             f"index {cut}   the key of {issuer} is revoked",
             f"index {index}   {host} accepts document {request}, signed with that key",
         )
-        return Verdict(self.name, Status.INVALID, reason, Evidence("accepted-after-revocation", lines, (), (event,), (host,)))
+        return Verdict(
+            self.name,
+            Status.INVALID,
+            reason,
+            Evidence("accepted-after-revocation", lines, (), (event,), (host,), items=flatten_items([request])),
+        )
 
     def finish(self) -> Verdict:
         """Return a valid verdict, since nothing was accepted after a revocation."""
@@ -208,7 +213,9 @@ class _IndexMonitor:
         ]
         if answer.index < accepted.index:
             lines.reverse()
-        evidence = Evidence("wrong-index", (*lines,), (answer.operation,), (accepted.index, answer.index), (accepted.host,))
+        evidence = Evidence(
+            "wrong-index", (*lines,), (answer.operation,), (accepted.index, answer.index), (accepted.host,), items=flatten_items([request])
+        )
         reported = f"{answer.process} was told that request {request} is at log index {answer.result}"
         reason = f"{reported}, and {accepted.host} accepted it at {index}"
         return Verdict(self.name, Status.INVALID, reason, evidence)
@@ -343,7 +350,9 @@ class _AnchoredMonitor:
         digest, event = next(iter(missing.items()))
         reason = f"{len(missing)} of {len(self.issued)} issued documents have no leaf in the transparency log, such as {digest[:8]}"
         lines = (f"{event.time:.3f} s   {event.host} accepts document {digest[:8]}",)
-        return Verdict(self.name, Status.INVALID, reason, Evidence("not-anchored", lines, (), (event.index,), (event.host, self.log)))
+        return Verdict(
+            self.name, Status.INVALID, reason, Evidence("not-anchored", lines, (), (event.index,), (event.host, self.log), items=(digest,))
+        )
 
     def count_judged(self) -> Judged:
         """Count the issued documents, or none if the transparency log published nothing."""
@@ -533,7 +542,12 @@ class _StoredMonitor(_InventoryMonitor):
                 logged = "" if index is None else f", which {host} accepted at log index {index}"
                 reason = f"{len(without)} of {len(self.nodes)} nodes lack document {str(digest)[:8]}{logged}: {', '.join(without)}"
                 lines = (f"{event.time:.3f} s   {event.host} reports that it lacks the document",)
-                return Verdict(self.name, Status.INVALID, reason, Evidence("log-without-document", lines, (), (event.index,), without))
+                return Verdict(
+                    self.name,
+                    Status.INVALID,
+                    reason,
+                    Evidence("log-without-document", lines, (), (event.index,), without, items=flatten_items([digest])),
+                )
         return None
 
     def check_inventory(self, event: Complete, nodes: list[_NodeInventory]) -> Verdict | None:

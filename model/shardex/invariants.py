@@ -29,7 +29,7 @@ from typing import Any, ClassVar, NamedTuple, cast
 from ...properties.history import Event, Incident, Invoke, Observe, Operation, Outcome, Value
 from ...properties.invariants.selectors import Pairing, exemption_reason, format_items
 from ...properties.judged import Judged
-from ...properties.verdict import Evidence, Monitor, Status, Verdict
+from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items
 
 __all__ = [
     "DAMAGING",
@@ -256,11 +256,15 @@ class _SearchProperty:
         """Return an invalid verdict if the search result violates the property, and None otherwise."""
         raise NotImplementedError
 
-    def invalid_verdict(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
+    def invalid_verdict(
+        self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = (), items: Sequence[object] = ()
+    ) -> Verdict:
         """Build an invalid verdict with `operations` as its evidence."""
         told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
-        return Verdict(self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events))
+        return Verdict(
+            self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events, items=flatten_items(items))
+        )
 
 
 @dataclass
@@ -313,7 +317,11 @@ class AcknowledgedIsFound(_SearchProperty):
             missing = [(text.document, start) for start in starts(text.version, past.counts[text]) if start not in there.get(text, ())]
             if missing and not past.may_be_removed(text, write) and not past.may_be_missing(cast("int", write.result)):
                 return self.invalid_verdict(
-                    "lost", f"postings {format_items(missing)} were acknowledged, and are not found", write, operation
+                    "lost",
+                    f"postings {format_items(missing)} were acknowledged, and are not found",
+                    write,
+                    operation,
+                    items=[text.document],
                 )
         return None
 
@@ -340,7 +348,9 @@ class RemovedStaysAway(_SearchProperty):
                     continue
                 if cast("int", write.completed) <= clearing.invoked:
                     done = "removed" if clearing.function == "remove" else "replaced"
-                    return self.invalid_verdict("returned", f"{text} was {done}, and is found again", clearing, operation)
+                    return self.invalid_verdict(
+                        "returned", f"{text} was {done}, and is found again", clearing, operation, items=[text.document]
+                    )
         return None
 
 
@@ -364,11 +374,11 @@ class WholeTransactions(_SearchProperty):
                 reason = f"{text} has {count} postings in one transaction, and {len(there)} are found"
                 if text not in past.counts:
                     reason = f"no client added {text}, and {len(there)} postings of it are found"
-                return self.invalid_verdict("half", reason, *_find_writes(past, text), operation)
+                return self.invalid_verdict("half", reason, *_find_writes(past, text), operation, items=[text.document])
             other = replaced.setdefault(text.document, text) if text.version else text
             if other != text and not past.lost:
                 reason = f"{other} and version {text.version} are found at once, and each replaces all others"
-                return self.invalid_verdict("both", reason, *_find_writes(past, other, text), operation)
+                return self.invalid_verdict("both", reason, *_find_writes(past, other, text), operation, items=[text.document])
         return None
 
 
@@ -393,7 +403,7 @@ class RefusedStaysAway(_SearchProperty):
         for text in texts(look):
             write = past.writes.get(text)
             if write is not None and write.outcome is Outcome.FAIL and write.completed is not None and write.completed < operation.invoked:
-                return self.invalid_verdict("refused-found", f"{text} was refused, and is found", write, operation)
+                return self.invalid_verdict("refused-found", f"{text} was refused, and is found", write, operation, items=[text.document])
         return None
 
 

@@ -35,7 +35,7 @@ from ...properties.judged import Judged
 from ...properties.linearizability.checker import Linearizable
 from ...properties.models.revealing import RevealingOperations
 from ...properties.models.versioned_register import VersionedRegister
-from ...properties.verdict import Evidence, Monitor, Status, Verdict
+from ...properties.verdict import Evidence, Monitor, Status, Verdict, flatten_items
 
 __all__ = [
     "DAMAGING",
@@ -171,10 +171,14 @@ class _OperationMonitor:
         """Return an invalid verdict if the operation violates the property, and None otherwise."""
         raise NotImplementedError
 
-    def invalid_verdict(self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = ()) -> Verdict:
+    def invalid_verdict(
+        self, kind: str, reason: str, *operations: Operation, lines: Sequence[str] = (), items: Sequence[object] = ()
+    ) -> Verdict:
         told = tuple(lines) or tuple(f"{one.describe()}, {one.invoked_at:.3f} s" for one in operations)
         events = tuple(one.completed for one in operations if one.completed is not None)
-        return Verdict(self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events))
+        return Verdict(
+            self.name, Status.INVALID, reason, Evidence(kind, told, tuple(one.id for one in operations), events, items=flatten_items(items))
+        )
 
     def finish(self) -> Verdict:
         return Verdict(self.name, Status.VALID, self.held)
@@ -445,7 +449,9 @@ class _GoneWholeMonitor(_OperationMonitor):
     def uncommitted_verdict(self, number: int) -> Verdict:
         gone, seen = self.gone[number], self.seen[number]
         ended = f"abandoned transaction {number}" if gone.function == "abandon" else f"was told that transaction {number} had failed"
-        return self.invalid_verdict("uncommitted", f"{gone.who} {ended}, and {seen.who}'s {seen.function} shows it", gone, seen)
+        return self.invalid_verdict(
+            "uncommitted", f"{gone.who} {ended}, and {seen.who}'s {seen.function} shows it", gone, seen, items=[number]
+        )
 
 
 @dataclass(frozen=True)
@@ -492,11 +498,11 @@ class _AllOrNothingMonitor(_OperationMonitor):
                 changes = sorted(name for name in self.changes.get(number, ()) if name.removeprefix("-").startswith(agent))
                 shown = sorted(record if value == number else f"-{record}" for record, _, value in entry.operations)
                 if changes != shown:
-                    return self.invalid_verdict("part", self.describe_difference(agent, entry, changes), operation)
+                    return self.invalid_verdict("part", self.describe_difference(agent, entry, changes), operation, items=[number])
                 if places.setdefault(number, entry.commit_ts) != entry.commit_ts:
                     both = f"{places[number]} and {entry.commit_ts}"
                     reason = f"transaction {number} appears twice in the history of {agent}, with commit_ts {both}"
-                    return self.invalid_verdict("twice", reason, operation)
+                    return self.invalid_verdict("twice", reason, operation, items=[number])
         if operation.function == "audit":
             return self.check_across_agents(operation, found)
         return self.check_scan(operation) if operation.function == "scan" else None
@@ -569,7 +575,7 @@ class _NoGapsMonitor(_OperationMonitor):
                 if version != versions.get(record, 0) + 1:
                     follows = f"follows version {versions[record]}" if record in versions else "is the first"
                     reason = f"in the history of {agent} version {version} of {record} {follows}"
-                    return self.invalid_verdict("gap", reason, operation)
+                    return self.invalid_verdict("gap", reason, operation, items=[record])
                 versions[record] = version
         return None
 
@@ -605,9 +611,13 @@ class _ReplayIsStateMonitor(_OperationMonitor):
             if before != seen:
                 shows = f"{by.who}'s {by.function} shows version {seen.version} of {seen.record} as {_describe_version(before)}"
                 if by is operation:
-                    return self.invalid_verdict("rewritten", f"{shows}, and as {_describe_version(seen)}", operation)
+                    return self.invalid_verdict("rewritten", f"{shows}, and as {_describe_version(seen)}", operation, items=[seen.record])
                 return self.invalid_verdict(
-                    "rewritten", f"{shows}, and {operation.who}'s {operation.function} as {_describe_version(seen)}", by, operation
+                    "rewritten",
+                    f"{shows}, and {operation.who}'s {operation.function} as {_describe_version(seen)}",
+                    by,
+                    operation,
+                    items=[seen.record],
                 )
         return self.check_replay_matches_state(operation) if operation.function == "audit" and operation.ok else None
 

@@ -4,9 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
+from .._support.differences import describe_difference, list_differing
 from ..history import Event, HistoryError, Observe, Value, render
 from ..judged import Judged, Need
-from ..verdict import Evidence, Monitor, Status, Verdict
+from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 
 __all__ = ["Agreement"]
 
@@ -88,8 +89,12 @@ class _AgreementMonitor:
             subject = f"{first.host} changed its decision"
         lines = tuple(f"{event.time:.3f} s  {event.host} observes {render(seen)} for {render(key)}" for seen, event in (earlier, later))
         hosts = tuple(dict.fromkeys((first.host, second.host)))
-        evidence = Evidence("disagreement", lines, events=(first.index, second.index), hosts=hosts)
-        reason = f"{subject} on {render(key)}: {render(agreed)} against {render(value)}"
+        evidence = Evidence(
+            "disagreement", lines, events=(first.index, second.index), hosts=hosts, items=flatten_items(list_differing(value, agreed))
+        )
+        difference = describe_difference(value, agreed)
+        contrast = f"the later value {difference}" if difference else f"{render(agreed)} against {render(value)}"
+        reason = f"{subject} on {render(key)}: {contrast}"
         return Verdict(self._property.name, Status.INVALID, reason, evidence)
 
     def finish(self) -> Verdict:

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from ..history import Complete, Event, Incident, Invoke, Operation, Outcome, Value, operation_of, render
 from ..judged import Judged, Need
-from ..verdict import Evidence, Monitor, Status, Verdict
+from ..verdict import Evidence, Monitor, Status, Verdict, flatten_items
 from .fault_context import FaultContext
 from .selectors import (
     NEVER_CALM,
@@ -117,7 +117,9 @@ class _DurabilityMonitor:
         lines.append(f"{audit.process} {audit.function}, invoked at {audit.invoked_at:.3f} s, does not show {format_items(lost)}")
         operations = (*(by.id for by in lost.values()), audit.id)
         reason = f"{len(lost)} of {len(due)} acknowledged items are not in the last {audit.function}, by {audit.who}: {format_items(lost)}"
-        return Verdict(name, Status.INVALID, reason, Evidence("lost", tuple(lines), operations, (audit.invoked,)))
+        return Verdict(
+            name, Status.INVALID, reason, Evidence("lost", tuple(lines), operations, (audit.invoked,), items=flatten_items(lost))
+        )
 
     def _find_due(self, audit: Operation) -> dict[Value, Operation]:
         """Return the items that were acknowledged before `audit` began, each with its operation."""

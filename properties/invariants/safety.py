@@ -14,10 +14,11 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from typing import ClassVar
 
-from .._support.phrases import join_with_and
+from .._support.differences import describe_difference, list_differing
+from .._support.phrases import join_first, join_with_and
 from ..history import Complete, Event, HistoryError, Incident, Invoke, Observe, Operation, Value, render
 from ..judged import Judged, Need
-from ..verdict import Evidence, Monitor, Property, Status, Verdict
+from ..verdict import Evidence, Monitor, Property, Status, Verdict, flatten_items
 from .selectors import NEVER_CALM, SHOWN, Pairing, Selector, need_selection, results_of, selector_name
 
 __all__ = ["Converges", "NoCrash", "NoDuplicates", "add_no_crash"]
@@ -181,7 +182,7 @@ class _DuplicateMonitor:
                 both = {one.id: one for one in (first, operation)}
                 lines = (f"{render(item)}:", *(f"    {one.describe()}" for one in both.values()))
                 where = " and ".join(map(_name_operation, both.values()))
-                return self._invalid(item, where, Evidence("duplicate", lines, (*both,), (event.index,)))
+                return self._invalid(item, where, Evidence("duplicate", lines, (*both,), (event.index,), items=flatten_items([item])))
         return None
 
     def _check_distinct(self, items: tuple[Value, ...], source: str, event: Event, operation: Operation | None = None) -> Verdict | None:
@@ -197,7 +198,9 @@ class _DuplicateMonitor:
         operations = () if operation is None else (operation.id,)
         hosts = (event.host,) if isinstance(event, Observe) else ()
         where = source if operation is None else _name_operation(operation)
-        return self._invalid(twice[0], where, Evidence("duplicate", tuple(lines), operations, (event.index,), hosts))
+        return self._invalid(
+            twice[0], where, Evidence("duplicate", tuple(lines), operations, (event.index,), hosts, items=flatten_items(twice))
+        )
 
     def _invalid(self, item: Value, where: str, evidence: Evidence) -> Verdict:
         return Verdict(self._property.name, Status.INVALID, f"{render(item)} appears more than once in {where}", evidence)
@@ -266,6 +269,8 @@ class Converges:
 
 
 DEATHS = frozenset({"kill", "power-loss", "exit", "crash"})
+_NAMED = 4
+"""The most hosts that are named for one value, and the most values in a reason."""
 
 
 class _ConvergenceMonitor:
@@ -310,23 +315,34 @@ class _ConvergenceMonitor:
             silent = self._silent_peers(live)
             never = f"; {', '.join(silent)} never reported it" if silent else ""
             return Verdict(name, Status.VALID, f"{reason}{never}")
-        counts = Counter(values.values())
-        # A tie goes to the value of the host that reported first.
-        majority = max(counts, key=counts.__getitem__)
-        minority = tuple(host for host, value in values.items() if value != majority)
-        lines = []
-        for host, last in live.items():
-            if last is None:
-                lines.append(f"{host}: nothing since it was restarted")
-            else:
-                lines.append(f"{host}: {render(last.values[key])}, observed at {last.time:.3f} s")
-        events = tuple(last.index for last in live.values() if last is not None)
-        evidence = Evidence("diverged", tuple(lines), events=events, hosts=minority)
         parties: dict[Value, list[str]] = {}
         for host, value in values.items():
             parties.setdefault(value, []).append(host)
-        sides = " against ".join(", ".join(hosts) for hosts in sorted(parties.values(), key=len))
+        # A tie goes to the value of the host that reported first.
+        majority, *others = sorted(parties.values(), key=len, reverse=True)
+        usual = live[majority[0]]
+        lines = (self._describe_party(majority, None), *(self._describe_party(hosts, usual) for hosts in others))
+        examples = [last for hosts in (majority, *others) if (last := live[hosts[0]]) is not None]
+        items = flatten_items(item for last in examples[1:] for item in list_differing(self._value(last), self._value(examples[0])))
+        events = tuple(last.index for last in live.values() if last is not None)
+        minority = tuple(host for host in live if host not in majority)
+        sides = " against ".join(join_first(hosts, _NAMED) for hosts in sorted(parties.values(), key=len))
+        if len(parties) > _NAMED:
+            sides = f"{len(live)} hosts have {len(parties)} different values"
+        evidence = Evidence("diverged", lines, events=events, hosts=minority, items=items)
         return Verdict(name, Status.INVALID, f"live hosts disagree on {key}: {sides}", evidence)
+
+    def _describe_party(self, hosts: list[str], usual: Observe | None) -> str:
+        """Return one line for hosts that agree.  A long value is told as its difference from the `usual` one."""
+        names = join_first(hosts, _NAMED)
+        reports = [last for host in hosts if (last := self._last[host]) is not None]
+        if not reports:
+            return f"{names}: nothing since {'it was' if len(hosts) == 1 else 'they were'} restarted"
+        value = self._value(reports[0])
+        text = render(value)
+        if usual is not None and (difference := describe_difference(value, self._value(usual))):
+            text = f"unlike {usual.host}, {difference}"
+        return f"{names}: {text}, observed {'at' if len(hosts) == 1 else 'by'} {max(last.time for last in reports):.3f} s"
 
     def count_judged(self) -> Judged:
         reported = sum(last is not None for last in self._last.values())

@@ -150,7 +150,9 @@ class _KeyHistory:
             rank, none = self._rank, len(self._ends)
             if sum(rank.get(value, none) < due for value in shown) < due:
                 missing = next(one for one in self._acknowledged if self._strip_key(one.argument) not in shown)
-                findings.record_violation("causal-reverse", partial(_describe_reversal, read, last, missing), missing, last, read)
+                findings.record_violation(
+                    "causal-reverse", partial(_describe_reversal, read, last, missing), missing, last, read, items=[missing.argument]
+                )
 
     def _record_unexpected(self, value: Value, read: Operation, findings: Findings) -> None:
         failed = self._failed.get(value)
@@ -160,10 +162,14 @@ class _KeyHistory:
                 lambda: f"{describe_completion(read)} shows {render(value)}, which {describe_completion(failed)} did not write",
                 failed,
                 read,
+                items=[value],
             )
         else:
             findings.record_violation(
-                "unexpected", lambda: f"{describe_completion(read)} shows {render(value)}, which had not been written by then", read
+                "unexpected",
+                lambda: f"{describe_completion(read)} shows {render(value)}, which had not been written by then",
+                read,
+                items=[value],
             )
 
 

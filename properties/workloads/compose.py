@@ -42,7 +42,7 @@ def composed(verdicts: Sequence[Verdict]) -> Verdict:
         lines += [f"    {line}" for line in verdict.evidence.lines] if verdict.evidence is not None else []
     first = worst.evidence
     # Shrinking must preserve the failure, so the kind includes the property's name.
-    evidence = Evidence(f"{worst.name}: {first.kind}", tuple(lines), first.operations, first.events, first.hosts)
+    evidence = Evidence(f"{worst.name}: {first.kind}", tuple(lines), first.operations, first.events, first.hosts, first.items)
     failed = [verdict.name for verdict in verdicts if verdict.status is Status.INVALID]
     others = f" ({', '.join(failed[1:])} fail{'' if len(failed) > 2 else 's'} too)" if len(failed) > 1 else ""
     return Verdict(name, status, f"{worst.name}: {worst.reason}{others}", evidence)

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 
 from .._support.time_format import format_intervals, format_time_pairs, has_timestamps
-from ..history import INFO, Operation
+from ..history import INFO, Operation, Value
 from ..linearizability.explanation import align_columns
-from ..verdict import Evidence, Status, Verdict
+from ..verdict import Evidence, Status, Verdict, flatten_items
 
 __all__ = ["Findings", "count_noun", "describe_completion", "describe_invocation"]
 
@@ -26,14 +26,19 @@ class Findings:
         self.name = name
         self.counts = dict.fromkeys(kinds, 0)
         self._examples: dict[str, list[tuple[str, tuple[Operation, ...], Sequence[str]]]] = {kind: [] for kind in kinds}
+        self._items: dict[str, Sequence[Value]] = {}
 
-    def record_violation(self, kind: str, sentence: Callable[[], str], *operations: Operation, lines: Sequence[str] = ()) -> None:
+    def record_violation(
+        self, kind: str, sentence: Callable[[], str], *operations: Operation, lines: Sequence[str] = (), items: Sequence[Value] = ()
+    ) -> None:
         """Record a violation and the operations involved, with the decisive one last.
 
-        `sentence` is called only for the first few violations.  `lines`, if given, replaces the table of operations.
+        `sentence` is called only for the first few violations.  `lines`, if given, replaces the table of operations.  `items` are
+        the values that the violation concerns.
         """
         self.counts[kind] += 1
         if self.wants_example(kind):
+            self._items.setdefault(kind, items)
             self._examples[kind].append((sentence(), tuple({one.id: one for one in operations}.values()), lines))
 
     def wants_example(self, kind: str) -> bool:
@@ -54,7 +59,7 @@ class Findings:
         lines += [f"and {more} more of this kind"] if more else []
         lines += [f"also {other}, {count_noun(self.counts[other], 'time')}: {self._examples[other][0][0]}" for other in found[1:]]
         others = f" ({self.counts[kind]} of this kind)" if self.counts[kind] > 1 else ""
-        evidence = Evidence(kind, tuple(lines), tuple(one.id for one in operations))
+        evidence = Evidence(kind, tuple(lines), tuple(one.id for one in operations), items=flatten_items(self._items[kind]))
         return Verdict(self.name, Status.INVALID, f"{kind}: {sentence}{others}", evidence)
 
 

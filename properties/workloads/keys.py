@@ -88,5 +88,5 @@ class ByKey:
         told = verdict.evidence
         if told is not None:
             lines = (f"Of key {render(keys[0])}:", *told.lines)
-            told = Evidence(told.kind, lines, told.operations, told.events, told.hosts)
+            told = Evidence(told.kind, lines, told.operations, told.events, told.hosts, told.items)
         return Verdict(self.name, verdict.status, reason, told)

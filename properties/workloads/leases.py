@@ -274,7 +274,7 @@ class _LeaseState:
                 call.client,
                 describe_completion(one),
             )
-            findings.record_violation("token-reused", told, first, one)
+            findings.record_violation("token-reused", told, first, one, items=[token])
         elif before is not None and (token < before.token or (token == before.token and not self._may_keep_token(one, call, before))):
             told = partial(
                 "{} got token {}, and {} had got {} before".format,
@@ -283,7 +283,7 @@ class _LeaseState:
                 describe_completion(before.operation),
                 before.token,
             )
-            findings.record_violation("token-not-rising", told, before.operation, one)
+            findings.record_violation("token-not-rising", told, before.operation, one, items=[token])
         if self.given is None or token > self.given.token:
             self.given = _GreatestToken(token, one, call.client)
 
@@ -304,7 +304,7 @@ class _LeaseState:
             told = partial(
                 "{} was accepted with token {}, after {} with {}".format, describe_completion(one), call.token, then, newer.token
             )
-            findings.record_violation("stale-token", told, newer.operation, one)
+            findings.record_violation("stale-token", told, newer.operation, one, items=[call.token])
         if self.written is None or call.token > self.written.token:
             self.written = _GreatestToken(call.token, one, None)
 

@@ -96,4 +96,4 @@ def note_lost(
     seen = [number for number, read in enumerate(reads) if element in shown(read)]
     known = bisect_right([read.invoked for read in reads], add.completed or 0)
     loss = ElementLoss(element, add, reads, seen, max(known, seen[-1] + 1 if seen else 0))
-    findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations())
+    findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations(), items=[element])

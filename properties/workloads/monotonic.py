@@ -88,7 +88,7 @@ class Monotonic(Workload):
             for shown in values if failed else ():
                 add, other = failed.get(shown, (None, 0))
                 if add is not None and (read.completed or 0) < other:
-                    findings.record_violation("aborted-read", partial(_describe_aborted, read, shown, add), add, read)
+                    findings.record_violation("aborted-read", partial(_describe_aborted, read, shown, add), add, read, items=[shown])
         added = 0
         for one in adds:
             if one.completed is not None and one.ok and one.completed < final.invoked:
@@ -158,13 +158,15 @@ class Monotonic(Workload):
             groups.setdefault(row.group, []).append(row)
             other = values.setdefault(row.value, row)
             if other is not row:
-                findings.record_violation("duplicate", partial(_describe_duplicate, read, other, row), read)
+                findings.record_violation("duplicate", partial(_describe_duplicate, read, other, row), read, items=[row.value])
         for group in groups.values():
             group.sort(key=lambda row: row[:2])
             # Values with equal timestamps are sorted, so comparing neighbours is enough.
             for earlier, later in pairwise(group):
                 if later.value < earlier.value:
-                    findings.record_violation("nonmonotonic", partial(_describe_decrease, read, earlier, later), read)
+                    findings.record_violation(
+                        "nonmonotonic", partial(_describe_decrease, read, earlier, later), read, items=[later.value, earlier.value]
+                    )
 
 
 def _index_failed_adds(adds: Sequence[Operation], bare: bool) -> dict[int, tuple[Operation, int]]:

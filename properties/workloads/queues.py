@@ -56,7 +56,9 @@ class TotalQueue(Workload):
             drained = drained or any(one.outcome is FAIL and "empty" in (one.error or "").lower() for one in operations)
             doubt = "" if drained else " (nothing here shows that the queue was ever empty; it is taken to have been drained)"
             for enqueue in missing:
-                findings.record_violation("lost", partial(self._describe_loss, enqueue, operations, takes, doubt), enqueue)
+                findings.record_violation(
+                    "lost", partial(self._describe_loss, enqueue, operations, takes, doubt), enqueue, items=[enqueue.argument]
+                )
         if findings:
             return findings.verdict()
         if missing:
@@ -129,12 +131,14 @@ class TotalQueue(Workload):
                 ),
                 failed,
                 dequeue,
+                items=[value],
             )
         else:
             findings.record_violation(
                 "unexpected",
                 lambda: f"element {render(value)} came out with {describe_completion(dequeue)}, but had not been enqueued by then",
                 dequeue,
+                items=[value],
             )
 
     def _operations_on_value(
@@ -157,6 +161,7 @@ class TotalQueue(Workload):
             ),
             *before,
             dequeue,
+            items=[value],
         )
 
     def _describe_loss(self, enqueue: Operation, operations: Sequence[Operation], takes: Sequence[Operation], doubt: str) -> str:

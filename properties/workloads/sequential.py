@@ -41,7 +41,9 @@ class SequentialInserts(Workload):
             found = self._extract_values(read)
             missed = next((place for place in range(1, len(found)) if found[place] is None and found[place - 1] is not None), None)
             if missed is not None:
-                findings.record_violation("insert-missed", partial(_describe_miss, read, found[missed - 1]), read)
+                findings.record_violation(
+                    "insert-missed", partial(_describe_miss, read, found[missed - 1]), read, items=[found[missed - 1]]
+                )
         if findings:
             return findings.verdict()
         if not reads:

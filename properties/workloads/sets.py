@@ -70,11 +70,12 @@ class _AddIndex:
                 lambda: f"element {render(element)} is in {describe_completion(read)}, but {describe_completion(failed)} did not add it",
                 failed,
                 read,
+                items=[element],
             )
         else:
             when = "only added later" if element in self.began else "never added"
             findings.record_violation(
-                "unexpected", lambda: f"element {render(element)} is in {describe_completion(read)} and was {when}", read
+                "unexpected", lambda: f"element {render(element)} is in {describe_completion(read)} and was {when}", read, items=[element]
             )
 
 
@@ -83,7 +84,10 @@ def _record_repeated_elements(read: Operation, elements: Sequence[Value], findin
     for element, times in Counter(elements).items():
         if times > 1:
             findings.record_violation(
-                "duplicate", partial("element {} is {} times in {}".format, render(element), times, describe_completion(read)), read
+                "duplicate",
+                partial("element {} is {} times in {}".format, render(element), times, describe_completion(read)),
+                read,
+                items=[element],
             )
 
 
@@ -171,14 +175,14 @@ class SetFull(Workload):
             last = seen[-1] if seen else -1
             if missing > last:
                 loss = ElementLoss(element, add, reads, seen, max(first, last + 1))
-                findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations())
+                findings.record_violation("lost", loss.describe_lost, *loss.evidence_operations(), items=[loss.element])
             elif last > missing:
                 stable += 1
                 if missing >= 0:
                     stale += 1
                     if self.linearizable:
                         loss = ElementLoss(element, add, reads, seen, first_without(seen, first))
-                        findings.record_violation("stale", loss.describe_stale, *loss.evidence_operations())
+                        findings.record_violation("stale", loss.describe_stale, *loss.evidence_operations(), items=[loss.element])
             else:
                 unread += 1
         if findings:

@@ -36,7 +36,7 @@ class UniqueIds(Workload):
                 continue
             earlier = first.setdefault(one.result, one)
             if earlier is not one:
-                findings.record_violation("duplicate-id", partial(_describe_duplicate, earlier, one), earlier, one)
+                findings.record_violation("duplicate-id", partial(_describe_duplicate, earlier, one), earlier, one, items=[one.result])
         if findings:
             return findings.verdict()
         return self._valid_verdict(f"{count_noun(len(first), 'id')}, all different" if first else "no call was given an id")

@@ -27,11 +27,13 @@ class Redelivery(msgspec.Struct, frozen=True):
     Attributes:
         fails_with: The longest `calm` with which the schedule was seen to fail, in virtual seconds.
         passes_with: A `calm` with which it passes, or None if none was found.
+        lock: A lock without a timeout that is never released, such as `the lock jobs`, or "".
     """
 
     held: tuple[HeldItem, ...]
     fails_with: float
     passes_with: float | None = None
+    lock: str = ""
 
 
 def redelivery_lines(report: Redelivery | None) -> list[str]:
@@ -46,5 +48,7 @@ def redelivery_lines(report: Redelivery | None) -> list[str]:
         lines.append(f"    and {len(report.held) - _SHOWN:,} more")
     if report.passes_with is not None:
         return [*lines, f"They are only late: this schedule passes with `calm = {report.passes_with:g}` in the scenario."]
+    if report.lock:
+        return [*lines, f"They may be waiting for {clean(report.lock, 100)}, which has no timeout."]
     advice = "If they are redelivered later, shorten that timeout, or set the scenario's `calm` above it."
     return [*lines, f"The schedule still fails after a wait of {report.fails_with:,g} virtual seconds.  {advice}"]

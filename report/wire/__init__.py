@@ -12,6 +12,7 @@
 | `labels.py` | label the segments of a trace |
 | `table.py`, `incidents.py` | build the table of statements, faults and changes of role |
 | `routine.py`, `following.py` | find idle polls, and the statements that carry a value |
+| `locks.py` | find the locks that are never released |
 | `excerpt.py` | reduce a long table to the rows of the story |
 | `http.py` | pair HTTP requests with their responses |
 """
@@ -20,15 +21,19 @@ from .excerpt import Entry
 from .following import follow_value
 from .http import HttpRequest, read_http_requests
 from .labels import label_server_traffic
+from .locks import LOCK_NAME, HeldLock, find_held_locks
 from .routine import mark_routine
 from .table import build_statement_report, list_entries
 from .text import decode_base64_json
 
 __all__ = [
+    "LOCK_NAME",
     "Entry",
+    "HeldLock",
     "HttpRequest",
     "build_statement_report",
     "decode_base64_json",
+    "find_held_locks",
     "follow_value",
     "label_server_traffic",
     "list_entries",

@@ -17,7 +17,10 @@ __all__ = ["HttpRequest", "read_http_requests"]
 _REQUEST = re.compile(rb"([A-Z]{3,7} (?:/|\*|http://)\S*)(?: HTTP/1\.|\Z)")
 _RESPONSE = re.compile(rb"HTTP/1\.[01] (\d{3}[^\r\n]*)")
 _INTERIM = re.compile(rb"\AHTTP/1\.1 100 .*?\r\n\r\n", re.DOTALL)
+_CHUNKED = re.compile(rb"(?im)^transfer-encoding:.*\bchunked")
+_CHUNK_SIZE = re.compile(rb"([0-9A-Fa-f]{1,8})[^\r\n]*\r\n")
 _WIDTH = 80
+_SUMMARY_WIDTH = 30
 _SHORTEST_TIMEOUT = 0.05
 """The seconds within which equal requests on open connections count as concurrent."""
 
@@ -39,8 +42,18 @@ class _Message:
         match = first_line.match(self.data)
         if match is None:
             return ""
-        body = self.data.partition(b"\r\n\r\n")[2].decode(errors="replace")
+        head, _, content = self.data.partition(b"\r\n\r\n")
+        body = (_join_chunks(content) if _CHUNKED.search(head) else content).decode(errors="replace")
         return mask(unquote(mask(" ".join([match[1].decode(errors="replace"), *body.split()]))))
+
+
+def _join_chunks(body: bytes) -> bytes:
+    """Return a chunked body without its sizes and trailers.  It may be cut anywhere."""
+    chunks, start = [], 0
+    while (match := _CHUNK_SIZE.match(body, start)) and (size := int(match[1], 16)):
+        chunks.append(body[match.end() : match.end() + size])
+        start = match.end() + size + len(b"\r\n")
+    return b"".join(chunks)
 
 
 @dataclass(eq=False)
@@ -89,9 +102,16 @@ class HttpRequest:
         lost = "" if self.answered is not None else " (the response does not arrive)"
         return f"{text} -> {_shorten(self.result, values)}{lost}"
 
+    def summarize(self, values: Sequence[str] = ()) -> str:
+        """Return a shorter phrase than `describe`, in which the attempt comes first."""
+        attempt = f"attempt {self.attempt} " if self.attempt > 1 else ""
+        result = "no response" if self.answered is None else _shorten(self.result, values, _SUMMARY_WIDTH)
+        outcome = f"-> {result}" if self.has_arrived else "does not arrive"
+        return f"{attempt}to {self.sent.detail['to']}: {_shorten(self.text, values, _SUMMARY_WIDTH)} {outcome}"
 
-def _shorten(text: str, values: Sequence[str]) -> str:
-    return reveal_value(abbreviate(text, _WIDTH), text, values, _WIDTH)
+
+def _shorten(text: str, values: Sequence[str], width: int = _WIDTH) -> str:
+    return reveal_value(abbreviate(text, width), text, values, width)
 
 
 def read_http_requests(events: Sequence[TraceEvent]) -> list[HttpRequest]:

@@ -221,13 +221,14 @@ def test_a_long_run_is_recorded_at_its_start_and_its_end():
 
 
 @pytest.mark.parametrize(
-    ("package", "delay", "size", "is_shown"),
-    [("werkzeug", 1, 1, False), ("werkzeug", 1, 0, True), ("raft", 0, 1, False), ("raft", 1, 1, True)],
+    ("writes", "delay", "size", "is_shown"),
+    [(False, 1, 1, False), (False, 1, 0, True), (True, 0, 1, False), (True, 1, 1, True)],
 )
-def test_a_crash_story_leaves_out_the_routine_of_libraries(tmp_path, package, delay, size, is_shown):
-    file = tmp_path / "site-packages" / package / "core.py"
+def test_a_crash_story_leaves_out_the_routine_of_libraries(tmp_path, writes, delay, size, is_shown):
+    file = tmp_path / "site-packages" / "library" / "core.py"
     file.parent.mkdir(parents=True)
-    file.write_text("def divide(size):\n    if size < 5:\n        size = 5 // size\n")
+    storing = "    with open('log', 'w') as log:\n        log.write('entry')\n" if writes else ""
+    file.write_text(f"def divide(size):\n    if size < 5:\n        size = 5 // size\n{storing}")
     divide = runpy.run_path(str(file))["divide"]
 
     async def crash(host):

@@ -5,6 +5,9 @@ import struct
 import pytest
 from wire_traces import COLUMN_N, NONE, ONE, SYNC, Wire, command, done, pack
 
+from killpoint.report.wire import read_http_requests
+from killpoint.sim.recording.trace import TracedSegment, TraceEvent
+
 READY, COPY_IN, COPY_OUT = pack("Z", b"I"), pack("G", b"\0", NONE), pack("H", b"\0", NONE)
 DATA, END, PREPARED = pack("d", b"a\n"), pack("c"), pack("1") + pack("2")
 FAILURE = pack("E", "VERROR", "C22P02", "Mbad", "")
@@ -151,3 +154,12 @@ def test_redis_commands_keep_their_results(name):
     wire.ask("a", requests, replies)
     wire.ask("a", command("LRANGE", "k", "0", "2"), command("message", "x", "y"))
     assert wire.results() == [*expected, ("LRANGE k 0 2", "['message', 'x', 'y']")]
+
+
+@pytest.mark.parametrize(
+    ("ending", "body"), [(b"a;x=1\r\n0123456789\r\n0\r\nSum: 1\r\n\r\n", "ab0123456789"), (b"a\r\n012", "ab012"), (b"a", "ab")]
+)
+def test_a_chunked_body_is_shown_without_its_sizes_wherever_it_is_cut(ending, body):
+    data = b"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nab\r\n" + ending
+    send = TraceEvent(0, 0.0, "send", "c1", None, {"to": "web", "segment": TracedSegment("data", 1, 80, 0, len(data), data)})
+    assert read_http_requests([send])[0].text == f"POST / {body}"

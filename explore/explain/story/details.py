@@ -8,11 +8,13 @@ from typing import NamedTuple
 
 from ....report.formatting import event_text, short, value_text
 from ....report.segments import is_bare, segment_of
-from ....sim.base.frames import is_installed, strip_site_packages
+from ....sim.base.frames import is_installed
 from ....sim.recording.trace import ServerSegment, TraceEvent
 from ..changes.recorder import Change, Decision, Effect, Output, Recording
 from ..changes.snapshots import MISSING, Node, describe_change, format_snapshot, is_opaque, list_leaves
 from .events import describe_message
+from .libraries import find_library_routine
+from .locks import find_lock_files
 from .selection import ESSENTIAL, FAULT, ITEM, RARE, Context
 
 __all__ = ["Detail", "describe_effect", "weigh_effects"]
@@ -35,10 +37,6 @@ _MINOR_ROLES = "follower", "candidate", "backup", "replica", "standby"
 _LONGEST_OPERAND = 24
 _INSTALLED = 0.5
 """The factor for effects inside installed packages, which are more often transport than protocol."""
-_FRAMEWORKS = frozenset(
-    {"blinker", "click", "dotenv", "fastapi", "flask", "h11", "itsdangerous", "jinja2", "markupsafe", "starlette", "typer", "werkzeug"}
-)
-"""The packages that only parse, route and render for the program."""
 _KEY = 0.2
 """The weight of a key relative to a value."""
 
@@ -71,43 +69,22 @@ def weigh_effects(context: Context, recording: Recording) -> list[Detail]:
     counts = Counter(detail.topic for detail in details)
     moved: Counter[Hashable] = Counter()
     unsynced = _find_unsynced(context.trace)
-    suspect = _find_crashed_package(details, last)
+    routine = find_library_routine(context, [detail.effect for detail in details])
+    locks = {event.index for event in find_lock_files(context.trace)}
     for place, detail in enumerate(details):
         effect = detail.effect
         if isinstance(effect, Output) and effect.stack and effect.index in context.named:
             details[place] = detail._replace(kind="event", topic="violation", weight=ESSENTIAL)
+        elif isinstance(effect, Output) and effect.stack and effect.index in locks:
+            details[place] = detail._replace(kind="file", topic="lock", weight=FAULT)
         elif effect is context.forgotten:
             details[place] = detail._replace(kind="change", topic="forgotten", weight=FAULT)
         elif isinstance(effect, Output) and detail.kind and effect.index in unsynced:
             details[place] = detail._replace(kind="unsynced", topic="unsynced", weight=2 * ITEM)
-        elif detail.kind and not _is_library_routine(effect, suspect, context):
+        elif detail.kind and place not in routine:
             count = recording.decided[effect.key] if isinstance(effect, Decision) else counts[detail.topic]
             details[place] = _weigh(detail, count, context.items.moves.get(place, {}), moved, context)
     return details
-
-
-def _name_package(effect: Effect) -> str:
-    """Return the installed package in which an effect happened, or "" for the user's own code."""
-    file = effect.stack[0].file
-    return strip_site_packages(file).partition("/")[0] if is_installed(file) else ""
-
-
-def _find_crashed_package(details: Sequence[Detail], last: TraceEvent) -> str:
-    """Return the package of the last effect, if the story ends with a crash of its host at that moment.  Otherwise return ""."""
-    if last.kind != "crash":
-        return ""
-    for effect, *_ in reversed(details):
-        if effect.stack and (effect.host, effect.time) == (last.host, last.time):
-            return _name_package(effect)
-    return ""
-
-
-def _is_library_routine(effect: Effect, suspect: str, context: Context) -> bool:
-    """Return True for the variables and decisions of a framework, and of any package while the hosts first start."""
-    package = _name_package(effect)
-    if isinstance(effect, Output) or package in ("", suspect):
-        return False
-    return package in _FRAMEWORKS or effect.time == context.trace[0].time < context.trace[-1].time
 
 
 def _find_unsynced(trace: Sequence[TraceEvent]) -> set[int]:

@@ -8,12 +8,13 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Hashable, Iterable, Iterator
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
 from msgspec.structs import replace
 
-from ....properties.history import Value
+from ....properties.history import Operation, Value
+from ....properties.verdict import flatten_items
 from ....report.formatting import value_text
 from ....report.segments import segment_of
 from ....sim.execution import map_unique
@@ -25,11 +26,12 @@ from ..changes.places import Layouts
 from ..changes.recorder import Change, ChangeRecorder, Effect, Output, Recording
 from ..changes.snapshots import Copier, list_leaves
 
-__all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "is_small", "list_lost_items"]
+__all__ = ["OFFSET", "Items", "count_words", "enlarge_values", "find_items", "follow_items", "handles_value", "is_small", "list_lost_items"]
 
 _SMALL = 1000
 OFFSET = 730_000
 _MOST = 6
+_COUNT = re.compile(r"-?\d{1,3}")
 _SEARCHED = 2000
 """How many characters of a text are searched."""
 
@@ -39,7 +41,7 @@ class Items:
     """The arguments of calls that a violation concerns.
 
     Attributes:
-        values: Those that only one call passed, or that the verdict's reason names.
+        values: Those that only one call passed, or that the evidence names.
         keys: The others.
         moves: How many occurrences of each item an effect adds or removes, by the effect's position.
     """
@@ -78,41 +80,63 @@ def _list_scalars(value: object) -> list[int | str]:
 
 
 def find_items(record: Record) -> Items:
-    """Return the arguments that the failure's reason names, and those in the calls of its evidence."""
+    """Return the items of the failure's evidence, and the arguments of its calls."""
     failure = record.failure
-    if failure is None or failure.evidence is None or not failure.evidence.operations:
+    if failure is None or failure.evidence is None:
         return Items()
     operations = {operation.id: operation for operation in record.history.operations}
     passed = Counter(item for operation in operations.values() for item in _list_scalars(operation.argument))
-    reason = re.sub(r"\b\d+ of \d+\b", "", failure.reason)  # counts are not items
-    named = [item for item in passed if count_words(item, reason)]
+    calls = [operations[number] for number in reversed(failure.evidence.operations) if number in operations]
+    named = [item for item in flatten_items(failure.evidence.items) if item in passed or _is_identifier(item)]
+    if not failure.evidence.items:
+        named = _infer_items(calls, passed, failure.reason)
     found = list(named)
-    for number in reversed(failure.evidence.operations):
-        if number in operations:
-            found += _list_scalars(operations[number].argument)
-            if not named:
-                found += [item for item in _list_scalars(operations[number].result) if item in passed]
+    for call in calls:
+        found += _list_scalars(call.argument)
+        if not named:
+            found += [item for item in _list_scalars(call.result) if item in passed]
     found = list(dict.fromkeys(found))[:_MOST]
     values = tuple(item for item in found if passed[item] == 1 or item in named)
     return Items(values, tuple(item for item in found if item not in values))
 
 
+def _is_identifier(item: int | str) -> bool:
+    """Return True for a value such as `job-7`, which is neither a word nor a count."""
+    return any(map(str.isdigit, str(item))) and not _COUNT.fullmatch(str(item))
+
+
+def _infer_items(calls: Sequence[Operation], passed: Counter[int | str], message: str) -> list[int | str]:
+    """Return the likely items of evidence that has none.  The decisive call comes first in `calls`."""
+    returned = Counter(_list_scalars(calls[0].result) if calls else ())
+    if repeated := [item for item, count in returned.items() if count > 1 and passed[item] == 1]:
+        return repeated
+    if returned.total() == 1 and returned.keys() <= passed.keys():
+        return list(returned)
+    if any(passed[item] == 1 for call in calls for item in _list_scalars(call.argument)):
+        return []
+    # A failed assertion has nothing but its message.
+    return [item for item in passed if isinstance(item, str) and _is_identifier(item) and count_words(item, message)]
+
+
 def list_lost_items(record: Record) -> list[int | str]:
     """Return the values that a failure reports as lost and that identify one call, as its argument or its result."""
-    failure = record.failure
-    if failure is None or failure.evidence is None or failure.evidence.kind.rpartition(" ")[2] != "lost":
+    evidence = record.failure.evidence if record.failure else None
+    if evidence is None or evidence.kind.rpartition(" ")[2] != "lost":
         return []
     operations = record.history.operations
     passed = Counter(item for operation in operations for item in dict.fromkeys(_list_scalars(operation.argument)))
     returned = Counter(operation.result for operation in operations if isinstance(operation.result, str))
-    found = []
-    for operation in operations:
-        if operation.id not in failure.evidence.operations:
-            continue
-        found += [item for item in _list_scalars(operation.argument) if passed[item] == 1]
-        if operation.argument is None and isinstance(operation.result, str) and returned[operation.result] == 1:
-            found += _list_scalars(operation.result)
-    return [item for item in dict.fromkeys(found) if count_words(item, failure.reason)]
+    items = flatten_items(evidence.items) or find_items(record).values
+    return [item for item in items if (passed[item] or returned[str(item)]) == 1]
+
+
+def handles_value(change: Change, values: Iterable[int | str]) -> bool:
+    """Return True if a change adds or removes one of the values, other than as bytes in a buffer."""
+    before, after = (
+        " ".join(_join_leaves(leaf) for leaf in list_leaves(snapshot) if not isinstance(leaf, bytes))
+        for snapshot in (change.old, change.new)
+    )
+    return any(count_words(value, before) != count_words(value, after) for value in values)
 
 
 def follow_items(items: Items, recording: Recording, scenario: type[Scenario], recorder: ChangeRecorder | None) -> bool:

@@ -12,6 +12,7 @@ from ....properties._support.phrases import join_with_and
 from ....report.failures.story import StoryRow
 from ....report.formatting import event_text, process_name, short, step_text
 from ....sim.recording.trace import TraceEvent
+from .locks import find_lock_files
 from .selection import FAULT, ITEM, RARE, Candidate, Context
 
 __all__ = ["propose_process_steps"]
@@ -36,6 +37,7 @@ def propose_process_steps(context: Context) -> Iterator[Candidate]:
     all_series = list(_group(context, steps, delays))
     counts = Counter(map(_find_shape, all_series))
     interrupted = _find_interrupted(context, all_series)
+    locks = {event.index for event in find_lock_files(context.trace)}
     calls = [
         call for call in context.record.history.operations if call.completed in context.named or context.items.has_value(call.argument)
     ]
@@ -49,6 +51,8 @@ def propose_process_steps(context: Context) -> Iterator[Candidate]:
                 topics["step of a call", call.id] = ITEM * weight
         if any(context.items.find_in(str(step.detail["path"])) for step in series):
             topics["file of an item"] = ITEM * 2 * effect
+        if any(step.index in locks for step in series):
+            topics["lock"] = FAULT
         if first.index in interrupted:
             topics["last step"] = ITEM * 2 * effect
         for delayed in delays:

@@ -28,6 +28,6 @@ def propose_requests(context: Context) -> Iterator[Candidate]:
             # Hosts that poll a dead peer also repeat their requests.
             topics["resent", is_related, request.has_arrived] = ITEM * 4 if is_related else ITEM * 2 / request.attempt
         stack = context.find_stack(sent.index)
-        yield Candidate(
-            StoryRow(sent.time, sent.index, str(sent.host), "request", "", request.describe(values), stack, (*request.events,)), topics
-        )
+        text, summary = request.describe(values), request.summarize(values)
+        row = StoryRow(sent.time, sent.index, str(sent.host), "request", "", text, stack, (*request.events,), summary=summary)
+        yield Candidate(row, topics)

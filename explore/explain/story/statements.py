@@ -10,9 +10,11 @@ from math import inf
 from msgspec.structs import replace
 
 from ....properties.history import Operation
+from ....properties.verdict import flatten_items
 from ....report.formatting import format_count, seconds
 from ....report.wire import Entry, follow_value, list_entries, mark_routine
-from .selection import ITEM, RARE, Candidate, Context
+from .locks import find_stale_locks
+from .selection import FAULT, ITEM, RARE, Candidate, Context
 
 __all__ = ["list_shown_values", "propose_statements"]
 
@@ -42,6 +44,9 @@ def propose_statements(context: Context) -> Iterator[Candidate]:
     for entry in busy:
         for item, weight in carried.get(entry, {}).items():
             topics[entry][item, entry.shape] = weight * _rate_effect(entry)
+    for lock in find_stale_locks(entries, context.trace):
+        for entry in filter(None, (lock.taken, lock.refused)):
+            topics[entry]["lock", entry.position] = FAULT
     claimed: set[int] = set()
     for entry in filter(topics.__contains__, entries):
         row = entry.to_story_row()
@@ -71,13 +76,14 @@ def _list_named_calls(context: Context) -> list[Operation]:
 
 
 def _weigh_items(context: Context) -> dict[str, float]:
-    """Return the violation's keys and values.  Without such arguments, they are the results that its reason names."""
+    """Return the violation's keys and values.  Without such arguments, they are the items of its evidence, or else its last result."""
     weights = {str(key): ITEM / 2 for key in context.items.keys} | {str(value): ITEM * 1.5 for value in context.items.values}
     failure = context.record.failure
-    if not context.items.values and failure is not None:
-        returned = {word for call in _list_named_calls(context) for word in _WORD.findall(str(call.result))}
-        named = [word for word in _WORD.findall(failure.reason) if word in returned]
-        weights |= dict.fromkeys(named[:_RESULTS], ITEM)
+    if not context.items.values and failure is not None and failure.evidence is not None:
+        returned = Counter(item for call in _list_named_calls(context)[-1:] for item in _WORD.findall(str(call.result or "")))
+        repeated = [item for item, count in returned.items() if count > 1]
+        named = flatten_items(failure.evidence.items or repeated or (returned if len(returned) <= _RESULTS else ()))
+        weights |= dict.fromkeys(map(str, named[:_RESULTS]), ITEM)
     return weights
 
 

@@ -42,7 +42,7 @@ def follow_producers(logs: Logs, findings: Findings) -> None:
             sender, _key, (_offset, last) = logs.message_at(before)
             kind = "int-nonmonotonic-send" if sender is one else "nonmonotonic-send"
             findings.record_violation(
-                kind, partial(_describe_order, "sent", key, (offset, value), one, (earlier, last), sender), sender, one
+                kind, partial(_describe_order, "sent", key, (offset, value), one, (earlier, last), sender), sender, one, items=[value, last]
             )
 
 

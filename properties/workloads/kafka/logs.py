@@ -71,7 +71,7 @@ class PartitionLog:
                 "offset {} of {} is {}, and {} to {}".format, offset, render(key), render(other), render(value), describe_completion(one)
             )
             sender = self.find_sender(other)  # the sender may have received this offset too
-            findings.record_violation("inconsistent-offsets", describe, *([sender] if sender is not None else []), one)
+            findings.record_violation("inconsistent-offsets", describe, *([sender] if sender is not None else []), one, items=[value])
             self.others.append((offset, value))
 
     def index_offsets(self) -> None:
@@ -272,7 +272,7 @@ class Logs:
             if own.isdisjoint({(key, message[1], None), (key, message[1], message[0])}):
                 continue
             describe = partial("{} polls {}, which it sends itself".format, describe_completion(one), describe_message(key, message))
-            self._findings.record_violation("precommitted-read", describe, one)
+            self._findings.record_violation("precommitted-read", describe, one, items=[message[1]])
 
     # -- checks that need the whole history -------------------------------------------------------------
 
@@ -299,12 +299,12 @@ class Logs:
                     describe_message(key, message),
                     describe_completion(failed),
                 )
-                self._findings.record_violation("aborted-read", describe, failed, one)
+                self._findings.record_violation("aborted-read", describe, failed, one, items=[message[1]])
             else:
                 describe = partial(
                     "{} polled {}, which had not been sent by then".format, describe_completion(one), describe_message(key, message)
                 )
-                self._findings.record_violation("unexpected", describe, one)
+                self._findings.record_violation("unexpected", describe, one, items=[message[1]])
 
     def _record_duplicates(self, key: Value, log: PartitionLog) -> None:
         for value, offsets in log.several.items():
@@ -316,7 +316,7 @@ class Logs:
                 sender = [log.attempts[value]] if times else []
                 shown = sorted(offsets)[:MAX_DESCRIBED] if self._findings.wants_example("duplicate") else []
                 polls = [one for offset in shown for one in self.find_first_poll(key, (offset, value))]
-                self._findings.record_violation("duplicate", describe, *sender, *polls)
+                self._findings.record_violation("duplicate", describe, *sender, *polls, items=[value])
 
     def unpolled_sends(self) -> tuple[list[int], list[int]]:
         """Return the acknowledged but unpolled sends, as two lists of indices for `message_at`.

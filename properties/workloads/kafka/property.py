@@ -118,12 +118,12 @@ class KafkaLog(Workload):
         for send, key, message in map(logs.message_at, passed):
             if logs.excuse is None or self.final_polls or logs.by_key[key].was_skipped(message[0]):
                 later = logs.find_first_poll(key, logs.by_key[key].highest) if findings.wants_example("lost-write") else []
-                findings.record_violation("lost-write", partial(_describe_lost, logs, send, key, message), send, *later)
+                findings.record_violation("lost-write", partial(_describe_lost, logs, send, key, message), send, *later, items=[message[1]])
             else:
                 excused.append((send, key, message))
         if self.final_polls:
             for send, key, message in map(logs.message_at, unseen):
-                findings.record_violation("unseen", partial(_describe_unseen, send, key, message), send)
+                findings.record_violation("unseen", partial(_describe_unseen, send, key, message), send, items=[message[1]])
         return excused
 
 

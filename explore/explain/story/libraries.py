@@ -1,0 +1,80 @@
+"""Decide which effects inside installed packages a story may show.
+
+A library's internals are shown only in the functions that handle the violation's values.  A package that is the system under test is
+not a library.  It is recognized by what it does: it speaks a protocol that is not decoded, writes files itself, or crashes.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Hashable, Sequence
+
+from ....report.segments import is_bare, segment_of
+from ....sim.base.frames import is_installed, strip_site_packages
+from ....sim.recording.trace import ServerSegment
+from ..changes.recorder import Change, Decision, Effect, Output
+from .items import handles_value
+from .selection import Context
+
+__all__ = ["find_library_routine"]
+
+
+def find_library_routine(context: Context, effects: Sequence[Effect]) -> set[int]:
+    """Return the positions of the effects that are not shown."""
+    requests = {index for request in context.requests for index in request.events}
+    crashed = _find_crashed_package(context, effects)
+    tested = {package for effect in effects for package in _list_authors(effect, requests)}
+    installed = {place: effect for place, effect in enumerate(effects) if effect.stack and is_installed(effect.stack[0].file)}
+    handling = {place for place, effect in installed.items() if _handles_item(context, place, effect)}
+    handlers = {_identify_call(effects[place]) for place in handling}
+    routine = set()
+    for place, effect in installed.items():
+        package = _name_package(effect.stack[0].file)
+        if isinstance(effect, Output):
+            is_shown = effect.index not in requests  # a request has its own row
+        elif package == crashed:
+            is_shown = True
+        elif package in tested:
+            is_shown = not effect.time == context.trace[0].time < context.trace[-1].time  # the first start is the same in every run
+        else:
+            is_shown = place in handling or (isinstance(effect, Decision) and _identify_call(effect) in handlers)
+        if not is_shown:
+            routine.add(place)
+    return routine
+
+
+def _name_package(file: str) -> str:
+    """Return the installed package of a file, or "" for the user's own code."""
+    return strip_site_packages(file).partition("/")[0] if is_installed(file) else ""
+
+
+def _identify_call(effect: Effect) -> Hashable:
+    return effect.host, effect.task, effect.time, effect.stack[0].file, effect.stack[0].function
+
+
+def _handles_item(context: Context, place: int, effect: Effect) -> bool:
+    moved = [item for item in context.items.moves.get(place, ()) if item in context.items.values]
+    return bool(moved) and isinstance(effect, Change) and not effect.initial and handles_value(effect, moved)
+
+
+def _list_authors(effect: Effect, requests: set[int]) -> list[str]:
+    """Return the packages that write to a file or send a message of their own protocol in an effect."""
+    if not isinstance(effect, Output) or effect.index in requests:
+        return []
+    packages = [_name_package(line.file) for line in effect.stack]
+    if effect.event.kind != "send":
+        return packages[:1] if effect.data else []
+    segment = segment_of(effect.event.detail)
+    if segment is not None and (is_bare(segment) or isinstance(segment, ServerSegment)):
+        return []
+    return [*filter(None, packages)][:1]
+
+
+def _find_crashed_package(context: Context, effects: Sequence[Effect]) -> str:
+    """Return the package of the last effect, if the story ends with a crash of its host at that moment.  Otherwise return ""."""
+    last = context.trace[-1]
+    if last.kind != "crash":
+        return ""
+    for effect in reversed(effects):
+        if effect.stack and (effect.host, effect.time) == (last.host, last.time):
+            return _name_package(effect.stack[0].file)
+    return ""
