@@ -79,7 +79,7 @@ def test_a_library_is_shown_only_where_it_handles_the_item(tmp_path):
 
         @operation(value=unique.text("v{}"))
         async def add(self, client, value):
-            return await client.request("n1", value)
+            return await client.request("n1", value, timeout=1)
 
     record = run(Schedule("boxes", 0, (Call(1.0, "c1", "add", {"value": "v1"}),)), Boxes)
     text = " ".join(row.text for row in build_story(record, Boxes, limit=None).rows)
