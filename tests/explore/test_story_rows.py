@@ -227,13 +227,16 @@ def test_a_long_run_is_recorded_at_its_start_and_its_end():
 def test_a_crash_story_leaves_out_the_routine_of_libraries(tmp_path, writes, delay, size, is_shown):
     file = tmp_path / "site-packages" / "library" / "core.py"
     file.parent.mkdir(parents=True)
-    storing = "    with open('log', 'w') as log:\n        log.write('entry')\n" if writes else ""
+    storing = "def store():\n    with open('log', 'w') as log:\n        log.write('entry')\n"
     file.write_text(f"def divide(size):\n    if size < 5:\n        size = 5 // size\n{storing}")
-    divide = runpy.run_path(str(file))["divide"]
+    library = runpy.run_path(str(file))
 
     async def crash(host):
         await trio.sleep(delay)
-        divide(size)
+        library["divide"](size)
+        await trio.sleep(1)
+        if writes:
+            library["store"]()
         await trio.sleep(1)
         raise KeyError
 

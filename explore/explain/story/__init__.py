@@ -7,6 +7,8 @@
 | `events.py` | candidates from the trace: faults, calls, roles and messages |
 | `steps.py`, `details.py` | candidates from what the hosts' code changed, decided, wrote and sent |
 | `statements.py`, `requests.py`, `processes.py` | candidates from SQL and Redis, HTTP, and the steps of process hosts |
+| `libraries.py` | leave out the routine of installed packages |
+| `locks.py` | name the locks that are never released |
 | `amnesia.py` | find a forgotten variable with which the run passes |
 | `build.py` | make the runs, and list the `SOURCES` of candidates |
 """
