@@ -62,8 +62,12 @@ class _ObservedSession(Session):
         self._clients.start()
 
 
-def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> Record:
-    """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised."""
+def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer, *, check_hangs: bool = True) -> Record:
+    """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised.
+
+    Without `check_hangs`, the recovery probes and their control run are skipped.  The trace and the digest are the same, but the record
+    lacks their verdict.
+    """
     with closing(_ObservedSession.under(schedule, scenario, trace=True)) as session:
         world = session.world
         world.event_log.trace_to(_ObservedTrace(world, observer))
@@ -74,4 +78,4 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer) -> R
                 session.apply(action)
             session.calm()
             _notify(world, observer.end)
-        return session.finish()
+        return session.finish() if check_hangs else session.conclude()

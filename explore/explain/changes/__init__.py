@@ -3,7 +3,8 @@
 | module | job |
 | --- | --- |
 | `statements.py` | find the variables that a statement may change, from its source |
-| `snapshots.py`, `places.py` | copy and describe values, and find variables, without calling the program's code |
+| `snapshots.py`, `standard_types.py`, `places.py` | copy and describe values, and find variables, without calling the program's code |
+| `windows.py` | choose the events to record in a long run |
 | `recorder.py` | trace a run, and compare those variables around each statement |
 """
 

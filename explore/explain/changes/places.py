@@ -13,7 +13,7 @@ from .statements import Path
 
 __all__ = ["Layouts", "Place", "Scope"]
 
-_MRO, _NAMESPACE, _NAME = (vars(type)[name].__get__ for name in ("__mro__", "__dict__", "__name__"))
+_MRO, _NAMESPACE, _NAME, _MODULE = (vars(type)[name].__get__ for name in ("__mro__", "__dict__", "__name__", "__module__"))
 
 
 class _Layout(NamedTuple):
@@ -23,6 +23,16 @@ class _Layout(NamedTuple):
     dictionary: Any
     slots: dict[str, Any]
     fields: tuple[str, ...]
+    ancestry: tuple[tuple[str, str], ...]
+    """The module and the name of the class and of each base."""
+
+
+def _name_class(kind: type) -> tuple[str, str]:
+    try:
+        module = _MODULE(kind)
+    except AttributeError:
+        module = None
+    return module if type(module) is str else "builtins", _NAME(kind)
 
 
 class Layouts:
@@ -40,7 +50,8 @@ class Layouts:
                 dictionary = None
             slots = {name: member for name, member in members.items() if type(member) is MemberDescriptorType}
             fields = members["_fields"] if type(members.get("_fields")) is tuple else ()
-            self._known[id(kind)] = _Layout(kind, _NAME(kind), members.get("__module__"), dictionary, slots, fields)
+            ancestry = tuple(map(_name_class, _MRO(kind)))
+            self._known[id(kind)] = _Layout(kind, _NAME(kind), members.get("__module__"), dictionary, slots, fields, ancestry)
         return self._known[id(kind)]
 
     def read(self, owner: object, name: str) -> object:

@@ -4,21 +4,26 @@ from __future__ import annotations
 
 import inspect
 import linecache
-import math
 import re
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
 from collections import Counter
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
+from itertools import groupby
 from types import CodeType, FrameType
-from typing import Any
+from typing import Any, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
+from ....properties.history import Incident
 from ....report.failures.story import SourceLine
+from ....report.formatting import seconds
 from ....sim.base.frames import is_installed
 from ....sim.base.user_errors import AuthorError
 from ....sim.cpython.bytecode import is_yield
+from ....sim.cpython.operands import EMPTY
 from ....sim.record import Record
 from ....sim.recording.trace import TRACED_BYTES, TraceEvent
 from ....sim.rerun import Observer, rerun
@@ -30,15 +35,22 @@ from ...campaign.sampling_timer import is_sampling
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from .places import Layouts, Place, Scope
-from .snapshots import MISSING, Copier, Node, is_container
+from .snapshots import MISSING, Copier, Node
+from .standard_types import QUEUES
 from .statements import Path, Statement, index_statements
+from .windows import SHORTEST_ENDING, Windows
 
 __all__ = ["MAX_WORK", "Change", "ChangeRecorder", "Decision", "Effect", "Output", "Recording", "record_changes"]
 
 MAX_WORK = 1_000_000
 """The default limit of a recording.  Copying one value is one unit, and takes about a microsecond."""
 _LINE_WORK, _VARIABLE_WORK, _FRAME_WORK, _PARSING_WORK = 2, 5, 2, 8
-_OPENING_SHARE, _SHORTEST_ENDING = 0.4, 100
+_LARGE_WORK = 400_000
+"""The work for large containers, once for the last events and once for all others.  It is separate, so that they crowd nothing out."""
+_RETRIES = SHORTEST_ENDING, 10
+"""The fewest events of each further run that records the end."""
+_LISTED = 3
+"""The most periods or variables in a note."""
 _DRIVERS = re.compile(
     r"-packages/(?:redis|valkey|psycopg2?|asyncpg|pg8000|celery|kombu|vine|httpx|httpcore|h11|requests|urllib3|anyio/_backends)/"
 )
@@ -48,6 +60,7 @@ _PACKAGES_SHARE = 0.9
 _REPEATS = 3
 """How often a host's decision is recorded between two of the `_MILESTONES`."""
 _MILESTONES = frozenset({"strike", "restart", "heal", "resume", "invoke"})
+_FAULT_ENDS = frozenset({"restart", "heal", "resume"})
 _OUTPUTS = frozenset({"send", "disk", "observe"})
 
 
@@ -105,9 +118,10 @@ class Recording:
     Attributes:
         decided: How often each decision was made.  Only some of the repeats are among the effects.
         work: The cost, in the units of `MAX_WORK`.
-        stopped_at: The virtual time at which the limit was reached, or None.
-        packages_until: The virtual time until which installed packages were recorded.
-        gap: The events in the middle of the run that were skipped.
+        stopped_at: The virtual time at which the limit ended the recording, or None.
+        skipped: The events after which the code was not recorded, or only in part.
+        without_packages: The events after which installed packages were not recorded.
+        unseen: The user's variables that may have changed in a part that was not copied.
     """
 
     record: Record
@@ -115,13 +129,57 @@ class Recording:
     decided: Counter[tuple[object, ...]] = field(default_factory=Counter)
     work: int = 0
     stopped_at: float | None = None
-    packages_until: float = math.inf
-    gap: range = range(0)
+    skipped: set[int] = field(default_factory=set)
+    without_packages: set[int] = field(default_factory=set)
+    unseen: set[str] = field(default_factory=set)
 
     @property
     def changes(self) -> list[Change]:
         """The changes of variables."""
         return [effect for effect in self.effects if isinstance(effect, Change)]
+
+    def list_notes(self, trace: Sequence[TraceEvent]) -> list[str]:
+        """Return a sentence for each kind of omission during these events."""
+        notes = []
+        if periods := _describe_periods(trace, self.skipped):
+            notes.append(f"Variables were not recorded {periods}, because the hosts run too much code.")
+        if periods := _describe_periods(trace, self.without_packages - self.skipped):
+            notes.append(f"Installed packages were not recorded {periods}, because they run too much code.")
+        if self.unseen:
+            names = ", ".join(sorted(self.unseen)[:_LISTED])
+            if len(self.unseen) > _LISTED:
+                names += f" and {len(self.unseen) - _LISTED} more"
+            notes.append(f"Changes may be missing where a value is too large, deep or opaque to copy: {names}.")
+        return notes
+
+    def fill_gaps(self, other: Recording) -> None:
+        """Take the events that another recording of the same run has more completely."""
+        better = (self.skipped | (self.without_packages - other.without_packages)) - other.skipped
+        kept = [effect for effect in self.effects if effect.index not in better]
+        added = [effect for effect in other.effects if effect.index in better]
+        self.effects = sorted(kept + added, key=lambda effect: effect.index)
+        self.decided += other.decided
+        self.work += other.work
+        self.skipped -= better
+        self.without_packages = (self.without_packages - better) | (other.without_packages & better)
+        self.unseen |= other.unseen
+        if other.stopped_at is None:
+            self.stopped_at = None
+
+
+def _describe_periods(trace: Sequence[TraceEvent], events: set[int]) -> str:
+    periods = [list(group) for is_inside, group in groupby(trace, lambda event: event.index in events) if is_inside]
+    if len(periods) > _LISTED:
+        return f"in {len(periods)} periods between {seconds(periods[0][0].time)} and {seconds(periods[-1][-1].time)}"
+    return " and ".join(f"from {seconds(period[0].time)} to {seconds(period[-1].time)}" for period in periods)
+
+
+class _Copy(NamedTuple):
+    snapshot: object
+    is_complete: bool
+    is_large: bool = False
+    is_oversized: bool = False
+    """Whether it has only the length of a large container."""
 
 
 @dataclass(slots=True)
@@ -139,25 +197,31 @@ class _Call:
     number: int
     began: float
     statement: Statement | None = None
-    watched: tuple[tuple[Path, int], ...] = ()
+    watched: tuple[tuple[Path, int, tuple[int, str]], ...] = ()
     raised: bool = False
 
 
 class ChangeRecorder(Observer):
     """Records one run from the event `since` on, until it has done `limit` units of work.
 
-    If the limit would not last until the event `reach`, events in the middle of the run are skipped.
+    With `windows`, it records only the events that they choose.  `cut` is the first event at which the limit left something out.
     """
 
-    def __init__(self, since: int = 0, limit: int = MAX_WORK, *, decisions: bool = True, reach: int = 0) -> None:
-        self._reach = reach
-        self._gap = range(0)
+    def __init__(self, since: int = 0, limit: int = MAX_WORK, *, decisions: bool = True, windows: Windows | None = None) -> None:
+        self.cut: int | None = None
+        self._windows = windows
+        self._allowance: float = 0 if since else limit
+        self._is_over = False
+        self._skipped_events: set[int] = set()
+        self._without_packages: set[int] = set()
+        self._unseen: set[str] = set()
         self._decisions = decisions
         self._since = since
         self._limit = limit
         self._world: Any = None
         self._layouts = Layouts()
         self._copier = Copier(self._layouts)
+        self._large_copier = Copier(self._layouts)
         self._effects: list[Effect] = []
         self._decided: Counter[tuple[object, ...]] = Counter()
         self._recent: Counter[tuple[object, ...]] = Counter()
@@ -165,14 +229,13 @@ class ChangeRecorder(Observer):
         self._files: dict[str, dict[int, Statement]] = {}
         self._functions: dict[int, _Function] = {}
         self._calls: dict[int, _Call] = {}
-        self._latest: dict[tuple[int, str], object] = {}
+        self._latest: dict[tuple[int, str], _Copy] = {}
         self._call_count = 0
         self._stopped_at: float | None = None
-        self._packages_until = math.inf
         self._error: Exception | None = None
 
-    def run(self, schedule: Schedule, scenario: type[Scenario]) -> Recording | None:
-        """Run a schedule.  Return None if the scenario's own code fails."""
+    def run(self, schedule: Schedule, scenario: type[Scenario], *, check_hangs: bool = False) -> Recording | None:
+        """Run a schedule with `rerun`.  Return None if the scenario's own code fails."""
 
         skipped = self._skipped
 
@@ -182,7 +245,7 @@ class ChangeRecorder(Observer):
 
         def replay() -> Record:
             with ignoring_breakpoints(), trace_all_threads(enter):
-                return rerun(schedule, scenario, self)
+                return rerun(schedule, scenario, self, check_hangs=check_hangs)
 
         try:
             record = sys.call_tracing(replay, ())  # Python sends no events at a debugger's prompt
@@ -190,7 +253,16 @@ class ChangeRecorder(Observer):
             return None
         if self._error is not None:
             raise self._error
-        return Recording(record, self._effects, self._decided, self._copier.work, self._stopped_at, self._packages_until, self._gap)
+        return Recording(
+            record,
+            self._effects,
+            self._decided,
+            self._copier.work,
+            self._stopped_at,
+            self._skipped_events,
+            self._without_packages,
+            self._unseen,
+        )
 
     def begin(self, world: World) -> None:
         """Start recording."""
@@ -198,25 +270,43 @@ class ChangeRecorder(Observer):
 
     def end(self, _world: World) -> None:
         """Stop recording, because the hosts' code also runs during teardown."""
+        self._is_over = True
         self._world = None
 
     def event(self, world: World, event: TraceEvent) -> None:
         """Record the stack of a send, a disk operation or an observation."""
-        if self._reach and self._copier.work > _OPENING_SHARE * self._limit:
-            self._skip_ahead(event.index)
+        self._allot_work(event.index)
         if event.kind in _MILESTONES:
             self._recent.clear()
         elif event.kind in _OUTPUTS and self._is_recording() and self._world.running.name == event.host:
             data = world.event_log.written if event.kind == "disk" else b""
             self._effects.append(Output(*self._locate(sys._getframe(1)), event, bytes(data[:TRACED_BYTES])))
 
-    def _skip_ahead(self, index: int) -> None:
-        """Continue at the event from which the rest of the limit should last, at the rate so far."""
-        affordable = max(index - self._since, _SHORTEST_ENDING)
-        start, self._reach = self._reach - affordable, 0
-        if start > index:
-            self._gap, self._since = range(index, start), start
-            self._calls.clear()
+    def _allot_work(self, index: int) -> None:
+        """Decide whether the code after an event is recorded."""
+        if self._stopped_at is not None or index < self._since:
+            self._allowance = 0
+        elif self._windows is None:
+            self._allowance = self._limit
+        else:
+            self._allowance = self._windows.enter(index, self._copier.work)
+        if self._copier.work >= self._allowance and self._world is not None:
+            self._skip_event()
+        elif self._without_packages:
+            self._without_packages.add(index)
+
+    def _skip_event(self) -> None:
+        """Record nothing until the next event, or nothing more if the limit is reached."""
+        self._allowance = 0
+        self._skipped_events.add(self._world.event_log.index)
+        self._calls.clear()  # a waiting statement would be blamed for the changes that were skipped
+        if self._copier.work >= self._limit and self._stopped_at is None:
+            self._stopped_at = self._world.now
+            self._mark_cut()
+
+    def _mark_cut(self) -> None:
+        if self.cut is None:
+            self.cut = self._world.event_log.index
 
     def watches(self, code: CodeType) -> bool:
         """Return True to trace a function of the program.  Comprehensions and lambdas belong to the statement around them."""
@@ -232,7 +322,7 @@ class ChangeRecorder(Observer):
 
     def _is_recording(self) -> bool:
         world = self._world
-        if world is None or world.stopped or world.event_log.index < self._since:
+        if not self._allowance or world is None or world.stopped:
             return False
         machine = world.running
         return machine is not None and machine.alive and machine.processes is None
@@ -244,10 +334,13 @@ class ChangeRecorder(Observer):
             if type(file) is str and not is_observed(file):
                 self._skipped.add(file)
             return None
-        if self._world is None:
+        if self._is_over:
+            sys.settrace(None)  # the probes for hangs can take far longer than the run
+        if self._world is None or self._stopped_at is not None:
             return None
         if self._copier.work > _PACKAGES_SHARE * self._limit and is_installed(code.co_filename):
-            self._packages_until = min(self._packages_until, self._world.now)
+            self._without_packages.add(self._world.event_log.index)
+            self._mark_cut()
             return None
         # A progress line is printed by a signal handler, on top of whichever host is running.
         return self._trace if self.watches(code) and not is_sampling(frame) else None
@@ -264,7 +357,7 @@ class ChangeRecorder(Observer):
                 elif event == "exception":
                     call.raised = not issubclass(argument[0], StopIteration | StopAsyncIteration)
         except RecursionError:  # the program is about to reach the limit itself
-            self._stopped_at, self._world = self._world.now, None
+            self._stopped_at, self._allowance = self._world.now, 0
         except Exception as error:  # noqa: BLE001  # raised here, it would be a crash of the host
             self._error, self._world = error, None
         return self._trace
@@ -284,8 +377,8 @@ class ChangeRecorder(Observer):
 
     def _start_line(self, frame: FrameType) -> None:
         self._copier.work += _LINE_WORK
-        if self._copier.work > self._limit:
-            self._stopped_at, self._world = self._world.now, None
+        if self._copier.work > self._allowance:
+            self._skip_event()
             return
         call = self._calls.get(id(frame))
         if call is None or call.function.code is not frame.f_code:  # the slots of another function must never be read
@@ -316,41 +409,64 @@ class ChangeRecorder(Observer):
             if is_temporary and (rebinds or not scope.is_shared(frame, path[0])):
                 continue
             place = scope.find(frame, path)
-            if not rebinds and not is_container(place.value):  # the object's own method records the change
+            if not rebinds and not self._copier.is_container(place.value):  # the object's own method records the change
                 continue
             self._copier.work += _VARIABLE_WORK
-            self._latest[id(place.owner), place.name] = self._copier.copy(place.value)
-            call.watched += ((path, id(place.owner)),)
+            key = id(place.owner), place.name
+            if not rebinds and self._layouts.find(type(place.value)).ancestry[0] in QUEUES:
+                key = id(place.value), ""  # while `get` waits, other tasks fill the queue under other names
+            self._latest[key] = self._copy(place.value, large=self._affords_large())
+            call.watched += ((path, id(place.owner), key),)
+
+    def _affords_large(self) -> bool:
+        is_ending = self._windows is None or self._world.event_log.index > self._windows.last - SHORTEST_ENDING
+        return self._large_copier.work < (2 * _LARGE_WORK if is_ending else _LARGE_WORK)
+
+    def _copy(self, value: object, *, large: bool) -> _Copy:
+        """Copy the value of a variable.  With `large`, try to include its large containers."""
+        omitted, oversized = self._copier.omitted, self._copier.oversized
+        snapshot = self._copier.copy(value)
+        if self._copier.oversized == oversized:
+            return _Copy(snapshot, self._copier.omitted == omitted)
+        omitted = self._large_copier.omitted
+        if large and (whole := self._large_copier.copy_large(value)) is not EMPTY:
+            return _Copy(whole, self._large_copier.omitted == omitted, is_large=True)
+        return _Copy(snapshot, is_complete=False, is_oversized=True)
 
     def _finish(self, frame: FrameType, call: _Call, next_line: int) -> None:
         """Record what the frame's last statement has changed or decided."""
         statement = call.statement
         if statement is None:
             return
-        for path, owner in call.watched:
+        for path, owner, key in call.watched:
             place = call.function.scope.find(frame, path)
             if id(place.owner) == owner:
-                self._compare(frame, call, statement, path, place)
+                self._compare(frame, call, statement, path, place, key)
         call.watched = ()
         if statement.body and not call.raised:
             self._decide(frame, call, statement, next_line in statement.body)
 
-    def _compare(self, frame: FrameType, call: _Call, statement: Statement, path: Path, place: Place) -> None:
+    def _compare(self, frame: FrameType, call: _Call, statement: Statement, path: Path, place: Place, key: tuple[int, str]) -> None:
         # All frames share the copies, so a statement is not blamed for the changes of its callees or of other tasks.
-        key = id(place.owner), place.name
-        old, new = self._latest[key], self._copier.copy(place.value)
-        if old == new:
-            if place.kind != "local" and isinstance(new, Node) and new.kind != "object" and new.items and not call.raised:
+        before = self._latest[key]
+        after = self._latest[key] = self._copy(place.value, large=before.is_large or (not before.is_oversized and self._affords_large()))
+        old, new = before.snapshot, after.snapshot
+        code = call.function.code
+        if old is new or old == new:
+            if not after.is_complete:
+                if not is_installed(code.co_filename):
+                    self._unseen.add(".".join(path))
+            elif place.kind != "local" and isinstance(new, Node) and new.kind != "object" and new.items and not call.raised:
                 self._decide(frame, call, statement, place.value, unchanged=".".join(path))
             return
-        self._latest[key] = new
-        code = call.function.code
         if place.kind == "attribute":
             variable = f"{self._layouts.find(type(place.owner)).name}.{place.name}"
             initial = code.co_name in ("__init__", "__post_init__")
         else:
             variable = f"{place.name} in {code.co_name}" if place.kind == "local" else place.name
             is_own = place.kind != "global" and place.name in statement.function.lasting and place.name not in code.co_freevars
+            if is_own and self._skipped_events:  # the call may have begun unseen
+                is_own = statement in statement.function.outside_loops
             initial = old == MISSING or (is_own and call.began == self._world.now)
         self.on_change(Change(*self._locate(frame, statement.line), ".".join(path), variable, old, new, initial), place)
 
@@ -384,12 +500,29 @@ class ChangeRecorder(Observer):
         return world.now, world.event_log.index, world.running.name, world.running.incarnation, task, tuple(stack)
 
 
-def record_changes(record: Record, scenario: type[Scenario], *, since: int = 0, limit: int = MAX_WORK, reach: int = 0) -> Recording | None:
-    """Repeat a run and record it from the event `since` on.  Return None if that was not the identical run.
+def record_changes(
+    record: Record, scenario: type[Scenario], *, limit: int = MAX_WORK, reach: int = 0, stop: Callable[[], bool] = lambda: False
+) -> Recording | None:
+    """Repeat a run and record it.  Return None if that was not the identical run.
 
-    Cost: one traced run, and at most `limit` units of work.
+    A long run is recorded around its faults and before the event `reach`, which defaults to the last.  Cost: one traced run with `limit`
+    units of work.  If they run out before that event, up to two more such runs follow, unless `stop` returns True.
     """
-    recording = ChangeRecorder(since, limit, reach=reach).run(record.schedule, scenario)
+    faults = [strike.index for strike in record.strikes if strike.struck]
+    faults += [event.index for event in record.history if isinstance(event, Incident) and event.kind in _FAULT_ENDS]
+    windows = Windows(0, reach or record.statistics.events, faults, limit)
+    recorder = ChangeRecorder(limit=limit, windows=windows)
+    recording = recorder.run(record.schedule, scenario)
     if recording is None or recording.record.digest != record.digest:
         return None
+    recording.record = replace(recording.record, verdicts=record.verdicts, doubts=record.doubts)  # the rerun did not check for hangs
+    for fewest in _RETRIES:
+        if recorder.cut is None or recorder.cut > windows.last or stop():
+            break
+        windows = windows.resume(recorder.cut, fewest)
+        recorder = ChangeRecorder(limit=limit, windows=windows)
+        ending = recorder.run(record.schedule, scenario)
+        if ending is None or ending.record.digest != record.digest:
+            break
+        recording.fill_gaps(ending)
     return recording

@@ -2,33 +2,45 @@
 
 from __future__ import annotations
 
+import math
 import sys
 from builtins import id  # noqa: A004  # the replacement for hosts is slower
-from collections import deque
-from collections.abc import Iterator
+from collections import Counter, OrderedDict, deque
+from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from .places import Layouts
+from .standard_types import BUFFERS, QUEUES, UNREADABLE, WRAPPERS, format_standard, read_content
 
-__all__ = ["MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_container", "is_opaque", "list_leaves"]
+__all__ = ["MISSING", "Copier", "Node", "describe_change", "format_snapshot", "is_opaque", "list_leaves"]
 
 MAX_ITEMS = 300
-"""The most items of a container that are copied.  Of a longer one, only the length is kept."""
+"""The most items of a container that `Copier.copy` copies.  Of a longer one, only the length is kept."""
+_LARGEST_COPY = 25_000
+"""The most values that `Copier.copy_large` copies."""
+_BYTES_PER_VALUE = 64
+"""The bytes of a buffer that count as one value."""
+_SHORT_VALUE = 30
+"""The longest text of a value that is shown whole beside a similar value."""
+_CONTEXT = 8
+"""The equal characters on each side of the difference between two strings."""
+_LEAVES = "constant", "opaque", "omitted"
 _DEPTH = 5
 _LONGEST_TEXT = 4096
 _SCALARS = frozenset(map(id, (type(None), bool, int, float, str, bytes)))
 _CONTAINERS: tuple[Any, ...] = dict, list, tuple, set, frozenset, deque
-_RUNTIME = sys.stdlib_module_names - {"types"} | {"trio", "anyio", "killpoint"}
+_RUNTIME = sys.stdlib_module_names - {"types", "argparse"} | {"trio", "anyio", "killpoint"}
 _BRACKETS = {"list": "[]", "deque": "[]", "tuple": "()", "object": "()"}
 
 
 class Node(NamedTuple):
     """The copy of anything but a scalar.
 
-    `kind` is the name of a built-in container, `object`, `constant` or `opaque`.  The items of a dict or an object are pairs.
+    `kind` is the name of a built-in container, `object`, `constant`, `opaque`, or `omitted` for a container of which only the length
+    is known.  The items of a dict or an object are pairs.
     """
 
     kind: str
@@ -40,12 +52,42 @@ MISSING = Node("constant", "unset")
 """The copy of a variable that has no value."""
 
 
+class _TooLargeError(Exception):
+    pass
+
+
 class Copier:
-    """Makes the copies.  `work` counts the copied values."""
+    """Makes the copies.
+
+    Attributes:
+        work: The number of copied values.
+        omitted: The number of values whose content was left out.
+        oversized: How many of those were containers with more than `MAX_ITEMS` items.
+    """
 
     def __init__(self, layouts: Layouts) -> None:
         self.work = 0
+        self.omitted = 0
+        self.oversized = 0
         self._layouts = layouts
+        self._most_items: float = MAX_ITEMS
+        self._most_work = math.inf
+
+    def is_container(self, value: object) -> bool:
+        """Return True for an instance of one of the standard library's containers."""
+        if issubclass(type(value), _CONTAINERS + BUFFERS):
+            return True
+        return any(base in WRAPPERS or base in QUEUES or base in UNREADABLE for base in self._layouts.find(type(value)).ancestry)
+
+    def copy_large(self, value: object) -> object:
+        """Copy a value with its large containers.  Return `EMPTY` if that would exceed `_LARGEST_COPY`."""
+        self._most_items, self._most_work = math.inf, self.work + _LARGEST_COPY
+        try:
+            return self.copy(value)
+        except _TooLargeError:
+            return EMPTY
+        finally:
+            self._most_items, self._most_work = MAX_ITEMS, math.inf
 
     def copy(self, value: Any, depth: int = _DEPTH) -> object:
         """Return a scalar itself, and a `Node` for any other value."""
@@ -55,30 +97,83 @@ class Copier:
             return value
         if value is EMPTY:
             return MISSING
-        if kind is bytearray:
-            return bytes(value[:_LONGEST_TEXT])
         for base in _CONTAINERS:
             if issubclass(kind, base):
                 return self._copy_container(value, base, depth)
         layout = self._layouts.find(kind)
         if issubclass(kind, Enum):
-            return Node("constant", str(self._layouts.read(value, "_name_")))
-        if depth <= 1 or _is_runtime(layout.module) or not (fields := self._layouts.read_all(value)):
+            name = self._layouts.read(value, "_name_")  # a set of flags may have none
+            return Node("constant", name) if type(name) is str else self.copy(self._layouts.read(value, "_value_"), depth - 1)
+        if (text := format_standard(value, layout.ancestry[0])) is not None:
+            return Node("constant", text)
+        content = read_content(value)
+        if content is None:
+            return self._copy_object(value, depth)
+        if isinstance(content, str | bytes):
+            if not self._admit(len(content) // _BYTES_PER_VALUE):
+                return Node("omitted", f"<{layout.name} of {len(content)}>")
+            self.work += len(content) // _BYTES_PER_VALUE
+        return self.copy(content, depth)
+
+    def _copy_object(self, value: object, depth: int) -> object:
+        layout = self._layouts.find(type(value))
+        origin = layout.ancestry[0]
+        if origin in WRAPPERS and depth >= 0:
+            return self.copy(self._layouts.read(value, WRAPPERS[origin]), depth - 1)
+        if origin not in QUEUES and _is_runtime(layout.module):
+            self.omitted += origin in UNREADABLE
+            return Node("opaque", layout.name)
+        if depth <= 1:
+            self.omitted += 1
+            return Node("opaque", layout.name)
+        if origin in QUEUES:
+            fields = {name.lstrip("_"): self._layouts.read(value, name) for name in QUEUES[origin]}
+        else:
+            fields = self._layouts.read_all(value)
+        if not fields:
             return Node("opaque", layout.name)
         return Node("object", layout.name, tuple((name, self.copy(each, depth - 2)) for name, each in fields.items()))
 
+    def _admit(self, size: int) -> bool:
+        """Return True if a container of this size may be copied, and otherwise count it."""
+        if self.work + size > self._most_work:
+            raise _TooLargeError
+        if size <= self._most_items:
+            return True
+        self.omitted += 1
+        self.oversized += 1
+        return False
+
     def _copy_container(self, value: Any, base: Any, depth: int) -> Node:
         size = base.__len__(value)
-        if depth < 0 or size > MAX_ITEMS:
-            return Node("constant", f"<{base.__name__} of {size}>")
+        self.omitted += depth < 0
+        if depth < 0 or not self._admit(size):
+            return Node("omitted", f"<{base.__name__} of {size}>")
         if base is dict:
-            return Node("dict", "", tuple([(self.copy(key, depth - 1), self.copy(each, depth - 1)) for key, each in dict.items(value)]))
+            return Node(
+                "dict", "", tuple([(self.copy(key, depth - 1), self.copy(each, depth - 1)) for key, each in self._list_entries(value)])
+            )
         items = [self.copy(each, depth - 1) for each in base.__iter__(value)]
         if base in (set, frozenset):
-            return Node("set", "", tuple(sorted(items, key=format_snapshot)))
+            return Node("set", "", tuple(sorted(items, key=_rank)))
         if base is tuple and (layout := self._layouts.find(type(value))).fields:
             return Node("object", layout.name, tuple(zip(layout.fields, items, strict=False)))
         return Node(base.__name__, "", tuple(items))
+
+    def _list_entries(self, value: Any) -> Iterable[tuple[object, object]]:
+        if issubclass(type(value), OrderedDict):
+            # Reading its order hashes the keys, which may run the program's code.
+            if all(id(type(key)) in _SCALARS for key in dict.keys(value)):
+                return [(key, dict.get(value, key)) for key in OrderedDict.__iter__(value)]
+            self.omitted += 1
+        return dict.items(value)
+
+
+def _rank(snapshot: object) -> tuple[Any, ...]:
+    """Return a key that orders any copies."""
+    if isinstance(snapshot, tuple):
+        return "tuple", *map(_rank, snapshot)
+    return type(snapshot).__name__, snapshot
 
 
 def _is_runtime(module: object) -> bool:
@@ -88,11 +183,6 @@ def _is_runtime(module: object) -> bool:
     return module.partition(".")[0] in _RUNTIME and not module.startswith("killpoint.model.")
 
 
-def is_container(value: object) -> bool:
-    """Return True for an instance of a built-in container."""
-    return issubclass(type(value), _CONTAINERS)
-
-
 def is_opaque(snapshot: object) -> bool:
     """Return True for the copy of an object whose content is not known."""
     return isinstance(snapshot, Node) and snapshot.kind == "opaque"
@@ -100,7 +190,7 @@ def is_opaque(snapshot: object) -> bool:
 
 def list_leaves(snapshot: object, *, keys: bool = True) -> Iterator[object]:
     """Yield the scalars, constants and opaque objects in a copy."""
-    if not isinstance(snapshot, Node) or snapshot.kind in ("opaque", "constant"):
+    if not isinstance(snapshot, Node) or snapshot.kind in _LEAVES:
         yield snapshot
         return
     for item in snapshot.items:
@@ -119,7 +209,7 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
         return f"<int of {snapshot.bit_length()} bits>"
     if not isinstance(snapshot, Node):
         return short(repr(snapshot), limit)
-    if snapshot.kind in ("constant", "opaque"):
+    if snapshot.kind in _LEAVES:
         return short(f"<{snapshot.name}>" if is_opaque(snapshot) else snapshot.name, limit)
     items = snapshot.items[: limit // 3 + 1]
     if snapshot.kind == "dict":
@@ -138,12 +228,54 @@ def describe_change(name: str, old: object, new: object) -> str:
     """Describe the difference between two copies of a variable, as in `log loses [5] and gains [7]`."""
     if old == MISSING:
         return f"{name} = {format_snapshot(new)}"
+    before, after = format_snapshot(old), format_snapshot(new)
+    is_unclear = before == after or max(len(before), len(after)) > _SHORT_VALUE
     if isinstance(old, Node) and isinstance(new, Node) and old[:2] == new[:2]:
-        if old.kind in ("dict", "object"):
+        if old.kind == "object" or (old.kind == "dict" and _has_distinct_keys(old) and _has_distinct_keys(new)):
             return _describe_entries(name, old, new)
-        if old.kind != "tuple":
+        if is_unclear and (place := _find_replaced(old, new)) is not None:
+            return describe_change(f"{name}[{place}]", old.items[place], new.items[place])
+        if old.kind != "tuple" or is_unclear:
             return _describe_items(name, old, new)
-    return f"{name} {format_snapshot(old)} -> {format_snapshot(new)}"
+    elif is_unclear and type(old) is type(new):
+        if isinstance(old, float):
+            before, after = repr(old), repr(new)
+        elif isinstance(old, str | bytes):
+            before, after = _excerpt_difference(old, new)
+    if before == after:
+        return f"{name} changes within {after}"
+    return f"{name} {before} -> {after}"
+
+
+def _has_distinct_keys(mapping: Node) -> bool:
+    """Return True if the copies of the keys identify the entries.  Those of two sockets, for example, are equal."""
+    keys = [key for key, _ in mapping.items]
+    if any(isinstance(leaf, Node) and leaf.kind != "constant" for key in keys for leaf in list_leaves(key)):
+        return False
+    return len(set(keys)) == len(keys)
+
+
+def _find_replaced(old: Node, new: Node) -> int | None:
+    """Return the position at which two sequences differ, if there is only one."""
+    if old.kind in ("set", "dict") or len(old.items) != len(new.items):
+        return None
+    places = [place for place, item in enumerate(old.items) if item != new.items[place]]
+    return places[0] if len(places) == 1 else None
+
+
+def _excerpt_difference(old: Any, new: Any) -> tuple[str, str]:
+    """Format two strings, or two byte strings, without most of their common start and end."""
+    same = _count_common(old, new)
+    start = max(same - _CONTEXT, 0)
+    tail = max(_count_common(old[same:][::-1], new[same:][::-1]) - _CONTEXT, 0)
+    opening = "\u2026" if start else ""
+    closing = "\u2026" if tail else ""
+    before, after = (f"{opening}{format_snapshot(text[start : len(text) - tail], 40)}{closing}" for text in (old, new))
+    return before, after
+
+
+def _count_common(old: Sequence[object], new: Sequence[object]) -> int:
+    return next((place for place, (one, other) in enumerate(zip(old, new, strict=False)) if one != other), min(len(old), len(new)))
 
 
 def _describe_entries(name: str, old: Node, new: Node) -> str:
@@ -153,17 +285,24 @@ def _describe_entries(name: str, old: Node, new: Node) -> str:
         parts.append(f"{name} loses {format_snapshot(old._replace(items=lost))}")
     for key, value in after.items():
         if before.get(key, MISSING) != value:
-            member = f"[{format_snapshot(key, 32)}]" if old.kind == "dict" else f".{key}"
+            member = f"[{format_snapshot(key, 38)}]" if old.kind == "dict" else f".{key}"
             parts.append(describe_change(member if parts else name + member, before.get(key, MISSING), value))
     return short(", ".join(parts), 140) or f"{name} is reordered"
 
 
-def _describe_items(name: str, old: Node, new: Node) -> str:
-    lost, gained = list(old.items), []
-    for item in new.items:
-        if item in lost:
-            lost.remove(item)
+def _subtract(items: Iterable[object], others: Iterable[object]) -> list[object]:
+    """Return the items that remain, in their order, when each of `others` removes one equal item."""
+    unmatched = Counter(others)
+    rest = []
+    for item in items:
+        if unmatched[item]:
+            unmatched[item] -= 1
         else:
-            gained.append(item)
+            rest.append(item)
+    return rest
+
+
+def _describe_items(name: str, old: Node, new: Node) -> str:
+    lost, gained = _subtract(old.items, new.items), _subtract(new.items, old.items)
     parts = [f"{verb} {format_snapshot(old._replace(items=tuple(items)))}" for verb, items in (("loses", lost), ("gains", gained)) if items]
     return f"{name} {' and '.join(parts) or 'is reordered'}"

@@ -16,8 +16,11 @@ Path = tuple[str, ...]
 _MUTATING_METHODS = frozenset(
     {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
     | {"pop", "popitem", "popleft", "remove", "reverse", "rotate", "setdefault", "sort", "subtract", "update"}
+    | {"frombytes", "fromlist", "get_nowait", "move_to_end", "put", "put_nowait", "symmetric_difference_update", "truncate", "write"}
 )
-_MUTATING_FUNCTIONS = frozenset({"heappop", "heappush", "heapreplace", "insort", "insort_left", "insort_right"})
+_MUTATING_FUNCTIONS = frozenset(
+    {"heappop", "heappush", "heapify", "heappushpop", "heapreplace", "shuffle", "insort", "insort_left", "insort_right"}
+)
 _SIMPLE = ast.Assign, ast.AugAssign, ast.AnnAssign, ast.Delete, ast.Expr, ast.Return
 _BLOCKS = "body", "orelse", "finalbody", "handlers", "cases"
 
@@ -82,6 +85,8 @@ class Statement:
 
 def _find_mutated(call: ast.Call) -> ast.expr | None:
     if isinstance(call.func, ast.Attribute) and call.func.attr in _MUTATING_METHODS:
+        return call.func.value
+    if isinstance(call.func, ast.Attribute) and call.func.attr == "get" and not call.args:  # of a queue, since a mapping needs a key
         return call.func.value
     path, _ = _find_path(call.func)
     if path and path[-1] in _MUTATING_FUNCTIONS and call.args:

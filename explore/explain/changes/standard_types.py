@@ -1,0 +1,86 @@
+"""Read the standard library's values.  Methods that a program's subclass overrides are never called."""
+
+from __future__ import annotations
+
+from array import array
+from datetime import date, datetime, time, timedelta, timezone
+from decimal import Decimal
+from io import BytesIO, StringIO
+from typing import Any
+
+__all__ = ["BUFFERS", "QUEUES", "UNREADABLE", "WRAPPERS", "format_standard", "read_content"]
+
+BUFFERS = bytearray, array, BytesIO, StringIO
+QUEUES = {
+    (module, name): fields
+    for module, fields in (("queue", ("queue", "maxsize", "mutex")), ("asyncio.queues", ("_queue", "_maxsize", "_finished")))
+    for name in ("Queue", "LifoQueue", "PriorityQueue")
+}
+"""The attributes to copy, by module and class.  The last is opaque, which marks the queue as tied to its process."""
+WRAPPERS = {
+    ("collections", "UserDict"): "data",
+    ("collections", "UserList"): "data",
+    ("collections", "UserString"): "data",
+    ("collections", "ChainMap"): "maps",
+}
+"""The attribute that holds the content."""
+UNREADABLE = frozenset(
+    {("_queue", "SimpleQueue"), ("queue", "_PySimpleQueue"), ("_weakrefset", "WeakSet")}
+    | {("weakref", "WeakKeyDictionary"), ("weakref", "WeakValueDictionary")}
+)
+"""The containers whose content is not copied."""
+
+_TEXTUAL = frozenset(
+    {("uuid", "UUID"), ("fractions", "Fraction")}
+    | {(module, name) for module in ("pathlib", "pathlib._local") for name in ("PosixPath", "PurePosixPath", "PureWindowsPath")}
+    | {("ipaddress", f"IPv{version}{kind}") for version in (4, 6) for kind in ("Address", "Network", "Interface")}
+)
+_FORMATTERS: tuple[tuple[type, Any], ...] = (
+    (date, date.isoformat),
+    (timedelta, timedelta.__str__),
+    (Decimal, Decimal.__str__),
+    (complex, complex.__repr__),
+    (range, range.__repr__),
+)
+_READERS: tuple[tuple[type, Any], ...] = (
+    (str, str.__str__),
+    (int, int.__int__),
+    (float, float.__float__),
+    (bytes, bytes.__bytes__),
+    (bytearray, lambda value: bytes(bytearray.copy(value))),
+    (array, array.tolist),
+    (BytesIO, BytesIO.getvalue),
+    (StringIO, StringIO.getvalue),
+)
+
+
+def format_standard(value: Any, origin: tuple[str, str]) -> str | None:
+    """Return the text of an immutable value such as a UUID or a date, or else None.  `origin` is its module and class."""
+    kind = type(value)
+    if origin in _TEXTUAL:
+        return str(value)
+    if issubclass(kind, datetime):
+        return f"{date.isoformat(value)}T{_format_time(datetime.timetz(value))}"
+    if kind is time:
+        return _format_time(value)
+    for base, format_value in _FORMATTERS:
+        if issubclass(kind, base):
+            return str(format_value(value))
+    return None
+
+
+def _format_time(value: time) -> str:
+    if type(value.tzinfo) is timezone:
+        return value.isoformat()
+    return value.replace(tzinfo=None).isoformat()  # another zone may be the program's code
+
+
+def read_content(value: object) -> object:
+    """Return the built-in value in a buffer or in an instance of a scalar's subclass, or else None."""
+    for base, read in _READERS:
+        if issubclass(type(value), base):
+            try:
+                return read(value)
+            except ValueError:  # the stream is closed
+                return None
+    return None
