@@ -62,13 +62,19 @@ class _ObservedSession(Session):
         self._clients.start()
 
 
+class _UnprobedSession(_ObservedSession):
+    def _may_hang(self) -> bool:
+        return False
+
+
 def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer, *, check_hangs: bool = True) -> Record:
     """Run a schedule with the full trace and call `observer` on the way.  An exception of the observer ends the run and is raised.
 
     Without `check_hangs`, the recovery probes and their control run are skipped.  The trace and the digest are the same, but the record
     lacks their verdict.
     """
-    with closing(_ObservedSession.under(schedule, scenario, trace=True)) as session:
+    kind = _ObservedSession if check_hangs else _UnprobedSession
+    with closing(kind.under(schedule, scenario, trace=True)) as session:
         world = session.world
         world.event_log.trace_to(_ObservedTrace(world, observer))
         with world.drive:
@@ -78,4 +84,4 @@ def rerun(schedule: Schedule, scenario: type[Scenario], observer: Observer, *, c
                 session.apply(action)
             session.calm()
             _notify(world, observer.end)
-        return session.finish() if check_hangs else session.conclude()
+        return session.finish()

@@ -46,7 +46,7 @@ def annotate_run(record: Record, scenario: type[Scenario]) -> Record:
         return record
     observer = _StackObserver(hung)
     with suppress(AuthorError), ignoring_breakpoints():
-        again = rerun(schedule, scenario, observer)
+        again = rerun(schedule, scenario, observer, check_hangs=False)
         if again.digest == record.digest:
             strikes = tuple(replace(strike, sites=observer.sites[strike.index]) for strike in record.strikes)
             if hung is not None:

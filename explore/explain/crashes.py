@@ -45,7 +45,7 @@ def explain_crashes(record: Record, scenario: type[Scenario], stop: Callable[[],
     observer = CrashObserver()
     with ignoring_breakpoints():
         try:
-            repeated = rerun(record.schedule, scenario, observer).digest == record.digest
+            repeated = rerun(record.schedule, scenario, observer, check_hangs=False).digest == record.digest
         except AuthorError:
             repeated = False
         if not repeated:

@@ -69,7 +69,7 @@ def _trace_with_checksums(run: TracedRun) -> list[TraceEvent]:
         return trace
     observer = _Checksums()
     with ignoring_breakpoints():
-        rerun(run.record.schedule, run.scenario, observer)
+        rerun(run.record.schedule, run.scenario, observer, check_hangs=False)
     return [
         msgspec.structs.replace(event, detail={**event.detail, "crc32": observer.checksums[event.index]})
         if event.kind == "disk" and event.index in observer.checksums
@@ -83,7 +83,7 @@ def _task_at(run: TracedRun, event: TraceEvent | None) -> TaskState | None:
         return None
     observer = _StackAt(event.index)
     with ignoring_breakpoints():
-        rerun(run.record.schedule, run.scenario, observer)
+        rerun(run.record.schedule, run.scenario, observer, check_hangs=False)
     return observer.task
 
 

@@ -53,7 +53,7 @@ class _StackFinder(Observer):
     @cached_property
     def stacks(self) -> dict[int, tuple[SourceLine, ...]]:
         with ignoring_breakpoints():
-            repeated = rerun(self._record.schedule, self._scenario, self)
+            repeated = rerun(self._record.schedule, self._scenario, self, check_hangs=False)
         if repeated.digest != self._record.digest:
             warnings.warn(f"events have no source lines, because {NOT_REPEATED}", RuntimeWarning, stacklevel=1)
             return {}

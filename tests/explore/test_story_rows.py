@@ -217,7 +217,7 @@ def test_a_long_run_is_recorded_at_its_start_and_its_end():
     counts = [change.new for change in recording.changes if change.variable == "Store.count"]
     assert {1, 1000} <= set(counts)
     assert 500 not in counts
-    assert 500 in recording.gap
+    assert 500 in recording.skipped
 
 
 @pytest.mark.parametrize(

@@ -31,7 +31,6 @@ from ....sim.runtime.debugging import ignoring_breakpoints
 from ....sim.scenario import Scenario
 from ....sim.schedule import Schedule
 from ....sim.world import World
-from ...campaign.sampling_timer import is_sampling
 from ..races.files import is_observed
 from ..races.instructions import trace_all_threads
 from .places import Layouts, Place, Scope
@@ -210,7 +209,7 @@ class ChangeRecorder(Observer):
     def __init__(self, since: int = 0, limit: int = MAX_WORK, *, decisions: bool = True, windows: Windows | None = None) -> None:
         self.cut: int | None = None
         self._windows = windows
-        self._allowance: float = 0 if since else limit
+        self._allowance = 0.0
         self._is_over = False
         self._skipped_events: set[int] = set()
         self._without_packages: set[int] = set()
@@ -267,6 +266,7 @@ class ChangeRecorder(Observer):
     def begin(self, world: World) -> None:
         """Start recording."""
         self._world = world
+        self._allot_work(world.event_log.index)
 
     def end(self, _world: World) -> None:
         """Stop recording, because the hosts' code also runs during teardown."""
@@ -342,8 +342,7 @@ class ChangeRecorder(Observer):
             self._without_packages.add(self._world.event_log.index)
             self._mark_cut()
             return None
-        # A progress line is printed by a signal handler, on top of whichever host is running.
-        return self._trace if self.watches(code) and not is_sampling(frame) else None
+        return self._trace if self.watches(code) else None
 
     def _trace(self, frame: FrameType, event: str, argument: Any) -> Any:
         try:

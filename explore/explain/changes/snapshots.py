@@ -10,6 +10,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from enum import Enum
 from typing import Any, NamedTuple
 
+from ....properties._support.masking import mask, mask_bytes, note_variable
 from ....report.formatting import short
 from ....sim.cpython.operands import EMPTY
 from .places import Layouts
@@ -204,7 +205,7 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
     if isinstance(snapshot, float):
         return repr(round(snapshot, 3))
     if isinstance(snapshot, str | bytes):
-        return short(repr(snapshot[:limit]), limit)
+        return short(repr(_mask_text(snapshot)[:limit]), limit)
     if isinstance(snapshot, int) and snapshot.bit_length() > _LONGEST_TEXT:
         return f"<int of {snapshot.bit_length()} bits>"
     if not isinstance(snapshot, Node):
@@ -212,6 +213,8 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
     if snapshot.kind in _LEAVES:
         return short(f"<{snapshot.name}>" if is_opaque(snapshot) else snapshot.name, limit)
     items = snapshot.items[: limit // 3 + 1]
+    if snapshot.kind in ("dict", "object"):
+        _note_entries(items)
     if snapshot.kind == "dict":
         parts = [f"{format_snapshot(key, limit)}: {format_snapshot(value, limit)}" for key, value in items]
     elif snapshot.kind == "object":
@@ -224,8 +227,18 @@ def format_snapshot(snapshot: object, limit: int = 70) -> str:
     return short(f"{snapshot.name}{brackets[0]}{', '.join(parts)}{brackets[1]}", limit)
 
 
+def _mask_text(text: str | bytes) -> str | bytes:
+    return mask(text) if isinstance(text, str) else mask_bytes(text)
+
+
+def _note_entries(entries: Iterable[tuple[object, object]]) -> None:
+    for name, value in entries:
+        note_variable(name, value)
+
+
 def describe_change(name: str, old: object, new: object) -> str:
     """Describe the difference between two copies of a variable, as in `log loses [5] and gains [7]`."""
+    _note_entries([(name, old), (name, new)])
     if old == MISSING:
         return f"{name} = {format_snapshot(new)}"
     before, after = format_snapshot(old), format_snapshot(new)
@@ -240,8 +253,8 @@ def describe_change(name: str, old: object, new: object) -> str:
     elif is_unclear and type(old) is type(new):
         if isinstance(old, float):
             before, after = repr(old), repr(new)
-        elif isinstance(old, str | bytes):
-            before, after = _excerpt_difference(old, new)
+        elif isinstance(old, str | bytes) and isinstance(new, str | bytes):
+            before, after = _excerpt_difference(_mask_text(old), _mask_text(new))
     if before == after:
         return f"{name} changes within {after}"
     return f"{name} {before} -> {after}"
@@ -285,6 +298,7 @@ def _describe_entries(name: str, old: Node, new: Node) -> str:
         parts.append(f"{name} loses {format_snapshot(old._replace(items=lost))}")
     for key, value in after.items():
         if before.get(key, MISSING) != value:
+            _note_entries([(key, before.get(key)), (key, value)])
             member = f"[{format_snapshot(key, 38)}]" if old.kind == "dict" else f".{key}"
             parts.append(describe_change(member if parts else name + member, before.get(key, MISSING), value))
     return short(", ".join(parts), 140) or f"{name} is reordered"

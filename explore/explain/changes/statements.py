@@ -16,7 +16,8 @@ Path = tuple[str, ...]
 _MUTATING_METHODS = frozenset(
     {"add", "append", "appendleft", "clear", "difference_update", "discard", "extend", "extendleft", "insert", "intersection_update"}
     | {"pop", "popitem", "popleft", "remove", "reverse", "rotate", "setdefault", "sort", "subtract", "update"}
-    | {"frombytes", "fromlist", "get_nowait", "move_to_end", "put", "put_nowait", "symmetric_difference_update", "truncate", "write"}
+    | {"frombytes", "fromlist", "get_nowait", "move_to_end", "put", "put_nowait"}
+    | {"symmetric_difference_update", "truncate", "write"}
 )
 _MUTATING_FUNCTIONS = frozenset(
     {"heappop", "heappush", "heapify", "heappushpop", "heapreplace", "shuffle", "insort", "insort_left", "insort_right"}

@@ -64,6 +64,6 @@ class Windows:
     def resume(self, cut: int, fewest: int) -> Windows:
         """Plan another run for at least `fewest` of the events from `cut` on, at the rate with which this run reached its limit."""
         sampled = len(self._spent) - bisect_left(self._spent, (1 - _SAMPLE_SHARE) * self._limit)
-        if len(self._spent) == 1:  # that event alone exceeds the limit
+        if self._spent[-1] < _SAMPLE_SHARE * self._limit:  # that event alone would use up the next run too
             cut += 1
         return Windows(cut, self.last, self._faults, self._limit, max(int(_MARGIN * sampled / _SAMPLE_SHARE), fewest))

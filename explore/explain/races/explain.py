@@ -125,7 +125,7 @@ def _record_again(record: Record, scenario: type[Scenario], hosts: Collection[st
 
     def replay() -> Record:
         with ignoring_breakpoints(), watch_instructions(recorder), observe_threads(recorder):
-            return rerun(record.schedule, scenario, recorder)
+            return rerun(record.schedule, scenario, recorder, check_hangs=False)
 
     try:
         repeated: Record = sys.call_tracing(replay, ())  # Python sends no events at a debugger's prompt

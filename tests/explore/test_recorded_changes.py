@@ -1,0 +1,197 @@
+"""The description of a change is true of the real values, and a note names what was not recorded."""
+
+import asyncio
+import copy
+import io
+import ipaddress
+import queue
+import re
+from array import array
+from collections import ChainMap, Counter, OrderedDict, UserDict, deque
+from datetime import UTC, date, datetime, timedelta
+from decimal import Decimal
+from fractions import Fraction
+from pathlib import Path
+from random import Random
+from uuid import UUID
+
+import pytest
+import trio
+
+from killpoint import Inject, Scenario, Schedule, faults
+from killpoint.explore.explain.changes import describe_change, record_changes
+from killpoint.explore.explain.changes.places import Layouts
+from killpoint.explore.explain.changes.snapshots import Copier
+from killpoint.sim.session import Session, run
+
+
+class Name(str):
+    __slots__ = ()
+
+
+def record(program, actions=(), **options):
+    scenario = type("Recorded", (Scenario,), {"hosts": {"n1": program}, "run_for": 12.0})
+    return record_changes(run(Schedule("recorded", 0, actions, budget="unlimited"), scenario), scenario, **options)
+
+
+def list_rows(recording):
+    return [describe_change(each.name, each.old, each.new) for each in recording.changes if not each.initial]
+
+
+MAKERS = (
+    int,
+    str,
+    Name,
+    Decimal,
+    ipaddress.IPv4Address,
+    lambda number: UUID(int=number),
+    lambda number: Path(f"/data/{number}"),
+    lambda number: Fraction(number, 7),
+    lambda number: date.min + timedelta(number),
+    lambda number: timedelta(seconds=number),
+    lambda number: (number, "part"),
+)
+
+
+def show(value):
+    return repr(value) if isinstance(value, str) else str(value)
+
+
+def edit(state, action, key, value):
+    if isinstance(state, dict | UserDict):
+        if action == "add":
+            state[key] = value
+        else:
+            state.pop(key, None)
+    elif action == "remove":
+        if key in state:
+            state.remove(key)
+    elif isinstance(state, set):
+        state.add(key)
+    else:
+        state.append(key)
+
+
+def show_content(state):
+    if isinstance(state, dict | UserDict):
+        return {show(key): show(value) for key, value in state.items()}
+    return Counter(map(show, state))
+
+
+def apply_row(content, row):
+    if isinstance(content, Counter):
+        verb, item = re.fullmatch(r"state (gains|loses) .(.+).", row).groups()
+        content[item] += 1 if verb == "gains" else -1
+    elif found := re.fullmatch(r"state\[(.+)\] = (.+)", row):
+        assert found[1] not in content
+        content[found[1]] = found[2]
+    elif found := re.fullmatch(r"state\[(.+)\] (.+) -> (.+)", row):
+        assert content[found[1]] == found[2]
+        content[found[1]] = found[3]
+    else:
+        key, value = re.fullmatch(r"state loses \{(.+): (.+)\}", row).groups()
+        assert content.pop(key) == value
+
+
+@pytest.mark.parametrize("seed", range(30))
+def test_replaying_the_rows_of_random_edits_gives_the_real_values(seed):
+    random = Random(seed)
+    make_key, make_value = MAKERS[seed % len(MAKERS)], random.choice(MAKERS[:5] + MAKERS[6:])
+    kind = random.choice([dict, OrderedDict, UserDict, list, set, deque])
+    size = random.choice([0, 1, 5, 300, 310])
+    initial = kind({make_key(number): make_value(number) for number in range(size)})
+    edits = [(random.choice(["add", "add", "remove"]), make_key(size + random.randrange(3)), make_value(turn % 4)) for turn in range(6)]
+
+    async def program(_host):
+        state = copy.copy(initial)
+        for each in edits:
+            edit(state, *each)
+
+    rows = list_rows(record(program))
+    real, told = copy.copy(initial), show_content(initial)
+    for each in edits:
+        edit(real, *each)
+        if (content := show_content(real)) != told:
+            apply_row(told, rows.pop(0))
+            assert told == content
+    assert not rows
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "text"),
+    [
+        ({object(): 55}, {object(): 55, object(): 101}, "x gains {<object>: 101}"),
+        (1.0, 1.0001, "x 1.0 -> 1.0001"),
+        ("a" * 99 + "1", "a" * 99 + "2", "x \u2026'aaaaaaaa1' -> \u2026'aaaaaaaa2'"),
+        (tuple(range(50)), tuple(range(51)), "x gains (50,)"),
+        ([*range(50), {"n": 1}], [*range(50), {"n": 2}], "x[50]['n'] 1 -> 2"),
+        (None, datetime(2030, 1, 2, tzinfo=UTC), "x None -> 2030-01-02T00:00:00+00:00"),
+        (ChainMap({}), ChainMap({1: 2}), "x loses [{}] and gains [{1: 2}]"),
+    ],
+)
+def test_a_description_shows_the_difference(old, new, text):
+    copier = Copier(Layouts())
+    assert describe_change("x", copier.copy(old), copier.copy(new)) == text
+
+
+def test_standard_containers_are_followed_in_place():
+    async def program(_host):
+        jobs, tasks, data, numbers, text = queue.Queue(), asyncio.Queue(), bytearray(), array("i"), io.StringIO()
+        recent = OrderedDict(a=1, b=2)
+        for _ in range(1):
+            await trio.sleep(1)
+            jobs.put(1)
+            jobs.get()
+            tasks.put_nowait(2)
+            data.extend(b"3")
+            numbers.append(4)
+            text.write("5")
+            recent.move_to_end("a")
+
+    assert list_rows(record(program)) == [
+        *("jobs.queue gains [1]", "jobs.queue loses [1]", "tasks.queue gains [2]", "data b'' -> b'3'"),
+        *("numbers gains [4]", "text '' -> '5'", "recent is reordered"),
+    ]
+
+
+def test_a_note_names_the_variables_that_cannot_be_compared():
+    async def program(_host):
+        huge, deep, simple = [0] * 30_000, [[[[[[[0]]]]]]], queue.SimpleQueue()
+        for _ in range(1):
+            huge[7] = deep[0][0][0][0][0][0][0] = 1
+            simple.put(1)
+
+    recording = record(program)
+    (note,) = recording.list_notes(recording.record.trace)
+    assert note.endswith(": deep, huge, simple.")
+
+
+@pytest.mark.parametrize("costs", [[0] * 1000, [0] * 850 + [60] * 150, [0] * 970 + [9000] + [0] * 29], ids=["even", "rising", "spike"])
+def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):
+    async def program(host):
+        count = 0
+        for cost in costs:
+            await trio.sleep(0.01)
+            for _ in range(cost):
+                pass
+            count += 1
+            host.observe(count=count)
+        raise ValueError("too many")
+
+    recording = record(program, (Inject(5.0, faults.Pause(target="n1", duration=0.05)),), limit=20_000)
+    counts = [change.new for change in recording.changes if not change.initial]
+    assert {495, 505, 995, 1000} <= set(counts)
+    assert counts == sorted(set(counts))
+    assert "not recorded" in recording.list_notes(recording.record.trace)[0]
+
+
+def test_recording_does_not_probe_for_hangs(monkeypatch):
+    async def program(_host):
+        pass
+
+    asked = []
+    scenario = type("Idle", (Scenario,), {"hosts": {"n1": program}})
+    first = run(Schedule("idle", 0), scenario)
+    monkeypatch.setattr(Session, "_may_hang", lambda session: asked.append(session))  # noqa: PLW0108
+    assert record_changes(first, scenario).record.verdicts == first.verdicts
+    assert not asked
