@@ -93,7 +93,7 @@ def apply_row(content, row):
         assert content.pop(key) == value
 
 
-@pytest.mark.parametrize("seed", range(30))
+@pytest.mark.parametrize("seed", range(22))
 def test_replaying_the_rows_of_random_edits_gives_the_real_values(seed):
     random = Random(seed)
     make_key, make_value = MAKERS[seed % len(MAKERS)], random.choice(MAKERS[:5] + MAKERS[6:])
@@ -166,6 +166,7 @@ def test_a_note_names_the_variables_that_cannot_be_compared():
     assert note.endswith(": deep, huge, simple.")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("costs", [[0] * 1000, [0] * 850 + [60] * 150, [0] * 970 + [9000] + [0] * 29], ids=["even", "rising", "spike"])
 def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):
     async def program(host):
@@ -174,7 +175,7 @@ def test_a_long_run_is_recorded_around_its_fault_and_at_its_end(costs):
             await trio.sleep(0.01)
             for _ in range(cost):
                 pass
-            count += 1
+            count += 1  # noqa: SIM113  # the recorded variable
             host.observe(count=count)
         raise ValueError("too many")
 

@@ -86,7 +86,7 @@ def find_amnesia(recording: Recording, scenario: type[Scenario], trials: int, st
         if tried == trials or stop():
             return None, len(suspects) - tried
         restorer = _Restorer(forgotten)
-        trial = restorer.run(recording.record.schedule, scenario)
+        trial = restorer.run(recording.record.schedule, scenario, check_hangs=True)
         if trial is not None and restorer.restored and _passes(trial.record, recording.record):
             return forgotten, 0
     return None, 0
@@ -106,7 +106,7 @@ def _list_forgotten(recording: Recording) -> Iterator[Forgotten]:
         before = {change.variable: change for change in changes[restart.host, after[0].incarnation - 1]} if after else {}
         for variable, reset in resets.items():
             written = before.get(variable)
-            if written is None or (written.index <= recording.gap.start < restart.index):  # a later write may be missing
+            if written is None or not recording.skipped.isdisjoint(range(written.index, restart.index)):  # a later write may be missing
                 continue
             if written.new != reset.new and _is_state(written):
                 yield Forgotten(written, restart, reset, busy.index)

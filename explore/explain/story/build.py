@@ -5,8 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 
+from msgspec.structs import replace
+
 from ....report.failures.story import Story
-from ....report.formatting import format_count, seconds
+from ....report.formatting import format_count
 from ....sim.base.user_errors import AuthorError
 from ....sim.record import Record
 from ....sim.rerun import Observer, rerun
@@ -37,10 +39,8 @@ SOURCES: tuple[Callable[[Context], Iterable[Candidate]], ...] = (
 
 _EVENTS = 8_000
 """The number of traced events beyond which no further run starts."""
-_LONGEST = 12_000
+_LONGEST = 40_000
 """The most events of a run that is traced at all."""
-_WINDOW = 4_000
-"""How many events before the violation are recorded."""
 _WORK = 800_000
 _WORK_PER_EVENT = 200
 """The work of the hosts' code that costs a trial as much as one event."""
@@ -56,7 +56,7 @@ _NOT_FOLLOWED = "The violation's values are not followed in variables, because t
 def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], bool] = lambda: False, limit: int | None = 25) -> Story:
     """Return the story of a failing run in at most `limit` rows, or with every row for None.
 
-    `scenario` is the class without the mutant.  No variables are recorded once `stop` returns True.  Cost: one traced run, another for
+    `scenario` is the class without the mutant.  No variables are recorded once `stop` returns True.  Cost: `record_changes`, a run for
     small integers, and one for each variable that a restart forgot, with `_EVENTS` events in all.
     """
     if record.failure is None or not record.digest:
@@ -64,13 +64,12 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
     notes: list[str] = []
     named = _find_named_events(record)
     length = len(record.trace) if record.trace else record.statistics.events
-    since = max(max(named, default=length) - _WINDOW, 0)
     recording = None
     if length > _LONGEST:
         notes.append(_TOO_LONG)
     elif stop():
         notes.append(_STOPPED)
-    elif (recording := record_changes(record, scenario, since=since, limit=_WORK, reach=max(named, default=length))) is None:
+    elif (recording := record_changes(record, scenario, limit=_WORK, reach=max(named, default=0), stop=stop)) is None:
         notes.append(_DIFFERED)
     if record.trace is None:
         record = recording.record if recording else _add_trace(record, scenario)
@@ -78,7 +77,7 @@ def build_story(record: Record, scenario: type[Scenario], stop: Callable[[], boo
         return Story(notes=(_NO_TRACE,))
     end = _find_end(record, named)
     context = Context(record, [event for event in record.trace if event.index <= end], named, find_items(record), recording)
-    facts = [] if recording is None else _run_trials(context, recording, scenario, since, stop, notes)
+    facts = [] if recording is None else _run_trials(context, recording, scenario, stop, notes)
     candidates = [candidate for source in SOURCES for candidate in source(context)]
     rows = select_rows(candidates if limit is None else fold_hosts(candidates), limit)
     return Story(tuple(rows), tuple(facts), tuple(notes), len(record.trace), list_shown_values(context))
@@ -103,29 +102,20 @@ def _find_end(record: Record, named: frozenset[int]) -> int:
 
 def _add_trace(record: Record, scenario: type[Scenario]) -> Record:
     with suppress(AuthorError), ignoring_breakpoints():
-        again = rerun(record.schedule, scenario, Observer())
+        again = rerun(record.schedule, scenario, Observer(), check_hangs=False)
         if again.digest == record.digest:
-            return again
+            return replace(record, trace=again.trace, asked=again.asked)
     return record
 
 
-def _run_trials(
-    context: Context, recording: Recording, scenario: type[Scenario], since: int, stop: Callable[[], bool], notes: list[str]
-) -> list[str]:
+def _run_trials(context: Context, recording: Recording, scenario: type[Scenario], stop: Callable[[], bool], notes: list[str]) -> list[str]:
     """Follow the items and look for amnesia.  Return the facts, and add the limits that were reached to `notes`."""
+    notes += recording.list_notes(context.trace)
     if not recording.effects:
         return []
-    if since:
-        notes.append(f"Variables were not recorded before {seconds(recording.effects[0].time)}, because the run is long.")
-    if skipped := [event.time for event in context.trace if event.index in recording.gap]:
-        notes.append(f"Variables were not recorded from {seconds(skipped[0])} to {seconds(skipped[-1])}, because the run is long.")
-    if recording.stopped_at is not None:
-        notes.append(f"Variables were not recorded after {seconds(recording.stopped_at)}, because the hosts run too much code.")
-    elif recording.packages_until < context.trace[-1].time:
-        notes.append(f"Installed packages were not recorded after {seconds(recording.packages_until)}, because they run too much code.")
     cost = max(len(context.record.trace or ()), recording.work // _WORK_PER_EVENT)
     runs = min(_EVENTS // cost - 1, _TRIALS)
-    since = max(since, recording.gap.stop)
+    since = max(recording.skipped, default=0)
     can_repeat = runs > 0 and recording.stopped_at is None and not stop()
     if not follow_items(context.items, recording, scenario, ChangeRecorder(since, _WORK, decisions=False) if can_repeat else None):
         notes.append(_NOT_FOLLOWED)
